@@ -38,7 +38,7 @@ func checkHeaders(h http.Header) error {
 	if v, ok := h["Expect"]; ok && (len(v) != 1 || !strings.EqualFold(textproto.TrimString(v[0]), "100-continue")) {
 		return &headerError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
 	}
-	return nil
+	return checkToolCalls(h)
 }
 
 // isHopByHop reports whether a header applies only to one connection (RFC 9110 section 7.6.1).

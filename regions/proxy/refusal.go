@@ -9,18 +9,16 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// statusOverloaded is the status with which Dynamo and Anthropic's API refuse a request.
-const statusOverloaded = 529
-
 // meansFull reports whether a pod's status says that it has no room for the request.
 func meansFull(status int) bool {
-	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == statusOverloaded
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == engine.StatusOverloaded
 }
 
 // Triton's messages for requests that never left its queue. They are needed where its status says nothing: over gRPC,
@@ -121,30 +119,4 @@ func (a *attempt) asErrorResponse(res *http.Response, podErr *resume.PodError) *
 	a.status, a.bodyErr = podErr.Code, io.EOF
 	a.streamed, a.erred, a.failedMidStream = false, false, false
 	return withJSONBytes(res, podErr.Code, []byte(podErr.JSON))
-}
-
-// maxInspected is the size of the largest unstreamed response that is checked for an aborted generation.
-const maxInspected = 256 << 10
-
-// errAbortedAnswer is the error for an unstreamed response that the engine cut short.
-var errAbortedAnswer = &resume.PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
-
-// checkAborted returns an error if an unstreamed chat or completion has the finish reason "abort". vLLM sends
-// status 200 with it when it is put to sleep.
-func (a *attempt) checkAborted(res *http.Response) error {
-	path := a.x.in.URL.Path
-	if !a.repeatable || a.status != http.StatusOK || path != chatPath && path != completionsPath ||
-		res.ContentLength <= 0 || res.ContentLength > maxInspected {
-		return nil
-	}
-	body := make([]byte, res.ContentLength)
-	n, err := io.ReadFull(res.Body, body)
-	if err == nil && resume.Aborted(body) {
-		_ = res.Body.Close()
-		a.erred = true
-		a.first.Store(0) // the client has none of it
-		return errAbortedAnswer
-	}
-	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(body[:n]), res.Body), res.Body}
-	return nil
 }

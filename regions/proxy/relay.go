@@ -15,7 +15,7 @@ import (
 // relay sends a response to the client. If its body fails, relay aborts the response by panicking with
 // [http.ErrAbortHandler].
 func (x *exchange) relay(res *http.Response) {
-	defer res.Body.Close()
+	defer func() { _ = res.Body.Close() }() // sendInspected replaces the body
 	announced := 0
 	if _, streams := res.Body.(*stream); !x.beat.sentHead() {
 		announced = x.writeHead(res)
@@ -27,7 +27,7 @@ func (x *exchange) relay(res *http.Response) {
 	var err error
 	if s, ok := res.Body.(*stream); ok {
 		err = x.copyStream(s)
-	} else {
+	} else if err = x.sendInspected(res); err == nil {
 		err = x.copyBody(res.Body, !unaryCall && (res.ContentLength < 0 || hasEvents(res.Header)))
 	}
 	if err != nil {

@@ -32,14 +32,16 @@ func TestStreamEndings(t *testing.T) {
 		return fmt.Sprintf("event: %s\r\ndata: {\"x\":\"%s\",\"type\":%[1]q}\r\n\r\n", kind, strings.Repeat("x", size))
 	}
 	const named, unnamed, done = "event: error\ndata: {", `data: {"error":{`, "data: [DONE]\n\n"
+	response := event("response.created", 0) + `data: {"type":"response.output_text.delta","delta":"a"}` + "\n\n"
+	message := event("message_start", 0) + `data: {"type":"content_block_delta","delta":{"type":"text_delta","text":"a"}}` + "\n\n"
 	for _, c := range []struct {
 		name, path, first, last, failure string
 		open                             bool // any clean end is complete
 	}{
-		{"responses", "/v1/responses", ": hi\n\n" + event("response.created", 0), event("response.incomplete", 0), named, false},
-		{"large event", "/v1/responses", event("response.created", 0), event("response.completed", 1<<20), named, false},
-		{"messages", "/v1/messages", event("message_start", 0), event("message_stop", 0), named, false},
-		{"engine error", "/v1/messages", event("message_start", 0), event("error", 0), named, false},
+		{"responses", "/v1/responses", ": hi\n\n" + response, event("response.incomplete", 0), named, false},
+		{"large event", "/v1/responses", response, event("response.completed", 1<<20), named, false},
+		{"messages", "/v1/messages", message, event("message_stop", 0), named, false},
+		{"engine error", "/v1/messages", message, event("error", 0), named, false},
 		{"audio", "/v1/audio/speech", event("speech.audio.delta", 0), event("speech.audio.done", 0), unnamed, false},
 		{"extra", "/infill", "data: text\n\n", done, unnamed, true},
 		{"chat", "/v1/chat/completions", `data: {"choices":[{"delta":{"role":"assistant"}}]}` + "\n\n" + `data: {"choices":[{"delta":{"content":"a"}}]}` + "\n\n", done, unnamed, false},

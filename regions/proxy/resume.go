@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
@@ -171,9 +171,7 @@ func (s *stream) noteEngine() {
 	if s.openai == nil || !known {
 		return
 	}
-	e, chat := engine.Named(name), x.in.URL.Path == chatPath
-	declared := x.route.Profile.Name == resume.OpenAI().Name || !chat && x.route.Profile.Name != ""
-	s.openai.ServedBy(resume.Support{Continues: e.Resumes(chat, declared), Unlimited: e.UnlimitedByDefault(chat)})
+	s.openai.ServedBy(x.supportOf(name))
 }
 
 // relaunch sends the next resumption request, which is either a probe that
@@ -196,7 +194,11 @@ func (s *stream) relaunch() error {
 	if a := x.current; !a.events.Load() {
 		_ = res.Body.Close()
 		a.settle(a.classifyResponse())
-		return fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
+		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
+		if a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity { // every pod would reject it
+			err = fmt.Errorf("%w: %w", err, &resume.RefusalError{Reason: resume.ReasonOff})
+		}
+		return err
 	}
 	return nil
 }

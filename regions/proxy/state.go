@@ -91,8 +91,13 @@ func (x *exchange) rememberOwner(pod regions.PodID, res *http.Response) {
 	if state.ID != "" {
 		remember(state.ID)
 	}
-	if state.Kind == regions.StateResponse && state.Creates {
+	if state.Kind != regions.StateResponse || !state.Creates {
+		return
+	}
+	if s, streams := res.Body.(*stream); !streams {
 		res.Body = &idReader{ReadCloser: res.Body, found: remember}
+	} else if match := firstID.FindSubmatch(s.out); match != nil && !x.current.resuming {
+		remember(string(match[1]))
 	}
 }
 

@@ -21,7 +21,7 @@ type stream struct {
 	answer.Answer
 	x      *exchange
 	object *answer.Object // same as Answer, if events are assembled into one object
-	openai *answer.Events // same as Answer, for a chat or a completion
+	openai *answer.Events // same as Answer, for a path in generations
 	calls  *answer.Calls  // same as Answer, for a gRPC stream
 
 	head     *attempt      // attempt that supplied the headers of an assembled response
@@ -66,14 +66,17 @@ func (x *exchange) newStream() *stream {
 			Arrived: func() { x.proxy.opts.Pool.Arrive(x.req.Model) },
 		})
 		s.Answer = s.calls
-	case x.req.Streams && x.req.Frontend == regions.OpenAI && x.in.URL.Path != completionsPath && x.in.URL.Path != chatPath:
-		s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
 	case x.req.Streams && x.req.Frontend == regions.OpenAI:
-		if profile = resume.OpenAI(); x.in.URL.Path == chatPath {
-			profile = resume.Chat()
+		generation, ok := generations[x.in.URL.Path]
+		if !ok {
+			s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
+			break
 		}
-		s.openai = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
+		s.openai = answer.NewEventsFrom(generation.profile, limits, x.body, x.body.Content())
 		s.Answer, s.openai.PodFailed = s.openai, func() bool { return x.current.podIsDead() }
+		if x.toolCalls() == wholeCalls {
+			s.openai.HoldCalls()
+		}
 		s.shareUsage()
 	case x.req.Streams:
 		if profile.Name == resume.OpenAI().Name {
@@ -144,7 +147,7 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 		s.clientRes = &own
 		if s.calls == nil { // gRPC does not announce trailers
 			own.Trailer = maps.Clone(res.Trailer)
-			if s.Refusal() == "" {
+			if why := s.Refusal(); why == "" || why == resume.ReasonReasoning { // reasoning is an obstacle only until it ends
 				if own.Trailer == nil {
 					own.Trailer = http.Header{}
 				}
@@ -288,12 +291,6 @@ func (s *stream) complete() bool {
 	c, ok := s.Answer.(interface{ Complete() bool })
 	return ok && c.Complete()
 }
-
-// The OpenAI paths whose streams can be resumed.
-const (
-	completionsPath = "/v1/completions"
-	chatPath        = "/v1/chat/completions"
-)
 
 // Triton's text generation paths. A stream lets the pod notice a disconnect at its next token,
 // and can be resumed.

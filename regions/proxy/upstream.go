@@ -31,6 +31,7 @@ func (a *attempt) request() *http.Request {
 		req.Header = x.outboundHeader()
 		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
 		a.askForOffer(req.Header)
+		x.shareToolCalls(req.Header)
 		if a.asksUsage {
 			req.Header.Set(usageHeader, runningUsage)
 		}

@@ -141,7 +141,7 @@ func (x *exchange) reportedTokens() usage.Tokens {
 		}
 	}
 	t := a.meter.Tokens()
-	if s != nil && (s == x.adopted || s.begun.Load()) {
+	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.events.Load()) { // withheld tool calls count too
 		if streamed, ok := s.Answer.(interface{ Usage() usage.Tokens }); ok {
 			t = streamed.Usage()
 		}

@@ -4,6 +4,9 @@ package engine
 
 import "net/http"
 
+// StatusOverloaded is the unregistered HTTP status with which NVIDIA Dynamo and Anthropic's API shed load.
+const StatusOverloaded = 529
+
 // Engine is one kind of inference server. The zero value is a server that has
 // not been identified.
 type Engine struct {
@@ -44,8 +47,10 @@ type Engine struct {
 	// AdapterInfix joins those names in a list that marks adapters in no other way.
 	AdapterInfix string
 
-	// Chat and Completion describe the two kinds of generation.
-	Chat, Completion Generation
+	// Chat, Completion, Messages and Responses describe the APIs that generate text.
+	Chat, Completion, Messages, Responses Generation
+	// ContinuesReasoning reports that the engine goes on reasoning if the final message has reasoning and no text.
+	ContinuesReasoning bool
 	// Usage is how a stream reports its token counts.
 	Usage Usage
 }
@@ -95,6 +100,8 @@ var engines = []Engine{
 		},
 		Chat:       Generation{Continues: Always, Unlimited: true},
 		Completion: Generation{Continues: Always},
+		Messages:   Generation{Continues: Never}, // it answers a final assistant message
+		Responses:  Generation{Continues: Always, Unlimited: true, HidesAborts: true},
 		Usage:      UsageContinuous,
 	},
 	{
@@ -136,7 +143,11 @@ var engines = []Engine{
 		NeedsQuiet: true,
 		Chat:       Generation{Continues: Always, Unlimited: true},
 		Completion: Generation{Continues: Always, Unlimited: true},
+		Messages:   Generation{Continues: Always},
+		Responses:  Generation{Continues: Always, Unlimited: true},
 		Usage:      UsageInTimings,
+
+		ContinuesReasoning: true,
 	},
 	{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.

@@ -51,7 +51,7 @@ func TestSleepingVLLMIsPaused(t *testing.T) {
 		awake, asleep := recorded(t, "vllm-"+frontend+"-metrics-awake.txt"), recorded(t, "vllm-"+frontend+"-metrics-asleep.txt")
 		pod := routes{"/v1/models": recorded(t, "vllm-"+frontend+"-models.json"), "/health": "200"}
 		f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
-		if e := f.Server("p").Engine; e.Name != engine.VLLM || !e.Resumes(true, false) {
+		if e := f.Server("p").Engine; e.Name != engine.VLLM || !e.Resumes(engine.ChatAPI, false) {
 			t.Fatalf("%s frontend: found %+v", frontend, e)
 		}
 		scrape := func(page string) {

@@ -2,6 +2,7 @@ package answer
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -18,6 +19,7 @@ type Events struct {
 	PodFailed func() bool
 
 	session    *resume.Session
+	blocks     bool    // the stream is of the Messages or Responses API, whose preamble the session withholds
 	steady     bool    // the client is receiving the current pod's output, and the next byte begins an event
 	opaque     Payload // the client's body, if it is sent unchanged
 	request    outline
@@ -31,14 +33,14 @@ type Events struct {
 	torn       bool   // an oversized event is being passed on in pieces
 	output     bool   // the current pod has sent model output
 	failed     bool   // the client has received an error event
-	started    bool   // output has been received
+	started    bool   // the client has output
 }
 
 // NewEvents returns the Answer for a streaming request. If client.Whole() is false, the client's
 // body is forwarded unchanged and the response is not resumed.
 func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *Events {
 	e := &Events{session: resume.Open(p, l, body), split: sse.NewSplitter(maxPart)}
-	if !client.Whole() {
+	if e.blocks = p == resume.Messages() || p == resume.Responses(); !client.Whole() {
 		e.opaque = client
 		return e
 	}
@@ -64,6 +66,9 @@ func NewEventsFrom(p resume.Profile, l resume.Limits, client Payload, content *i
 // [resume.Session.ServedBy].
 func (e *Events) ServedBy(engine resume.Support) { e.session.ServedBy(engine) }
 
+// HoldCalls withholds tool calls until the response is complete; see [resume.Session.HoldCalls].
+func (e *Events) HoldCalls() { e.session.HoldCalls() }
+
 // Probing reports whether the payload is a token-counting probe, whose response is not for the
 // client. See [resume.Session.Probing].
 func (e *Events) Probing() bool { return e.session.Probing() }
@@ -77,6 +82,7 @@ func (e *Events) Advance() (err error) {
 // Open implements Payload.
 func (e *Events) Open(onProgress func()) io.ReadCloser {
 	e.split, e.errorEvent, e.preamble, e.output, e.steady = sse.NewSplitter(maxPart), nil, nil, false, false
+	e.session.Reset()
 	if e.opaque != nil {
 		return e.opaque.Open(onProgress)
 	}
@@ -168,30 +174,55 @@ func (e *Events) parse(h Heard, p []byte) Heard {
 			break
 		}
 		if tooLong != nil || e.torn {
-			e.session.Skip()
-			e.torn, h.Some, h.Output = tooLong != nil, true, true
-			h.Out = append(h.Out, event...)
-			continue
+			h = e.hearPiece(h, event, tooLong == nil)
+		} else {
+			h = e.hearEvent(h, event)
 		}
-		out, err := e.session.Event(event)
-		if podErr, ok := errors.AsType[*resume.PodError](err); ok {
-			h.Sick, h.Told = e.started, h.Told+1
-			if e.interrupts(podErr) {
-				h.Cut, e.errorEvent = podErr, bytes.Clone(out)
-				break
-			}
-			h.Some, e.failed = true, true
-		} else if err != nil {
-			h.Some, h.Cut = true, err
-			break
+	}
+	return h
+}
+
+// hearPiece adds part of an oversized event to h.
+func (e *Events) hearPiece(h Heard, piece []byte, last bool) Heard {
+	out, err := e.session.Piece(piece, !e.torn, last)
+	if h.Some = true; err != nil {
+		h.Cut = err
+		return h
+	}
+	e.torn, h.Output, h.Out = !last, true, append(h.Out, out...)
+	return h
+}
+
+// hearEvent adds a complete event to h.
+func (e *Events) hearEvent(h Heard, event []byte) Heard {
+	releases := e.session.Withholds()
+	out, err := e.session.Event(event)
+	if podErr, ok := errors.AsType[*resume.PodError](err); ok {
+		h.Sick, h.Told = e.started, h.Told+1
+		if e.interrupts(podErr) {
+			h.Cut, e.errorEvent = podErr, bytes.Clone(out)
+			return h
 		}
-		e.output = e.output || err == nil && hasOutput(sse.Parse(event).Data)
-		h.Output = h.Output || e.output
-		e.started = e.started || e.output && !e.Probing()
-		h.Some = h.Some || e.started || e.output
-		if h.Out = e.appendEvent(h.Out, out); e.session.Stopped() {
-			return e.finish(h)
+		h.Some, e.failed = true, true
+	} else if err != nil {
+		h.Some, h.Cut = true, err
+		return h
+	}
+	e.output = e.output || err == nil && hasOutput(sse.Parse(event).Data)
+	h.Output = h.Output || e.output
+	// While all output is withheld, the request can still be retried.
+	shown := e.started || e.output && !e.session.Withholds() || e.blocks && len(out) > 0 && !sse.Parse(out).Silent
+	e.started = e.started || shown && !e.Probing()
+	h.Some = h.Some || shown
+	if releases && e.hidesNull {
+		for one := range bytes.SplitAfterSeq(out, []byte("\n\n")) {
+			h.Out = e.appendEvent(h.Out, one)
 		}
+	} else {
+		h.Out = e.appendEvent(h.Out, out)
+	}
+	if e.session.Stopped() {
+		return e.finish(h)
 	}
 	return h
 }
@@ -206,7 +237,18 @@ func (e *Events) interrupts(podErr *resume.PodError) bool {
 func (e *Events) Complete() bool { return e.failed || e.session.Done() }
 
 // Over implements Listener.
-func (e *Events) Over(http.Header) Heard { return e.holdPreamble(e.finish(Heard{})) }
+func (e *Events) Over(http.Header) (h Heard) {
+	if rest := e.split.Rest(); e.blocks && !e.torn && json.Valid(sse.Parse(rest).Data) {
+		// The last event is complete except for its closing blank line.
+		if h, e.split = e.hearEvent(h, rest), sse.NewSplitter(maxPart); h.Cut != nil {
+			return h
+		}
+	}
+	if e.blocks && !e.started && e.Length() == 0 { // a stored response may have no events left
+		return Heard{End: io.EOF}
+	}
+	return e.holdPreamble(e.finish(h))
+}
 
 // finish ends an answer that is complete, or that its pod ended cleanly.
 func (e *Events) finish(h Heard) Heard {

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"io"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
@@ -21,6 +22,9 @@ const (
 	// parameters.
 	maxGaps = 128
 )
+
+// alwaysInline lists the parameters that package resume needs to read.
+var alwaysInline = []string{"stop", "stop_words", "stop_sequences", "sampling_param_stop", "sampling_parameters", "include"}
 
 // outline is a JSON request whose large values are replaced by short placeholders
 // of the same type. Package resume edits the outline, and expand puts the values
@@ -185,38 +189,42 @@ func (s *outliner) members(value func(name string)) {
 	})
 }
 
-// lastRole consumes a list of messages and returns the role of the last one.
-func (s *outliner) lastRole() (role string) {
+// lastMessage consumes a list of messages and returns the role and type of the last one.
+func (s *outliner) lastMessage() (role, kind string) {
 	s.list('[', ']', func() {
+		role, kind = "", ""
 		s.members(func(name string) {
-			if name == "role" {
+			switch {
+			case name == "role":
 				role = s.word()
-			} else {
+			case name == "type" && s.peek() == '"':
+				kind = s.word()
+			default:
 				s.skipValue()
 			}
 		})
 	})
-	return role
+	return role, kind
 }
 
 // elide consumes a member's value and, if the value is large, replaces it with
 // a placeholder.
 func (s *outliner) elide(name string) {
 	kind := s.peek()
-	from, role := s.at, ""
-	if name == "messages" && kind == '[' {
-		role = s.lastRole()
+	from, role, lastType := s.at, "", ""
+	if (name == "messages" || name == "input") && kind == '[' {
+		role, lastType = s.lastMessage()
 	} else {
 		s.skipValue()
 	}
-	if s.at-from <= maxInline || name == "stop" || name == "stop_words" || name == "sampling_param_stop" || name == "sampling_parameters" {
-		return // the value is small, or package resume needs to read it
+	if s.at-from <= maxInline || slices.Contains(alwaysInline, name) {
+		return
 	}
 	placeholder := []byte(rand.Text())
 	switch kind {
 	case '"':
 	case '[':
-		placeholder, _ = json.Marshal(map[string]string{"role": role, "content": string(placeholder)}) // cannot fail
+		placeholder, _ = json.Marshal(map[string]string{"role": role, "type": lastType, "content": string(placeholder)}) // cannot fail
 	case '{':
 		placeholder = []byte(`"` + string(placeholder) + `":0`)
 	default:

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
 // RefusalError reports that a stream cannot be resumed.
@@ -49,7 +51,6 @@ const (
 	statusInternal    = 500
 	statusBadGateway  = 502
 	statusUnavailable = 503
-	statusOverloaded  = 529 // not registered; used by Anthropic and Dynamo
 	statusLast        = 599
 )
 
@@ -122,7 +123,7 @@ func statusOf(detail object) int {
 	case `"rate_limit_error"`:
 		return statusTooMany
 	case `"overloaded_error"`:
-		return statusOverloaded
+		return engine.StatusOverloaded
 	case `"api_error"`:
 		return statusInternal
 	default:
@@ -139,8 +140,8 @@ func NewPodError(text string) *PodError {
 	return e
 }
 
-// errAborted is returned for an event whose finish reason indicates a failure.
-var errAborted = &PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
+// ErrAborted is the error for a response that the engine has dropped, although it ended it in good order.
+var ErrAborted = &PodError{Text: "the pod aborted the request in the middle of its response", Retryable: true}
 
 // isAborted reports whether a finish reason means that vLLM dropped the request, for example at
 // shutdown.
@@ -188,6 +189,7 @@ const (
 	ReasonMedia      Reason = "media"
 	ReasonSequence   Reason = "sequence"
 	ReasonTokens     Reason = "tokens"
+	ReasonState      Reason = "state"
 )
 
 // These reasons come from the pod's response.
@@ -239,15 +241,16 @@ var reasons = []struct {
 	{ReasonEcho, "The response echoes the prompt."},
 	{ReasonStructured, "A grammar would start again at its root in the middle of the text."},
 	{ReasonBias, "A biased or banned word may span the point of interruption."},
-	{ReasonTools, "Tool calls are structured output."},
+	{ReasonTools, "The request demands a tool call, or the client has part of one."},
 	{ReasonInsertion, "Text inserted before a suffix cannot be appended to the prompt."},
 	{ReasonMedia, "The prompt contains more than text."},
 	{ReasonSequence, "The pod holds the state of a sequence of requests."},
 	{ReasonTokens, "The request changes tokenization or truncation, which would also apply to the first pod's output."},
+	{ReasonState, "The request uses or stores a response on its pod."},
 	{ReasonText, "The output is longer than the buffer for resumption."},
 	{ReasonEvent, "The pod sent an unrecognized event."},
 	{ReasonCount, "The engine reported no token counts, or the text is whole but its finish reason or usage was lost."},
-	{ReasonReasoning, "The output includes reasoning, which cannot be sent back as plain text."},
+	{ReasonReasoning, "The engine or its chat template cannot take the reasoning back."},
 	{ReasonSeam, "The continuation does not fit the text that the client has."},
 	{ReasonCharacter, "The output contains a replacement character (U+FFFD), so its original bytes cannot be sent to another pod."},
 }

@@ -17,9 +17,8 @@ type decodedEvent struct {
 	choice   object
 	brackets [2][]byte
 
-	delta    object // "delta" object of a chat chunk
-	other    Reason // set if the delta has output other than text
-	repeated int    // leading bytes of text that the client already has
+	delta object // "delta" object of a chat chunk
+	other Reason // set if the delta has output other than text and reasoning
 }
 
 // eventIndex is room for the indexes of an event, its choice and its delta.

@@ -37,7 +37,7 @@ func (s *Session) keepFrame(event []byte, e sse.Event, o object, a decodedEvent)
 	switch {
 	case s.frame.misses >= maxMisses, s.resumes.Count() > 0, s.request.profile.Cumulative, s.many, s.final:
 		return
-	case a.text == "", a.other != "", s.finish != "":
+	case a.text == "", a.thought != "", a.other != "", s.finish != "":
 		return
 	case e.To == 0, e.Named, len(event) > maxFrame, event[len(event)-1] != '\n':
 		return

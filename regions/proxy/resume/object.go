@@ -161,6 +161,28 @@ func asCount(raw []byte) (int, bool) {
 // count encodes n as a JSON number.
 func count(n int) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
+// quoted encodes text as a JSON string.
+func quoted(text []byte) []byte { return appendQuoted(nil, string(text)) }
+
+// list encodes a JSON array.
+func list(elements [][]byte) []byte {
+	return slices.Concat([]byte("["), bytes.Join(elements, []byte(",")), []byte("]"))
+}
+
+// appended returns a copy of a JSON array that is not empty, with one more element.
+func appended(array, element []byte) []byte {
+	return slices.Concat(array[:len(array)-1], []byte(","), element, []byte("]"))
+}
+
+// hasOnly reports whether a value is empty, or an object in which only the named members have a value.
+func hasOnly(raw []byte, names ...string) bool {
+	o, ok := parseObject(raw)
+	for _, m := range o.members {
+		ok = ok && (slices.Contains(names, m.name()) || string(raw[m.at:m.to]) == "null")
+	}
+	return ok || isEmpty(raw)
+}
+
 // appendQuoted appends a JSON string.
 func appendQuoted(b []byte, text string) []byte {
 	b = append(b, '"')

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
@@ -12,7 +13,8 @@ import (
 
 // OpenAI's events do not say how many tokens they carry. Before such a stream is continued, short
 // requests called probes count the tokens in the delivered text. The count is the difference
-// between usage.prompt_tokens with and without that text.
+// between the prompt's tokens with and without that text. Other probes check that the chat template
+// keeps all of the output, and leaves the message open.
 
 // probeTokens is the token limit of a probe. It allows for one whole character,
 // which can take four tokens.
@@ -22,6 +24,13 @@ const probeTokens = 4
 // prompt's token count then stays the same.
 const padding = " \t\n \t\n \t"
 
+// stub is the output in a probe that checks whether the engine leaves the final message open. It is one token, and
+// maxThoughtMarks more may open the reasoning. Closing the message and opening another takes more than that.
+const (
+	stub            = "a"
+	maxThoughtMarks = 3
+)
+
 type probeStage int
 
 const (
@@ -29,6 +38,8 @@ const (
 	probeOriginal
 	probeContinued
 	probePadded
+	probeStub
+	probeThoughtless
 )
 
 // probe is the state of the probes that count the tokens in the delivered text.
@@ -43,7 +54,7 @@ type probe struct {
 // probeReply is what the pod has sent in response to the current probe.
 type probeReply struct {
 	tokens int    // prompt tokens reported by the pod
-	first  string // first piece of text
+	first  string // first piece of output
 	ended  bool
 }
 
@@ -53,15 +64,21 @@ type Support struct {
 	Continues bool
 	// Unlimited means that the engine applies no default token limit.
 	Unlimited bool
+	// Reasoning means that it can also continue unfinished reasoning.
+	Reasoning bool
+	// Repeats means that it cannot take output back, but can run the request again. Continues must also be set.
+	Repeats bool
+	// HidesAborts means that it reports an aborted response of the Responses API as completed.
+	HidesAborts bool
 }
 
 // ServedBy records what the current pod's engine supports. An OpenAI stream
 // cannot be resumed until ServedBy has been called. A caller that calls it must
 // also handle probes; see [Session.Probing].
 func (s *Session) ServedBy(engine Support) {
-	s.supported = true
+	s.supported, s.engine = true, engine
 	switch {
-	case !engine.Continues:
+	case !engine.Continues, engine.Repeats && !s.request.greedy:
 		s.disable(ReasonOff)
 	case s.limit == 0 && !engine.Unlimited:
 		s.disable(ReasonLimit)
@@ -80,42 +97,129 @@ func (s *Session) Probing() bool { return s.probe.stage != notProbing }
 // being tokenized differently.
 func (s *Session) rewinds() bool { return s.probe.trims || s.request.greedy }
 
-// prefilled returns the part of the text that the next pod gets as its prompt, and
-// a lower bound on the tokens that were generated for it.
-func (s *Session) prefilled() (text []byte, tokens int) {
-	if s.rewinds() {
-		return s.delivered[:s.anchor], s.anchorTokens
+// thinking reports whether the output so far is unfinished reasoning, as far as the next pod is concerned. An
+// engine that can continue reasoning is left to end it again.
+func (s *Session) thinking() bool {
+	return s.thought > 0 && s.length == s.thought && (!s.reasoned || s.engine.Reasoning)
+}
+
+// obstacle returns why the next pod cannot get the output so far in its prompt, or "".
+func (s *Session) obstacle() Reason {
+	switch {
+	case s.engine.Repeats:
+		return ReasonOff
+	case s.thinking() && !s.engine.Reasoning:
+		return ReasonReasoning
+	default:
+		return ""
 	}
-	return s.delivered, s.tokens
+}
+
+// prefilled returns the part of the output that the next pod gets as its prompt, and
+// a lower bound on the tokens that were generated for it.
+func (s *Session) prefilled() (p prefill, tokens int) {
+	output, tokens := s.delivered, s.tokens
+	// The white space between reasoning and text is the template's, so it would not be generated again.
+	if s.rewinds() && (s.thinking() || s.thought == 0 || s.anchor > s.thought) {
+		output, tokens = output[:s.anchor], s.anchorTokens
+	}
+	thought := min(s.thought, len(output))
+	return prefill{output[:thought], output[thought:], len(output) > 0 && !s.thinking()}, tokens
+}
+
+// continueOutput returns the first body with which a stream without token counts is continued.
+func (s *Session) continueOutput() ([]byte, error) {
+	s.kept.before = s.Usage()
+	blocks := s.request.dialect.blocks != nil
+	switch {
+	case blocks && !s.inherit():
+		return nil, s.refuse(ReasonEvent)
+	case blocks && s.length == 0:
+		return s.repeat(), nil
+	case s.obstacle() != "":
+		return s.repeatOr(s.obstacle())
+	case blocks && s.seam != "", s.thinking() && s.stops.seam(s.delivered) != "":
+		return s.repeatOr(ReasonStops) // only a chat's text can be withheld until a stop string is ruled out
+	case s.probe.original == 0:
+		return s.startProbe(probeOriginal), nil
+	default:
+		return s.startProbe(probeContinued), nil
+	}
+}
+
+// repeatOr handles output that cannot go into a prompt. Greedy sampling generates it again; otherwise the stream is
+// refused for the given reason.
+func (s *Session) repeatOr(why Reason) ([]byte, error) {
+	if !s.request.greedy {
+		return nil, s.refuse(why)
+	}
+	return s.repeat(), nil
+}
+
+// repeat returns the client's request, whose response must begin with all that the client has.
+func (s *Session) repeat() []byte {
+	s.repeats, s.seam = true, ""
+	return s.proceed(prefill{}, 0, 0)
+}
+
+// proceed ends the probes and returns the continuation of p, which has so many tokens, in all and of reasoning.
+func (s *Session) proceed(p prefill, tokens, thought int) []byte {
+	s.probe.stage, s.tokens, s.meter = notProbing, tokens, meter.Meter{}
+	s.kept.carried, s.kept.thought, s.kept.continued = tokens, thought, !s.repeats
+	s.overlap = overlap{
+		thought:  string(s.delivered[len(p.thought):s.thought]),
+		text:     string(s.delivered[s.thought+len(p.text):]),
+		mayThink: s.length == s.thought && !p.answers,
+	}
+	return s.request.continued(p, max(0, s.limit-tokens))
 }
 
 // startProbe returns the body of a probe.
 func (s *Session) startProbe(stage probeStage) []byte {
 	s.probe.stage, s.probe.reply = stage, probeReply{}
-	var text []byte
-	if stage != probeOriginal {
-		text, _ = s.prefilled()
+	p, _ := s.prefilled()
+	switch {
+	case stage == probeOriginal:
+		p = prefill{}
+	case stage == probeThoughtless:
+		p.thought = nil
+	case stage == probePadded && p.answers:
+		p.text = slices.Concat(p.text, []byte(padding))
+	case stage == probePadded:
+		p.thought = slices.Concat(p.thought, []byte(padding))
+	case stage == probeStub && p.answers:
+		p.text = []byte(stub)
+	case stage == probeStub:
+		p.thought = []byte(stub)
 	}
-	if stage == probePadded {
-		text = slices.Concat(text, []byte(padding))
+	if !s.request.dialect.choices {
+		return s.request.continued(p, probeTokens)
 	}
-	return s.request.continued(text, probeTokens, change{streamOptions, []byte(`{"include_usage":true}`)})
+	return s.request.continued(p, probeTokens, change{streamOptions, []byte(`{"include_usage":true}`)})
 }
 
 // probeEvent records an event of a probe's response.
-func (s *Session) probeEvent(e sse.Event) error {
-	reply := &s.probe.reply
+func (s *Session) probeEvent(event []byte, e sse.Event) error {
+	d, reply := s.request.dialect, &s.probe.reply
 	o, _ := parseObject(e.Data)
 	failed := podError(o)
 	if failed != nil && (failed.Retryable || failed.ByServer()) {
 		return failed
 	}
 	reply.ended = reply.ended || failed != nil || bytes.Equal(e.Data, doneMark)
+	if d.blocks != nil {
+		var counts meter.Meter
+		counts.Document(e.Data)
+		st := d.blocks.read(typeOf(o, event), o)
+		reply.tokens = cmp.Or(int(counts.Reported().Input), reply.tokens)
+		reply.first, reply.ended = cmp.Or(reply.first, st.text), reply.ended || st.role == roleEnd
+		return nil
+	}
 	if usage, ok := parseObject(o.value("usage")); ok {
 		reply.tokens, _ = asCount(usage.value("prompt_tokens"))
 	}
-	if a, ok := s.request.dialect.read(o); ok {
-		reply.first = cmp.Or(reply.first, a.text)
+	if a, ok := d.read(o); ok {
+		reply.first = cmp.Or(reply.first, a.thought, a.text)
 	}
 	return nil
 }
@@ -127,43 +231,85 @@ func (s *Session) Advance() ([]byte, error) {
 	if s.reason != "" || p.reply.tokens == 0 {
 		return nil, s.refuse(ReasonCount)
 	}
-	text, atLeast := s.prefilled()
+	output, atLeast := s.prefilled()
 	switch p.stage {
 	case probeOriginal:
 		p.original = p.reply.tokens
 		return s.startProbe(probeContinued), nil
 	case probeContinued:
-		if len(text) > 0 && strings.HasPrefix(p.reply.first, string(text)) {
+		if echoes(p.reply.first, output.text) || echoes(p.reply.first, output.thought) {
 			return nil, s.refuse(ReasonEcho)
 		}
 		p.continued = p.reply.tokens
-		if s.request.dialect.chat && len(text) > s.anchor {
+		if last := output.last(); s.request.dialect.converses() && !s.rewinds() && len(bytes.TrimRightFunc(last, unicode.IsSpace)) < len(last) {
 			return s.startProbe(probePadded), nil
 		}
-	default:
+	case probePadded:
 		if p.trims = p.reply.tokens == p.continued; p.trims {
 			return s.startProbe(probeContinued), nil
 		}
+	case probeStub:
+		if output.answers && p.reply.tokens > p.original+1 {
+			return s.repeatOr(ReasonOff)
+		}
+		if !output.answers && (p.reply.tokens > p.original+1+maxThoughtMarks || p.continued <= p.reply.tokens) {
+			return s.repeatOr(ReasonReasoning)
+		}
+		return s.continueCounted(output, atLeast)
+	case probeThoughtless:
+		if p.continued <= p.reply.tokens {
+			return s.repeatOr(ReasonReasoning)
+		}
+		return s.continueCounted(output, atLeast)
+	case notProbing:
 	}
-	// The delivered text has as many tokens as it adds to the prompt. That difference can be too
-	// low, because the tokenizer may merge tokens that the model produced one by one, so use at
-	// least the number that is known to have been generated.
-	tokens := max(p.continued-p.original, atLeast)
-	if len(text) > 0 && p.continued <= p.original || s.limit > 0 && tokens >= s.limit {
-		return nil, s.refuse(ReasonCount)
+	// A model that gets a closed message with reasoning starts to reason again, which the overlap rules out.
+	switch thought := !isBlank(string(output.thought)); {
+	case thought && output.answers:
+		return s.startProbe(probeThoughtless), nil
+	case thought, len(output.thought) == 0 && output.answers && s.request.dialect.blocks != nil:
+		return s.startProbe(probeStub), nil
+	default:
+		return s.continueCounted(output, atLeast)
 	}
-	p.stage, s.overlap = notProbing, string(s.delivered[len(text):])
-	s.tokens, s.kept.carried, s.kept.continued, s.meter = tokens, tokens, true, meter.Meter{}
-	return s.request.continued(text, max(0, s.limit-tokens)), nil
 }
 
-// skipOverlap removes the text that the client already has from a continuation's
-// event. It reports false if the continuation departs from that text.
-func (s *Session) skipOverlap(a *decodedEvent) bool {
-	n := min(len(s.overlap), len(a.text))
-	if a.text[:n] != s.overlap[:n] || a.other == ReasonReasoning {
-		return false
+// echoes reports whether the first piece of a response repeats output that was in its prompt.
+func echoes(first string, output []byte) bool {
+	return !isBlank(string(output)) && strings.HasPrefix(first, string(output))
+}
+
+// continueCounted returns the continuation of output, once the probes have measured it.
+//
+// The output has as many tokens as it adds to the prompt. That difference can be too low, because the tokenizer may
+// merge tokens that the model produced one by one, so it counts at least those that are known to have been generated.
+func (s *Session) continueCounted(output prefill, atLeast int) ([]byte, error) {
+	p := &s.probe
+	tokens, thought := max(p.continued-p.original, atLeast), 0
+	if !output.isEmpty() && p.continued <= p.original || s.limit > 0 && tokens >= s.limit {
+		return nil, s.refuse(ReasonCount)
 	}
-	s.overlap, a.repeated = s.overlap[n:], n
-	return s.overlap == "" || a.finish == "" && a.other == ""
+	if p.stage == probeThoughtless {
+		thought = p.continued - p.reply.tokens
+	} else if !output.answers {
+		thought = tokens
+	}
+	s.repeats = false
+	return s.proceed(output, tokens, thought), nil
+}
+
+// skipOverlap removes the output that the client already has from a continuation's
+// chunk. It reports false if the continuation departs from that output.
+func (s *Session) skipOverlap(a decodedEvent) (_ portion, ok bool) {
+	in, v := a.portion, &s.overlap
+	if in.thought, ok = v.skipThought(in.thought); !ok {
+		return in, false
+	}
+	if in.text, ok = v.skipText(in.text); !ok {
+		return in, false
+	}
+	if a.other == ReasonTools {
+		return in, v.allowsCall()
+	}
+	return in, v.settled() || a.finish == "" && a.other == ""
 }

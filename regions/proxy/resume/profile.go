@@ -59,6 +59,12 @@ func OpenAI() Profile { return Profile{Name: openai, dialect: &dialects[2]} }
 // Chat returns the profile of /v1/chat/completions.
 func Chat() Profile { return Profile{Name: openai, dialect: &dialects[3]} }
 
+// Messages returns the profile of /v1/messages.
+func Messages() Profile { return Profile{Name: openai, dialect: &dialects[5]} }
+
+// Responses returns the profile of /v1/responses.
+func Responses() Profile { return Profile{Name: openai, dialect: &dialects[6]} }
+
 // CancelsByRequest reports whether the backend lets a client cancel a request by sending another.
 // See [IsCancellation].
 func (p Profile) CancelsByRequest() bool { return p.Name == trtllm || p.Name == llmapi }
@@ -93,13 +99,21 @@ type dialect struct {
 	chat bool
 	// stepwise means that the backend sends one event per token.
 	stepwise bool
+	// blocks is set for an API whose stream consists of blocks. The names of event fields are then unused.
+	blocks blockAPI
 }
+
+// probed reports whether events lack token counts, so that probes must measure the output.
+func (d *dialect) probed() bool { return d != nil && (d.choices || d.blocks != nil) }
+
+// converses reports whether the prompt is a conversation, which a template renders.
+func (d *dialect) converses() bool { return d.chat || d.blocks != nil }
 
 // An input named "return_" plus a field name asks the backend to include that field in events.
 const returnPrefix = "return_"
 
-// dialects holds the field names of vllm, trtllm, completions, chat and
-// trtllm-llmapi, in that order.
+// dialects holds the field names of vllm, trtllm, completions, chat,
+// trtllm-llmapi, Messages and Responses, in that order.
 var dialects = [...]dialect{
 	{
 		prompt: "text_input", limit: "max_tokens", stream: "stream", stops: "stop", exclude: "exclude_input_in_output",
@@ -123,4 +137,6 @@ var dialects = [...]dialect{
 		exclude: "sampling_param_exclude_input_from_output", echoes: true, nested: "parameters", hasReturnInputs: true,
 		text: "text_output", finish: "finish_reason", unfinished: "None", stepwise: true,
 	},
+	{prompt: "messages", limit: "max_tokens", stream: "stream", stops: "stop_sequences", blocks: messagesAPI{}},
+	{prompt: "input", limit: "max_output_tokens", stream: "stream", stops: "stop", blocks: responsesAPI{}},
 }

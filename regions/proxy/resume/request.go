@@ -2,6 +2,7 @@ package resume
 
 import (
 	"bytes"
+	"strconv"
 	"unicode/utf8"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
@@ -38,6 +39,8 @@ type request struct {
 	hasOptions  bool     // the request has stream_options
 	greedy      bool     // the temperature is 0
 	streams     bool     // the client asked for a stream
+	stateful    bool     // the pod holds state for the request, or the body is unknown
+	endsOnText  bool     // the last token of a whole response may have text
 	stops       stops
 	prompt      []byte // raw JSON
 	whole       bool   // the assembled response starts with the prompt
@@ -53,6 +56,8 @@ func parseRequest(p Profile, unary bool, body []byte) *request {
 	}
 	r.stops.kept = p.dialect.kept
 	top, ok := parseObject(body)
+	r.stateful = !ok || !isUnset(top.value("previous_response_id")) || !isUnset(top.value("conversation")) || !isUnset(top.value("background"))
+	r.endsOnText = !ok || !isEmpty(top.value(p.dialect.stops)) || !isUnset(top.value("include_stop_str_in_output"))
 	if !ok {
 		r.refuse(ReasonBody, "", false)
 		return r
@@ -60,9 +65,11 @@ func parseRequest(p Profile, unary bool, body []byte) *request {
 	r.top = top
 	r.mayAsk, r.hasOptions = p.dialect.choices && len(top.members) > 0, top.value(streamOptions) != nil
 	r.timings = string(top.value(timingsPerToken)) == "true"
+	temperature, err := strconv.ParseFloat(string(top.value("temperature")), 64)
+	r.greedy = err == nil && temperature == 0
 	r.readLevels()
 	r.readAll()
-	r.wantsFinish = p.dialect.choices || p.dialect.hasReturnInputs && string(r.value(returnPrefix+p.dialect.finish)) == "true"
+	r.wantsFinish = p.dialect.probed() || p.dialect.hasReturnInputs && string(r.value(returnPrefix+p.dialect.finish)) == "true"
 	r.readPrompt()
 	r.readLimit()
 	r.readStops()
@@ -166,6 +173,14 @@ func (r *request) readOne(name string, raw []byte) {
 	if r.dialect.choices && r.readOpenAI(name, raw) {
 		return
 	}
+	if r.dialect.blocks != nil {
+		if why, known := r.dialect.blocks.judge(name, raw); known {
+			if why != "" {
+				r.refuse(why, name, false)
+			}
+			return
+		}
+	}
 	p, known := parameter(r.profile.Name, name)
 	switch {
 	case !known:
@@ -187,9 +202,17 @@ func (r *request) readOne(name string, raw []byte) {
 	}
 }
 
+// unless returns why, or "" if the parameter is harmless.
+func unless(harmless bool, why Reason) Reason {
+	if harmless {
+		return ""
+	}
+	return why
+}
+
 func (r *request) readPrompt() {
 	r.prompt = r.value(r.dialect.prompt)
-	if r.dialect.chat {
+	if r.dialect.converses() {
 		r.readMessages()
 	} else if _, ok := asString(r.prompt); !ok {
 		r.refuse(ReasonPrompt, "", false)
@@ -211,7 +234,7 @@ func (r *request) readLimit() {
 	}
 	if r.limits == nil {
 		r.limits = []string{r.dialect.limit}
-		if !r.dialect.choices { // for OpenAI, the default limit depends on the engine; see ServedBy
+		if !r.dialect.probed() { // for OpenAI, the default limit depends on the engine; see ServedBy
 			r.refuse(ReasonLimit, r.dialect.limit, true)
 		}
 	}
@@ -287,10 +310,10 @@ func (r *request) first() []byte {
 	return r.with(changes, nil)
 }
 
-// continued returns the body for the next pod. delivered is the text to append to the prompt, and
+// continued returns the body for the next pod. p is the output to append to the prompt, and
 // remaining is the new token limit, or 0 for none.
-func (r *request) continued(delivered []byte, remaining int, extra ...change) []byte {
-	changes := append(r.prefill(delivered), extra...)
+func (r *request) continued(p prefill, remaining int, extra ...change) []byte {
+	changes := append(r.prefill(p), extra...)
 	var sampling []change
 	for _, name := range r.limits {
 		limit := change{name, count(remaining)}

@@ -11,6 +11,9 @@
 // that is, the same model version and configuration. Tokenization at the point of interruption may
 // differ, so the continuation is valid but not necessarily identical.
 //
+// A chat's reasoning is continued like its text, if the engine can do that. With greedy sampling, output
+// that cannot go into a prompt is generated again and compared instead.
+//
 // To use a Session:
 //
 //   - Call [Open] and send Body to a pod.

@@ -2,12 +2,15 @@ package resume
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // maxFrame bounds the size of the event, without its text, that is kept as a
@@ -30,11 +33,17 @@ type Session struct {
 	pod      string // with Profile.Cumulative, the current pod's text so far
 	sent     int    // bytes of the current pod's text that were delivered
 
+	blocks     blocks
+	queue      queue
+	holdsCalls bool // see HoldCalls
+
 	probe     probe
-	supported bool   // ServedBy was called
-	overlap   string // text that the client has and that this pod must repeat first
-	uncounted bool   // an event carried an unknown number of tokens
-	counted   bool   // the final usage was seen
+	engine    Support
+	supported bool // ServedBy was called
+	overlap   overlap
+	repeats   bool // the current pod got the client's request, and repeats all output
+	uncounted bool // an event carried an unknown number of tokens
+	counted   bool // the final usage was seen
 
 	meter         meter.Meter // counts the tokens, starting again with each continuation of an OpenAI stream
 	shape         meter.Shape // see Expect
@@ -55,9 +64,11 @@ type Session struct {
 // must repeat.
 type kept struct {
 	id, created []byte
-	input       []byte // prompt token count
-	carried     int    // output tokens of earlier pods, which this pod counts as prompt
-	continued   bool   // an OpenAI stream was continued, so carried is valid
+	input       []byte       // prompt token count
+	carried     int          // output tokens of earlier pods, which this pod counts as prompt
+	thought     int          // those of them that are reasoning
+	continued   bool         // an OpenAI stream was continued, so carried is valid
+	before      usage.Tokens // the usage at the latest interruption
 }
 
 // Open parses the client's body, which it retains. It always returns a Session; one that cannot
@@ -78,10 +89,16 @@ func open(p Profile, l Limits, unary bool, body []byte) *Session {
 
 // Refusal returns why the response cannot be resumed, or "" if it currently can.
 func (s *Session) Refusal() Reason {
-	if s.reason == "" && s.uncounted {
+	switch {
+	case s.reason != "":
+		return s.reason
+	case s.uncounted:
 		return ReasonCount
+	case s.request.greedy:
+		return ""
+	default:
+		return s.obstacle()
 	}
-	return s.reason
 }
 
 // Detail returns the name of the parameter that prevents resumption. It is client input, so do
@@ -103,11 +120,12 @@ func (s *Session) Body() []byte { return s.request.first() }
 // The pod cannot detect that, so the caller must disconnect from it and call Finish.
 func (s *Session) Stopped() bool { return s.stopped }
 
-// Done reports whether the pod has sent OpenAI's end marker.
+// Done reports whether the pod has sent the last event of an OpenAI, Messages or Responses stream.
 func (s *Session) Done() bool { return s.done }
 
 // Event converts one complete event to output for the client: the same slice if nothing
-// changes, and nil once Stopped. An in-band error is returned as a *PodError. out is then the
+// changes, and nil once Stopped or if the event is withheld. The output may begin with events that
+// were withheld. An in-band error is returned as a *PodError. out is then the
 // event to relay if the stream is not resumed, or nil if Terminal should be sent. A
 // continuation that does not fit the delivered text yields a *RefusalError.
 func (s *Session) Event(event []byte) (out []byte, err error) {
@@ -124,11 +142,12 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 		s.dropFrame()
 	}
 	if s.Probing() {
-		return nil, s.probeEvent(e)
+		return nil, s.probeEvent(event, e)
 	}
 	if d != nil && d.choices && !s.done && bytes.Equal(e.Data, doneMark) {
-		s.done = true
-		return s.beforeDone(event), nil
+		out, err = s.releaseBefore(s.beforeDone(event))
+		s.done = err == nil
+		return out, err
 	}
 	if e.Silent || s.done {
 		return event, nil
@@ -136,53 +155,90 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	index := eventIndexes.Get().(*eventIndex)
 	defer eventIndexes.Put(index)
 	o, ok := indexObject(e.Data, index.top[:])
+	if d != nil && d.blocks != nil {
+		return s.blockEvent(event, e, o)
+	}
 	if !ok || e.Named {
 		s.disable(ReasonEvent)
 	}
 	if failed := podError(o); failed != nil {
+		s.queue = queue{}
 		return event, failed
 	}
+	var a decodedEvent
+	if ok && d != nil {
+		s.expectsDone = s.expectsDone || d.choices && o.value("choices") != nil
+		a, ok = d.readInto(o, index)
+	}
 	if !ok || d == nil {
-		s.meterEvent(o, outputSize(o))
-		return event, nil
+		if s.meterEvent(o, outputSize(o)); s.queue.calls {
+			return s.hold(event)
+		}
+		return s.convertUnknown(event, e, o), nil
 	}
-	s.expectsDone = s.expectsDone || d.choices && o.value("choices") != nil
-	a, ok := d.readInto(o, index)
-	if ok {
-		s.meterDecoded(o, &a)
-	}
+	s.meterDecoded(o, &a)
 	switch {
-	case s.hidesUsage && isEmpty(o.value("choices")) && !isEmpty(o.value("usage")):
-		if !ok {
-			s.meterEvent(o, 0)
-		}
-		return nil, nil
-	case !ok:
-		s.meterEvent(o, outputSize(o))
-		s.disable(ReasonEvent)
-		if hidden := s.appendHidden(nil, o, false); hidden != nil && e.To > 0 {
-			return replaceData(event, e, o.with(hidden...)), nil
-		}
-		return event, nil
 	case isAborted(a.finish) && (d.choices || s.reason == "" || len(s.strip) > 0):
-		return nil, errAborted
-	case s.resumes.Count() > 0 && !s.skipOverlap(&a):
-		return nil, s.refuse(ReasonSeam)
-	case a.other != "":
+		return nil, ErrAborted
+	case s.queue.calls, s.holdsCalls && a.other == ReasonTools:
+		return s.holdChunk(event, o, a)
+	}
+	return s.convert(event, e, o, a)
+}
+
+// isHiddenUsage reports whether an event is the chunk that [Session.HideUsage] withholds.
+func (s *Session) isHiddenUsage(o object) bool {
+	return s.hidesUsage && isEmpty(o.value("choices")) && !isEmpty(o.value("usage"))
+}
+
+// convertUnknown returns the client's output for an event that the dialect cannot decode.
+func (s *Session) convertUnknown(event []byte, e sse.Event, o object) []byte {
+	if s.isHiddenUsage(o) {
+		return nil
+	}
+	s.disable(ReasonEvent)
+	if hidden := s.appendHidden(nil, o, false); hidden != nil && e.To > 0 {
+		return replaceData(event, e, o.with(hidden...))
+	}
+	return event
+}
+
+// convert records a decoded event as delivered and returns the client's output for it.
+func (s *Session) convert(event []byte, e sse.Event, o object, a decodedEvent) ([]byte, error) {
+	if s.isHiddenUsage(o) {
+		return nil, nil
+	}
+	fresh, fits := a.portion, true
+	if s.resumes.Count() > 0 {
+		if fresh, fits = s.skipOverlap(a); !fits {
+			return nil, s.refuse(ReasonSeam)
+		}
+	}
+	if a.other != "" {
 		s.disable(a.other)
 	}
-	data := s.rewrite(o, a)
+	data := s.rewrite(o, a, fresh)
 	s.keepFrame(event, e, o, a)
-	s.counted = s.counted || s.finish != "" && !isEmpty(o.value("usage")) && (a.silent || !s.hidesRunning.usage || s.shape.Running == meter.RunningPeer)
-	switch {
-	case data == nil:
+	s.counted = s.counted || s.finish != "" && s.isFinalUsage(o, a)
+	if data == nil {
 		return nil, nil
-	case bytes.Equal(data, e.Data):
-		return event, nil
-	case e.To > 0:
-		return replaceData(event, e, data), nil
 	}
-	return sse.Append(nil, bytes.ReplaceAll(data, []byte("\n"), []byte(" "))), nil
+	return withData(event, e, data), nil
+}
+
+// withData returns an event with other data, or the same slice if the data is the same.
+func withData(event []byte, e sse.Event, data []byte) []byte {
+	switch {
+	case bytes.Equal(data, e.Data):
+		return event
+	case e.To > 0:
+		return replaceData(event, e, data)
+	}
+	data = bytes.ReplaceAll(data, []byte("\n"), []byte(" "))
+	if name := eventtype.Peek(event); e.Named && name != "" {
+		return sse.Append([]byte("event: "+name+"\n"), data)
+	}
+	return sse.Append(nil, data)
 }
 
 // replaceData returns a copy of an event with one data line, in which that line has other data.
@@ -193,32 +249,36 @@ func replaceData(event []byte, e sse.Event, data []byte) []byte {
 // Skip records that output bypassed Event, such as an oversized event. It disables resumption.
 func (s *Session) Skip() { s.disable(ReasonEvent) }
 
-// rewrite records a decoded event and returns its JSON for the client, or nil to send nothing.
-func (s *Session) rewrite(o object, a decodedEvent) []byte {
+// rewrite records a decoded event and returns its JSON for the client, or nil to send nothing. in is the
+// part of the event that is new to the client.
+func (s *Session) rewrite(o object, a decodedEvent, in portion) []byte {
 	inner, outer := make([]change, 0, 8), make([]change, 0, 8) // on the stack
 	if a.silent {                                              // an event without text, such as OpenAI's usage chunk
 		return o.with(s.matchFirstPod(o)...)
 	}
-	a.last = s.final
+	in.last = s.final
 	if s.kept.input == nil {
 		s.kept.input = bytes.Clone(a.input)
 	}
-	d, in := s.request.dialect, a.portion
+	d := s.request.dialect
 	switch {
 	case d.choices:
 		// OpenAI's events carry no token count. Count one token per event with text, as a lower
 		// bound until probes measure the text.
-		in.tokens, in.text, s.estimate = min(1, len(a.text)), a.text[a.repeated:], true
+		in.tokens, s.estimate = min(1, len(a.text)+len(a.thought)), true
 	case a.tokens < 0 && !d.stepwise:
 		s.uncounted = true
 	}
 	continues := d.choices && s.resumes.Count() > 0 && s.length > 0
 	text, stopped := s.add(s.delta(in))
-	if continues && text == "" && s.finish == "" && a.other == "" {
+	if continues && text == "" && in.thought == "" && s.finish == "" && a.other == "" {
 		return nil // drop a continuation's empty event, such as a second role chunk
 	}
 	if continues && !isEmpty(a.delta.value("role")) {
 		inner = append(inner, change{"role", nil})
+	}
+	if in.thought != a.thought {
+		inner = append(inner, a.replaceThought(in.thought)...)
 	}
 	if s.stopped = stopped; stopped && (a.finishes || d.choices) {
 		inner = append(inner, change{s.request.dialect.finish, appendQuoted(nil, finishStop)})
@@ -236,7 +296,7 @@ func (s *Session) rewrite(o object, a decodedEvent) []byte {
 	outer = s.appendStripped(append(outer, s.matchFirstPod(o)...))
 	outer = s.appendHidden(outer, o, a.finish != "")
 	data := s.request.dialect.join(o, a, inner, outer)
-	if !d.choices || text != "" {
+	if !d.choices || text != "" || in.thought != "" {
 		s.saveTemplate(data)
 	}
 	return data
@@ -304,26 +364,9 @@ func (s *Session) matchFirstPod(o object) []change {
 	}
 	list = append(list, change{"timings", nil}) // drop llama.cpp's timings, which cover only this pod
 	if usage, ok := parseObject(o.value("usage")); ok {
-		list = append(list, change{"usage", s.usage(usage)})
+		list = append(list, change{"usage", s.wholeUsage(usage, "prompt_tokens", "completion_tokens")})
 	}
 	return list
-}
-
-// usage rewrites the token usage that a continuation reports, so that it
-// describes the client's whole request.
-func (s *Session) usage(o object) []byte {
-	generated, ok := asCount(o.value("completion_tokens"))
-	if !ok {
-		return []byte("null")
-	}
-	prompt := s.probe.original
-	generated += s.kept.carried
-	changes := []change{{"prompt_tokens", count(prompt)}, {"completion_tokens", count(generated)}, {"total_tokens", count(prompt + generated)}}
-	details, _ := parseObject(o.value("prompt_tokens_details"))
-	if cached, _ := asCount(details.value("cached_tokens")); cached > prompt {
-		changes = append(changes, change{"prompt_tokens_details", details.with(change{"cached_tokens", count(prompt)})})
-	}
-	return o.with(changes...)
 }
 
 // saveTemplate saves the first event as the template for synthesized events.
@@ -333,7 +376,7 @@ func (s *Session) saveTemplate(data []byte) {
 	}
 	if o, ok := parseObject(data); ok {
 		if a, ok := s.request.dialect.read(o); ok {
-			empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}}
+			empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}, {reasoning, nil}, {reasoningContent, nil}}
 			s.template = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
 		}
 	}
@@ -351,12 +394,12 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 	if s.dropFrame(); s.done {
 		return nil, ErrComplete
 	}
-	ended := s.finish != ""
-	choices := s.request.dialect != nil && s.request.dialect.choices
-	if ended && s.lacksUsage() || !ended && (s.uncounted || choices && !s.supported) {
+	s.queue, s.blocks.pod = queue{}, podBlocks{}
+	ended, probed := s.finish != "", s.request.dialect.probed()
+	if ended && s.lacksUsage() || !ended && (s.uncounted || probed && !s.supported) {
 		return nil, s.refuse(ReasonCount)
 	}
-	if choices && s.request.dialect.chat && bytes.Contains(s.delivered, []byte("think>")) {
+	if probed && s.request.dialect.converses() && bytes.Contains(s.delivered, []byte("think>")) {
 		s.disable(ReasonReasoning) // a template would alter <think> blocks sent back as prompt
 	}
 	left, err := s.cut(now)
@@ -368,16 +411,13 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 		s.closing = s.closing || !ended && s.finish != ""
 		return nil, err
 	}
-	switch {
-	case choices && s.probe.original == 0:
-		return s.startProbe(probeOriginal), nil
-	case choices:
-		return s.startProbe(probeContinued), nil
+	if probed {
+		return s.continueOutput()
 	}
 	if s.request.profile.Cumulative {
 		s.prefix, s.pod, s.sent = string(s.delivered), "", 0
 	}
-	return s.request.continued(s.delivered, left), nil
+	return s.request.continued(prefill{text: s.delivered, answers: len(s.delivered) > 0}, left), nil
 }
 
 // Finish returns the final output of a stream that is complete or ended cleanly: withheld text,
@@ -419,6 +459,8 @@ func (s *Session) incomplete() bool {
 		return !s.probe.reply.ended && s.probe.reply.tokens == 0
 	case s.done:
 		return false
+	case d.blocks != nil:
+		return !s.blocks.untyped
 	case s.finish != "":
 		return s.lacksUsage()
 	case d.choices:
@@ -459,12 +501,19 @@ func (s *Session) ending(text string) []byte {
 // follows, since that would signal success. If a partial event bypassed the
 // session, the caller must send a blank line first.
 func (s *Session) Terminal(cause string) []byte {
-	const rest = `"code":"stream_interrupted","resumable":false}`
-	if d := s.request.dialect; d != nil && d.choices {
-		data := appendQuoted([]byte(`{"error":{"message":`), cause)
-		data = append(data, `,"type":"server_error","param":null,`...)
-		return sse.Append(nil, append(append(data, rest...), '}'))
+	switch d := s.request.dialect; {
+	case !d.probed():
+		return sse.Append(nil, fmt.Appendf(nil, `{"error":%s,`+interrupted+`}`, appendQuoted(nil, cause)))
+	case d.blocks != nil:
+		return namedEvent(d.blocks.failure(cause, s.blocks.sequence))
+	default:
+		return sse.Append(nil, fmt.Appendf(nil, `{"error":%s}`, openAIError(cause)))
 	}
-	data := append(appendQuoted([]byte(`{"error":`), cause), ',')
-	return sse.Append(nil, append(data, rest...))
+}
+
+// interrupted is the members that mark an error as the end of a stream that could not be resumed.
+const interrupted = `"code":"stream_interrupted","resumable":false`
+
+func openAIError(cause string) []byte {
+	return fmt.Appendf(nil, `{"message":%s,"type":"server_error","param":null,`+interrupted+`}`, appendQuoted(nil, cause))
 }

@@ -21,7 +21,38 @@ func (s *Session) Usage() usage.Tokens {
 		t.Input, t.Output = int64(s.probe.original), t.Output+int64(s.kept.carried)
 		t.Cached = min(t.Cached, t.Input)
 	}
+	before := s.kept.before
+	if s.repeats && !s.overlap.settled() && t.Output < before.Output {
+		return before
+	}
+	if s.blocks.spliced && s.request.dialect == Messages().dialect && before.Input > 0 { // as the client was told
+		t.Input, t.Cached = before.Input, before.Cached
+	}
 	return t
+}
+
+// wholeUsage rewrites the token usage that a continuation reports, so that it describes the client's whole request.
+// input and output are the names of its two counts.
+func (s *Session) wholeUsage(o object, input, output string) []byte {
+	generated, ok := asCount(o.value(output))
+	switch {
+	case !ok:
+		return []byte("null")
+	case !s.kept.continued:
+		return o.text
+	}
+	prompt := s.probe.original
+	generated += s.kept.carried
+	changes := []change{{input, count(prompt)}, {output, count(generated)}, {"total_tokens", count(prompt + generated)}}
+	details, _ := parseObject(o.value(input + "_details"))
+	if cached, _ := asCount(details.value("cached_tokens")); cached > prompt {
+		changes = append(changes, change{input + "_details", details.with(change{"cached_tokens", count(prompt)})})
+	}
+	details, _ = parseObject(o.value(output + "_details"))
+	if thought, ok := asCount(details.value("reasoning_tokens")); ok && s.kept.thought > 0 {
+		changes = append(changes, change{output + "_details", details.with(change{"reasoning_tokens", count(thought + s.kept.thought)})})
+	}
+	return o.with(changes...)
 }
 
 // Usage returns the tokens of the response so far; see [Session.Usage].
@@ -69,14 +100,34 @@ func (s *Session) meterDecoded(o object, a *decodedEvent) {
 			s.meter.Choice(index)
 		}
 	}
-	size := len(a.text)
+	size := len(a.text) + len(a.thought)
 	if a.other != "" {
 		size = max(1, meter.TextSize(a.delta.text))
-		if twice := a.delta.value("reasoning"); a.delta.value("reasoning_content") != nil { // vLLM sends both names
+		if twice := a.delta.value(reasoning); a.delta.value(reasoningContent) != nil { // vLLM sends both names
 			size = max(1, size-len(twice))
 		}
 	}
 	s.meterEvent(o, size)
+}
+
+// meterStep counts an event of the given type in a stream of blocks.
+func (s *Session) meterStep(kind, data []byte, st step) {
+	switch {
+	case st.text != "":
+		s.meter.Event(len(st.text))
+		return
+	case st.role == roleDetail:
+	case bytes.HasSuffix(kind, []byte(".delta")), string(kind) == "content_block_delta":
+		s.meter.Event(max(1, meter.TextSize(data)))
+	}
+	if bytes.Contains(data, []byte(`"usage"`)) || bytes.Contains(data, []byte(`"timings"`)) {
+		s.meter.Document(data)
+	}
+}
+
+// isFinalUsage reports whether a chunk that has or follows the finish reason has the usage that the client asked for.
+func (s *Session) isFinalUsage(o object, a decodedEvent) bool {
+	return !isEmpty(o.value("usage")) && (a.silent || !s.hidesRunning.usage || s.shape.Running == meter.RunningPeer)
 }
 
 // stepCounts returns the token counts in an event of Triton, or 0 for those that it lacks.

@@ -1,0 +1,71 @@
+package proxy
+
+import (
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// maxInspected is the size of the largest unstreamed response that is checked for an aborted generation.
+const maxInspected = 256 << 10
+
+// inspectedBody is a response body whose beginning has been read into a buffer. [exchange.sendInspected] sends that
+// beginning from there, and recycles the buffer.
+type inspectedBody struct {
+	io.ReadCloser
+	buf    []byte
+	unread []byte // part of buf
+}
+
+var inspectedBodies = sync.Pool{New: func() any { return new(inspectedBody) }}
+
+// Read reads the buffer, and then the rest of the body.
+func (b *inspectedBody) Read(p []byte) (int, error) {
+	if len(b.unread) == 0 {
+		return b.ReadCloser.Read(p)
+	}
+	n := copy(p, b.unread)
+	b.unread = b.unread[n:]
+	return n, nil
+}
+
+// sendInspected writes the buffered part of a response, if it has one, and leaves the rest in res.Body.
+func (x *exchange) sendInspected(res *http.Response) error {
+	b, ok := res.Body.(*inspectedBody)
+	if !ok {
+		return nil
+	}
+	for part := range slices.Chunk(b.unread, copySize) {
+		if _, err := x.w.Write(part); err != nil {
+			return err // the buffer is not reused, because an HTTP/2 server may still be reading it
+		}
+	}
+	res.Body, b.ReadCloser = b.ReadCloser, nil
+	inspectedBodies.Put(b)
+	return nil
+}
+
+// checkAborted returns an error if an unstreamed chat or completion has the finish reason "abort". vLLM sends
+// status 200 with it when it is put to sleep.
+func (a *attempt) checkAborted(res *http.Response) error {
+	path := a.x.in.URL.Path
+	if !a.repeatable || a.status != http.StatusOK || path != chatPath && path != completionsPath ||
+		res.ContentLength <= 0 || res.ContentLength > maxInspected {
+		return nil
+	}
+	b := inspectedBodies.Get().(*inspectedBody)
+	b.buf = slices.Grow(b.buf[:0], int(res.ContentLength))[:res.ContentLength]
+	n, err := io.ReadFull(res.Body, b.buf)
+	if err == nil && resume.Aborted(b.buf) {
+		inspectedBodies.Put(b)
+		_ = res.Body.Close()
+		a.erred = true
+		a.first.Store(0) // the client has none of it
+		return resume.ErrAborted
+	}
+	b.ReadCloser, b.unread, res.Body = res.Body, b.buf[:n], b
+	return nil
+}

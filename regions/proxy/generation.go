@@ -1,0 +1,66 @@
+package proxy
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// The paths of the OpenAI port whose streams can be resumed.
+const (
+	completionsPath = "/v1/completions"
+	chatPath        = "/v1/chat/completions"
+	messagesPath    = "/v1/messages"
+	responsesPath   = "/v1/responses"
+)
+
+// generations holds the API and the stream format of each of those paths.
+var generations = map[string]struct {
+	api     engine.API
+	profile resume.Profile
+}{
+	completionsPath: {engine.CompletionsAPI, resume.OpenAI()},
+	chatPath:        {engine.ChatAPI, resume.Chat()},
+	messagesPath:    {engine.MessagesAPI, resume.Messages()},
+	responsesPath:   {engine.ResponsesAPI, resume.Responses()},
+}
+
+// supportOf returns what the named engine can do to continue the request's response.
+func (x *exchange) supportOf(name string) resume.Support {
+	e, api := engine.Named(name), generations[x.in.URL.Path].api
+	declared := x.route.Profile.Name == resume.OpenAI().Name || api == engine.CompletionsAPI && x.route.Profile.Name != ""
+	continues := e.Resumes(api, declared)
+	repeats := !continues && api != engine.CompletionsAPI && e.Resumes(engine.ChatAPI, declared)
+	return resume.Support{
+		Continues: continues || repeats, Repeats: repeats, Reasoning: e.ContinuesReasoning,
+		Unlimited: e.Generation(api).Unlimited, HidesAborts: e.Generation(api).HidesAborts,
+	}
+}
+
+// toolCallsHeader is the request header that says how a stream delivers tool calls.
+const toolCallsHeader, wholeCalls, streamedCalls = "Rhumb-Tool-Calls", "whole", "stream"
+
+// checkToolCalls rejects an unknown value of toolCallsHeader.
+func checkToolCalls(h http.Header) error {
+	switch strings.ToLower(header.Get(h, toolCallsHeader)) {
+	case "", wholeCalls, streamedCalls:
+		return nil
+	default:
+		return &headerError{http.StatusBadRequest, "the " + toolCallsHeader + " header must be " + wholeCalls + " or " + streamedCalls}
+	}
+}
+
+// toolCalls returns how the request's tool calls are to be delivered, or "" if nobody has chosen.
+func (x *exchange) toolCalls() string {
+	return strings.ToLower(header.Get(x.in.Header, toolCallsHeader))
+}
+
+// shareToolCalls passes that choice on to a peer region, which can then generate a cut call again by itself.
+func (x *exchange) shareToolCalls(h http.Header) {
+	if choice := x.toolCalls(); choice != "" {
+		h.Set(toolCallsHeader, choice)
+	}
+}
