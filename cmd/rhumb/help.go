@@ -7,15 +7,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// helpGroups sorts the top-level commands in rhumb --help. The first title also heads the whole list.
+// helpGroups sorts the top-level commands in rhumb --help. Scripts find the lists by titles that end in "Commands:".
 var helpGroups = []struct{ title, commands string }{
-	{"Available Commands:\n\nOne machine", "serve keys usage status demo"},
-	{"Set up a fleet", "invite join run init check agent director"},
-	{"Steer traffic", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
-	{"Certificates and secrets", "keygen renew gossip"},
-	{"Clients", "connect"},
-	{"Rehearse and test", "drill pod wan"},
-	{"Other", "version"},
+	{"Basic Commands:", "serve keys usage status demo"},
+	{"Fleet Commands:", "invite join run init check agent director"},
+	{"Traffic Commands:", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
+	{"Certificate and Secret Commands:", "keygen renew gossip"},
+	{"Client Commands:", "connect"},
+	{"Testing Commands:", "drill pod wan"},
+	{"Other Available Commands:", "version"},
 }
 
 // examples holds the examples of the commands that do not set their own. A parent without one shows its subcommands' first.
