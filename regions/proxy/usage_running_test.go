@@ -162,3 +162,28 @@ func TestEstimatesCoverTheWholeRequest(t *testing.T) {
 		})
 	}
 }
+
+func TestFingerprintSurvivesAskingForUsage(t *testing.T) {
+	const (
+		fingerprint = `,"system_fingerprint":"vllm-1"}`
+		usageChunk  = `{"choices":[],"usage":{"prompt_tokens":3,"completion_tokens":1}`
+	)
+	stamped := strings.TrimSuffix(finishChunk, "}") + fingerprint
+	for name, c := range map[string]struct{ pod, want string }{
+		"in the usage chunk": {eventsOf(tokenChunk, finishChunk, usageChunk+fingerprint, "[DONE]"), eventsOf(tokenChunk, stamped, "[DONE]")},
+		"in every chunk":     {eventsOf(tokenChunk, stamped, usageChunk+fingerprint, "[DONE]"), eventsOf(tokenChunk, stamped, "[DONE]")},
+		"none":               {eventsOf(tokenChunk, finishChunk, usageChunk+"}", "[DONE]"), eventsOf(tokenChunk, finishChunk, "[DONE]")},
+		"no usage chunk":     {eventsOf(tokenChunk, finishChunk, "[DONE]"), eventsOf(tokenChunk, finishChunk, "[DONE]")},
+		"cut after the last": {eventsOf(tokenChunk, finishChunk), eventsOf(tokenChunk, finishChunk, "[DONE]")},
+	} {
+		g := newRecordingRig(t, engine.VLLM, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+			if respondWith(c.pod)(w, r); !strings.Contains(c.pod, "[DONE]") {
+				_ = http.NewResponseController(w).Flush()
+				panic(http.ErrAbortHandler)
+			}
+		}))
+		if _, got, err := g.post("/v1/chat/completions", `{"model":"llama","messages":[{"role":"user","content":"a"}],"stream":true}`); got != c.want {
+			t.Errorf("%s: got %q (%v), want %q", name, got, err, c.want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -26,6 +27,7 @@ type Events struct {
 	body       []byte // request for the current pod
 	asking     []byte // body with the option that asks for token counts; nil if it is not added
 	hidesNull  bool   // "usage": null is removed from events
+	last       lastChunk
 	split      *sse.Splitter
 	errorEvent []byte // the pod's error event
 	preamble   []byte // events that wait for the first output
@@ -189,7 +191,7 @@ func (e *Events) hearPiece(h Heard, piece []byte, last bool) Heard {
 		h.Cut = err
 		return h
 	}
-	e.torn, h.Output, h.Out = !last, true, append(h.Out, out...)
+	e.torn, h.Output, h.Out = !last, true, slices.Concat(h.Out, e.last.release(), out)
 	return h
 }
 
@@ -219,7 +221,7 @@ func (e *Events) hearEvent(h Heard, event []byte) Heard {
 			h.Out = e.appendEvent(h.Out, one)
 		}
 	} else {
-		h.Out = e.appendEvent(h.Out, out)
+		h.Out = e.appendEvent(h.Out, e.last.pass(event, out))
 	}
 	if e.session.Stopped() {
 		return e.finish(h)
@@ -252,6 +254,7 @@ func (e *Events) Over(http.Header) (h Heard) {
 
 // finish ends an answer that is complete, or that its pod ended cleanly.
 func (e *Events) finish(h Heard) Heard {
+	h.Out = append(h.Out, e.last.release()...)
 	last, err := e.session.Finish()
 	if err != nil && !e.failed {
 		if h.Cut = err; e.session.Stopped() {
@@ -275,17 +278,17 @@ func (e *Events) Continue(now time.Time) ([]byte, error) {
 	body, err := e.session.Continue(now)
 	if errors.Is(err, resume.ErrComplete) {
 		last, _ := e.session.Finish() // cannot fail for a complete response
-		return last, err
+		return append(e.last.release(), last...), err
 	}
 	if err == nil {
 		e.body = body
 	}
-	return nil, err
+	return e.last.release(), err
 }
 
 // Interrupt implements Narrator.
 func (e *Events) Interrupt(cause string) (out []byte) {
-	if e.torn {
+	if out = e.last.release(); e.torn {
 		out = []byte("\n\n") // terminate a partly sent event
 	}
 	if len(e.errorEvent) > 0 {

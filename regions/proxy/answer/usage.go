@@ -35,6 +35,9 @@ func (e *Events) AskUsage(r UsageRequest) bool {
 	}
 	e.hidesNull = e.asking != nil && r.AddsNull
 	e.session.HideUsage(e.asking != nil || lacks && r.Peer)
+	if e.last.unfinished = 0; e.asking != nil && r.Shape.Running == meter.RunningUsage {
+		e.last.unfinished = r.Shape.Choices()
+	}
 	if e.opaque != nil {
 		r.Shape.Running = meter.NotRunning
 	}
