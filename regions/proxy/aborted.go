@@ -13,11 +13,12 @@ import (
 const maxInspected = 256 << 10
 
 // inspectedBody is a response body whose beginning has been read into a buffer. [exchange.sendInspected] sends that
-// beginning from there, and recycles the buffer.
+// beginning from there.
 type inspectedBody struct {
 	io.ReadCloser
 	buf    []byte
 	unread []byte // part of buf
+	sent   bool   // the buffer can be recycled
 }
 
 var inspectedBodies = sync.Pool{New: func() any { return new(inspectedBody) }}
@@ -32,6 +33,16 @@ func (b *inspectedBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// Close closes the response. The body must not be used again.
+func (b *inspectedBody) Close() error {
+	err := b.ReadCloser.Close()
+	if b.sent {
+		*b = inspectedBody{buf: b.buf}
+		inspectedBodies.Put(b)
+	}
+	return err
+}
+
 // sendInspected writes the buffered part of a response, if it has one, and leaves the rest in res.Body.
 func (x *exchange) sendInspected(res *http.Response) error {
 	b, ok := res.Body.(*inspectedBody)
@@ -43,8 +54,7 @@ func (x *exchange) sendInspected(res *http.Response) error {
 			return err // the buffer is not reused, because an HTTP/2 server may still be reading it
 		}
 	}
-	res.Body, b.ReadCloser = b.ReadCloser, nil
-	inspectedBodies.Put(b)
+	b.unread, b.sent = nil, true
 	return nil
 }
 

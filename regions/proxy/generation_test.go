@@ -234,8 +234,11 @@ func TestWithheldCallIsBilledIfTheClientLeaves(t *testing.T) {
 		_, _ = io.WriteString(w, strings.Join(call[:10], ""))
 		for r.Context().Err() == nil { // the first comment that arrives alone brings the client its headers
 			_ = http.NewResponseController(w).Flush()
-			time.Sleep(time.Millisecond)
-			_, _ = io.WriteString(w, ":\n\n")
+			select {
+			case <-time.After(time.Millisecond):
+				_, _ = io.WriteString(w, ":\n\n")
+			case <-r.Context().Done():
+			}
 		}
 	}))
 	res, err := g.client.Do(newRequest(t, http.MethodPost, g.url+messagesURL, strings.NewReader(scriptedRequest(messagesURL, "")), "Rhumb-Tool-Calls", "whole"))
@@ -350,6 +353,16 @@ func TestAbortedResponseOfVLLM(t *testing.T) {
 		_, text := newVLLMRig(t, nil, pod.serve).chat(responsesURL, scriptedRequest(responsesURL, `"seed":1,`+c.members))
 		if got, err := assemble(text); err != nil || got.Interrupted != c.interrupted {
 			t.Errorf("%+v: got %+v, %v", c, got, err)
+		}
+	}
+	// Its other sign is a call that ends inside a string.
+	s := scripted{engine: engine.VLLM, path: responsesURL}
+	for end, interrupted := range map[string]bool{``: true, ` \\\"`: true, ` five\"`: false} {
+		body := strings.ReplaceAll(s.whole(), ` five\"}`, end)
+		pod := recording{http.StatusOK, "text/event-stream", body}
+		_, text := newVLLMRig(t, nil, pod.serve).chat(responsesURL, scriptedRequest(responsesURL, ""))
+		if got, err := assemble(text); err != nil || got.Interrupted != interrupted {
+			t.Errorf("with the end %s: got %+v, %v", end, got, err)
 		}
 	}
 }

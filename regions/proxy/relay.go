@@ -15,7 +15,7 @@ import (
 // relay sends a response to the client. If its body fails, relay aborts the response by panicking with
 // [http.ErrAbortHandler].
 func (x *exchange) relay(res *http.Response) {
-	defer func() { _ = res.Body.Close() }() // sendInspected replaces the body
+	defer res.Body.Close()
 	announced := 0
 	if _, streams := res.Body.(*stream); !x.beat.sentHead() {
 		announced = x.writeHead(res)

@@ -25,8 +25,9 @@ type blockAPI interface {
 	extend(o object, b *block, text string) change
 	// closing returns the data of the events that close a block with all its text. It may update the block's item.
 	closing(b *block, status string) [][]byte
-	// ending returns the changes that make a continuation's summary or last event describe the whole response.
-	ending(s *Session, o object) []change
+	// ending returns the changes that make a continuation's summary or last event describe the whole response,
+	// or false if it cannot read the event.
+	ending(s *Session, o object) ([]change, bool)
 	// failure returns the data of an error event.
 	failure(cause string, sequence int) []byte
 }
@@ -127,15 +128,11 @@ func (s *Session) blockEvent(event []byte, e sse.Event, o object) ([]byte, error
 	if !final && (q.calls || s.defers(st)) {
 		return s.hold(event)
 	}
-	out, err := s.release()
-	if err != nil {
-		return nil, err
+	if !s.Withholds() {
+		return s.convertStep(event, e, o, st)
 	}
-	converted, err := s.convertStep(event, e, o, st)
-	if out == nil || err != nil {
-		return converted, err
-	}
-	return append(out, converted...), nil
+	q.events = append(q.events, event)
+	return s.release()
 }
 
 // defers reports whether an event waits for the next output.
@@ -160,11 +157,8 @@ func (s *Session) aborts(st step, o object) bool {
 		pod.deltas++
 	case st.role == roleSummary:
 		pod.aborted = st.aborted
-	case st.role == roleEnd && s.engine.HidesAborts && !r.endsOnText && isCompleted(o):
-		// The token that ends a response has no delta, so a whole response has more tokens than deltas.
-		if reported := s.meter.Reported(); reported.Input > 0 && reported.Output <= int64(pod.deltas) && (s.limit == 0 || s.tokens < s.limit) {
-			return true
-		}
+	case st.role == roleEnd && s.engine.HidesAborts && !r.endsOnText && (s.limit == 0 || s.tokens < s.limit):
+		pod.aborted = looksAborted(o, pod.deltas)
 	}
 	return st.role == roleEnd && (st.aborted || pod.aborted)
 }
@@ -210,7 +204,8 @@ func (s *Session) relayError(event []byte, e sse.Event, o object, failed *PodErr
 		changes = append(changes, change{sequenceNumber, count(next)})
 	}
 	if s.blocks.spliced {
-		changes = append(changes, d.blocks.ending(s, o)...)
+		whole, _ := d.blocks.ending(s, o) // only some errors have a response
+		changes = append(changes, whole...)
 	}
 	return append(out, withData(event, e, o.with(changes...))...)
 }

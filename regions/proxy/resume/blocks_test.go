@@ -125,6 +125,24 @@ func TestRepeatedOutputMustMatch(t *testing.T) {
 	}
 }
 
+func TestUnreadableEndOfAContinuationIsRefused(t *testing.T) {
+	c := blockStreams[1]
+	last := len(c.events) - 1
+	for name, events := range map[string][]string{
+		"not an object": append(c.events[:last:last], `[]`),
+		"duplicate key": append(c.events[:last:last], `{"type":"response.completed","response":{"id":"a","id":"b"}}`),
+		"open item":     append(c.events[:last-1:last-1], c.events[last]),
+	} {
+		s := resume.Open(c.profile, resume.DefaultLimits(), []byte(c.request))
+		s.ServedBy(resume.Support{Continues: true, Repeats: true})
+		_, _ = hearAll(s, c.events[:textDelta+1]...)
+		_, _ = s.Continue(time.Time{})
+		if _, err := hearAll(s, events...); err == nil || s.Done() {
+			t.Errorf("%s: the response looks complete", name)
+		}
+	}
+}
+
 func TestStopStringThatMaySpanABlockIsRefused(t *testing.T) {
 	c := blockStreams[0]
 	s := resume.Open(c.profile, resume.DefaultLimits(), []byte(strings.Replace(c.request, `"temperature":0`, `"stop_sequences":["words"]`, 1)))

@@ -119,16 +119,16 @@ func (messagesAPI) closing(b *block, _ string) [][]byte {
 }
 
 // ending leaves out the input tokens, which the client has from the first pod's message_start.
-func (messagesAPI) ending(s *Session, o object) []change {
+func (messagesAPI) ending(s *Session, o object) ([]change, bool) {
 	usage, ok := parseObject(o.value("usage"))
 	if !ok {
-		return nil
+		return nil, o.value("usage") == nil
 	}
 	generated, _ := asCount(usage.value("output_tokens"))
 	return []change{{"usage", usage.with(
 		change{"output_tokens", count(generated + s.kept.carried)},
 		change{"input_tokens", nil}, change{"cache_read_input_tokens", nil}, change{"cache_creation_input_tokens", nil},
-	)}}
+	)}}, true
 }
 
 func (messagesAPI) failure(cause string, _ int) []byte {

@@ -3,8 +3,12 @@ package resume
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 )
 
 // responsesAPI is OpenAI's Responses API. Its blocks are the items of the response's output.
@@ -114,10 +118,33 @@ func (st *step) readItem(raw []byte) {
 	}
 }
 
-// isCompleted reports whether an event has a response with the status "completed".
-func isCompleted(o object) bool {
-	response, _ := parseObject(o.value("response"))
-	return string(response.value("status")) == `"completed"`
+// looksAborted reports whether an event has a response that claims to be completed, but cannot be whole. deltas is the
+// number of its events with text or reasoning. The token that ends a response has no delta, so a whole response has
+// more tokens than that.
+func looksAborted(o object, deltas int) bool {
+	var response struct {
+		Status string `json:"status"`
+		Output []struct {
+			Arguments string `json:"arguments"`
+		} `json:"output"`
+		Usage struct {
+			Input  int `json:"input_tokens"`
+			Output int `json:"output_tokens"`
+		} `json:"usage"`
+	}
+	if json.Unmarshal(o.value("response"), &response) != nil || response.Status != "completed" {
+		return false
+	}
+	items := response.Output
+	return response.Usage.Input > 0 && response.Usage.Output <= deltas || len(items) > 0 && endsInString(items[len(items)-1].Arguments)
+}
+
+// endsInString reports whether text is JSON that is valid up to its end, which is inside a string.
+func endsInString(text string) bool {
+	ends := func(text string) bool {
+		return errors.Is(json.NewDecoder(strings.NewReader(text)).Decode(new(json.RawMessage)), io.ErrUnexpectedEOF)
+	}
+	return ends(text) && ends(text+"nx") // these letters are valid only in a string, also after a backslash
 }
 
 // identity returns the members of an event's response that a continuation would have other values for.
@@ -151,10 +178,10 @@ func (responsesAPI) closing(b *block, status string) [][]byte {
 	}
 }
 
-func (responsesAPI) ending(s *Session, o object) []change {
+func (responsesAPI) ending(s *Session, o object) ([]change, bool) {
 	response, ok := parseObject(o.value("response"))
 	if !ok {
-		return nil
+		return nil, false
 	}
 	var items [][]byte
 	for _, b := range s.blocks.list {
@@ -166,7 +193,7 @@ func (responsesAPI) ending(s *Session, o object) []change {
 	if usage, ok := parseObject(response.value("usage")); ok {
 		changes = append(changes, change{"usage", s.wholeUsage(usage, "input_tokens", "output_tokens")})
 	}
-	return []change{{"response", response.with(changes...)}}
+	return []change{{"response", response.with(changes...)}}, true
 }
 
 // failure adds an "error" member, which the API's error event lacks, because OpenAI's SDKs raise an exception only

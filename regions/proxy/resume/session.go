@@ -208,8 +208,9 @@ func (s *Session) convert(event []byte, e sse.Event, o object, a decodedEvent) (
 	if s.isHiddenUsage(o) {
 		return nil, nil
 	}
-	fresh, fits := a.portion, true
+	fresh := a.portion
 	if s.resumes.Count() > 0 {
+		var fits bool
 		if fresh, fits = s.skipOverlap(a); !fits {
 			return nil, s.refuse(ReasonSeam)
 		}

@@ -29,6 +29,9 @@ func (s *Session) inherit() bool {
 
 // splice returns the client's output for an event of a continuation.
 func (s *Session) splice(event []byte, e sse.Event, o object, st step) (out []byte, err error) {
+	if o.text == nil {
+		return nil, s.refuse(ReasonEvent)
+	}
 	t, api := &s.blocks, s.request.dialect.blocks
 	b := t.find(st)
 	if st.role == roleOpen || st.role == roleDelta && b == nil {
@@ -84,7 +87,10 @@ func (s *Session) splice(event []byte, e sse.Event, o object, st step) (out []by
 			return nil, s.refuse(ReasonSeam)
 		}
 		out, b = s.closeInherited(true), nil
-		changes = api.ending(s, o)
+		var ok bool
+		if changes, ok = api.ending(s, o); !ok || slices.ContainsFunc(t.list, func(b *block) bool { return !b.closed }) {
+			return nil, s.refuse(ReasonEvent)
+		}
 		s.noteOutput(st)
 	case rolePing, roleOther:
 		s.noteOutput(st)
