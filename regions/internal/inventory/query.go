@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
@@ -123,7 +124,7 @@ func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.M
 	switch status := statusOf(err); {
 	case status != 0 && status < 500, status == http.StatusNotImplemented:
 		return 0, err // the model does not generate text, or the server limits its rate
-	case status == http.StatusServiceUnavailable, status == statusOverloaded:
+	case status == http.StatusServiceUnavailable, status == engine.StatusOverloaded:
 		return 0, err // the server is full; if it is down, its health checks tell
 	case sight == regions.SawTimeout && s.server.Engine.LoadsOnDemand:
 		return 0, err

@@ -212,14 +212,11 @@ func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) 
 
 // healthOf is sightOf for a health check. A pod that is too loaded for the check has said nothing about its health.
 func healthOf(err error) regions.Sight {
-	if status := statusOf(err); status == http.StatusTooManyRequests || status == statusOverloaded {
+	if status := statusOf(err); status == http.StatusTooManyRequests || status == engine.StatusOverloaded {
 		return 0
 	}
 	return sightOf(err)
 }
-
-// statusOverloaded is the status with which NVIDIA Dynamo and Anthropic's API shed load.
-const statusOverloaded = 529
 
 // reach is [Inventory.Dial] with the timeout for the first connection of a round, so that a lost host is detected
 // sooner than a slow server.
