@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -153,95 +152,6 @@ func (s *overrideResult) String() string {
 		fmt.Fprintf(&b, "\nbut it has no effect: %s, since %s, %s (%s)", s.Lost.To.String(), s.Lost.To.At.Time().Local().Format(timeLayout), s.Lost.To.By(), s.Lost.Why)
 	}
 	return b.String()
-}
-
-func newDrain() *cobra.Command {
-	var over time.Duration
-	cmd, op := newOverrideCommand("drain REGION", "Stop routing new clients to a region",
-		`Stop routing new clients to a region. Running requests finish, and clients with
-cached DNS answers are still served. --over reduces traffic gradually. --wait
-blocks until the region is idle, or fails after --timeout; the region stays
-drained either way.`, cobra.ExactArgs(1), func(args []string) (override.Override, error) {
-			return ofRegion(override.Override{Do: override.Drain, Over: over})(args)
-		})
-	op.addCreateFlags(cmd)
-	cmd.Flags().DurationVar(&over, "over", 0, "reduce traffic to zero over this `duration`, such as 10m")
-	wait := cmd.Flags().Bool("wait", false, "wait until the region is idle")
-	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "maximum `time` for --wait")
-	submit := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := submit(cmd, args); err != nil || !*wait {
-			return err
-		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
-		defer cancel()
-		return withClient(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-			return awaitEmpty(ctx, cmd, c, args[0])
-		})(cmd, args)
-	}
-	return cmd
-}
-
-func newUndrain() *cobra.Command {
-	cmd, _ := newOverrideCommand("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
-		ofRegion(override.Override{Do: override.Drain, Lifts: true}))
-	return cmd
-}
-
-// drainPollInterval is how often rhumb drain --wait checks the region's load. It matches the interval at
-// which regions publish their status.
-const drainPollInterval = 500 * time.Millisecond
-
-// awaitEmpty waits until a drained region has no requests and DNS answers from before the drain
-// have expired. It fails if the drain is removed.
-func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, region string) error {
-	plan, err := c.Plan(ctx)
-	if err != nil {
-		return err
-	}
-	expired := time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
-	progress := newBar(cmd.ErrOrStderr())
-	defer progress.clear()
-	tick := time.NewTicker(drainPollInterval)
-	defer tick.Stop()
-	var pollErr error // error of the last completed poll
-	left, ends := 0, ""
-	for {
-		var active override.Standing
-		status, err := fetchRegion(ctx, c, region)
-		if err == nil {
-			left, _ = regionLoad(status)
-			ends = drainEstimate(status, time.Now())
-			err = c.Get(ctx, overridesPath, &active)
-		}
-		if ramp := active.Weighed(regions.ID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // a gradual drain (--over) is still in progress
-			expired = time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
-		} else if err == nil && active.Drained(regions.ID(region)) == nil {
-			return fmt.Errorf("%s is no longer drained: the drain was removed before the region was empty", region)
-		}
-		if err == nil && left == 0 && time.Now().After(expired) {
-			return nil
-		}
-		if ctx.Err() == nil {
-			pollErr = err
-		}
-		more := ""
-		if time.Now().Before(expired) {
-			more = ", new ones may arrive until " + expired.Format(time.TimeOnly)
-		}
-		progress.setLine(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			if pollErr != nil {
-				return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, pollErr)
-			}
-			if left == 0 {
-				return fmt.Errorf("%s is drained and idle, but clients with cached DNS answers may arrive until %s", region, expired.Format(time.TimeOnly))
-			}
-			return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
-		}
-	}
 }
 
 // ofRegion returns a parser that sets o.Region from the first argument.

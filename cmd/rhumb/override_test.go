@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -150,7 +151,7 @@ func TestAwaitEmpty(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = awaitEmpty(t.Context(), &cobra.Command{}, director, "eu-west")
+			err = awaitEmpty(t.Context(), &cobra.Command{}, director, "eu-west", false)
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
@@ -181,8 +182,40 @@ func TestAwaitEmptyEstimate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = awaitEmpty(ctx, &cobra.Command{}, director, "eu-west")
+	err = awaitEmpty(ctx, &cobra.Command{}, director, "eu-west", false)
 	if err == nil || !strings.Contains(err.Error(), "3 requests left; expected to finish at about ") {
 		t.Error(err)
+	}
+}
+
+func TestDrainWithADeadlineReportsWhatStayed(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	polls := 0
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer := `{"ttl_ms":0}`
+		switch r.URL.Path {
+		case "/api/v1/regions":
+			if polls++; polls == 2 {
+				cancel() // the deadline
+				<-r.Context().Done()
+			}
+			answer = `[{"id":"eu-west","models":[{"in_flight":2,"spillover":[{"region":"us-east","in_flight":5}]}]}]`
+		case overridesPath:
+			answer = `{"holds":[{"do":"drain","region":"eu-west","owner":"operator"}]}`
+		}
+		_, _ = fmt.Fprint(w, answer)
+	}))
+	defer srv.Close()
+	director, err := adminclient.New(adminclient.Options{Address: strings.TrimPrefix(srv.URL, "http://")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var notes strings.Builder
+	cmd := &cobra.Command{}
+	cmd.SetErr(&notes)
+	err = awaitEmpty(ctx, cmd, director, "eu-west", true)
+	if !errors.Is(err, errStranded) || !strings.Contains(err.Error(), "2 requests could not move") || !strings.Contains(notes.String(), "5 requests run in other regions") {
+		t.Errorf("got %v and %q", err, &notes)
 	}
 }

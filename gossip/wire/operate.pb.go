@@ -39,7 +39,8 @@ type Override struct {
 	At            uint64                 `protobuf:"varint,8,opt,name=at,proto3" json:"at,omitempty"`
 	Seen          uint64                 `protobuf:"varint,9,opt,name=seen,proto3" json:"seen,omitempty"`
 	Expires       uint64                 `protobuf:"varint,10,opt,name=expires,proto3" json:"expires,omitempty"`
-	Over          uint64                 `protobuf:"varint,11,opt,name=over,proto3" json:"over,omitempty"` // drain ramp duration in microseconds
+	Over          uint64                 `protobuf:"varint,11,opt,name=over,proto3" json:"over,omitempty"`     // drain ramp duration in microseconds
+	Within        uint64                 `protobuf:"varint,12,opt,name=within,proto3" json:"within,omitempty"` // microseconds after which a drain moves streams
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,6 +148,13 @@ func (x *Override) GetExpires() uint64 {
 func (x *Override) GetOver() uint64 {
 	if x != nil {
 		return x.Over
+	}
+	return 0
+}
+
+func (x *Override) GetWithin() uint64 {
+	if x != nil {
+		return x.Within
 	}
 	return 0
 }
@@ -803,7 +811,7 @@ var File_operate_proto protoreflect.FileDescriptor
 
 const file_operate_proto_rawDesc = "" +
 	"\n" +
-	"\roperate.proto\x12\x0frhumb.gossip.v1\"\xfa\x01\n" +
+	"\roperate.proto\x12\x0frhumb.gossip.v1\"\x92\x02\n" +
 	"\bOverride\x12\x0e\n" +
 	"\x02do\x18\x01 \x01(\tR\x02do\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12\x18\n" +
@@ -816,7 +824,8 @@ const file_operate_proto_rawDesc = "" +
 	"\x04seen\x18\t \x01(\x04R\x04seen\x12\x18\n" +
 	"\aexpires\x18\n" +
 	" \x01(\x04R\aexpires\x12\x12\n" +
-	"\x04over\x18\v \x01(\x04R\x04over\"\x80\x03\n" +
+	"\x04over\x18\v \x01(\x04R\x04over\x12\x16\n" +
+	"\x06within\x18\f \x01(\x04R\x06within\"\x80\x03\n" +
 	"\aControl\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\x04R\x04plan\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x16\n" +

@@ -21,6 +21,7 @@ func EncodeOverride(o *override.Override) (*Body, error) {
 	m := &Override{
 		Do: string(o.Do), Region: string(o.Region), Model: string(o.Model), Weight: uint32(o.Weight), Lifts: o.Lifts,
 		Reason: o.Reason, At: uint64(o.At), Seen: uint64(o.Seen), Over: uint64(o.Over.Microseconds()),
+		Within: uint64(o.Within.Microseconds()),
 	}
 	if o.Clients.IsValid() {
 		m.Clients = o.Clients.String()
@@ -53,10 +54,10 @@ func DecodeOverride(body *Body) (*override.Override, error) {
 		}
 	}
 	o.At, o.Seen = override.Stamp(m.GetAt()), override.Stamp(m.GetSeen())
-	if m.GetOver() > uint64(override.Longest.Microseconds()) {
-		return nil, fmt.Errorf("decode override: ramp of %d µs is too long; at most %v is allowed",
-			m.GetOver(), override.Longest)
+	if longest := max(m.GetOver(), m.GetWithin()); longest > uint64(override.Longest.Microseconds()) {
+		return nil, fmt.Errorf("decode override: ramp or deadline of %d µs is too long; at most %v is allowed", longest, override.Longest)
 	}
+	o.Within = time.Duration(m.GetWithin()) * time.Microsecond
 	o.Over = time.Duration(m.GetOver()) * time.Microsecond
 	if m.GetExpires() != 0 {
 		o.Expires = time.UnixMicro(int64(m.GetExpires())).UTC()

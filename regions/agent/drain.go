@@ -11,6 +11,16 @@ type drain struct {
 	Draining bool      `json:"draining"`
 	Reason   string    `json:"reason,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
+	// EmptyBy is when the region's pods should have no streams left, or zero if they may finish.
+	EmptyBy time.Time `json:"empty_by,omitzero"`
+}
+
+// emptyBy returns the deadline of an operator's drain, or the zero time.
+func (a *Agent) emptyBy() time.Time {
+	if d := a.drainOverride.Load(); d != nil {
+		return d.EmptyBy
+	}
+	return time.Time{}
 }
 
 // drains reports whether the region is drained or the agent is shutting down.
@@ -36,7 +46,7 @@ func (a *Agent) applyDrainOverride(now time.Time) {
 		a.drainOverride.Store(nil)
 		a.log.Info("drain state changed", "from", true, "to", a.drain.Load().Draining, "reason", "the drain override expired or was removed")
 	case o != nil && (was == nil || !was.Since.Equal(o.At.Time())):
-		a.drainOverride.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time()})
+		a.drainOverride.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time(), EmptyBy: o.Deadline()})
 		a.log.Info("drain state changed", "from", was != nil, "to", true, "reason", o.By())
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // checkSuspicions sends the canaries that the pool asks for when requests fail or stall, and moves requests off
-// stalled pods, until ctx is canceled.
+// stalled and leaving pods, until ctx is canceled.
 func (a *Agent) checkSuspicions(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -30,6 +30,7 @@ func (a *Agent) checkSuspicions(ctx context.Context) error {
 			running.Go(func() { a.sendCanary(ctx, c) })
 		}
 		a.proxy.MoveStalled()
+		a.proxy.MoveLeaving(a.emptyBy())
 	}
 }
 

@@ -78,6 +78,9 @@ type Override struct {
 	Weight  regions.Permille  `json:"weight_permille,omitempty"` // for the Weight action; otherwise 0
 	// Over is the duration over which a drain ramps new clients down to zero.
 	Over time.Duration `json:"over,omitzero"`
+	// Within is the time after which a drain wants the region's pods to be idle. Agents move streams to other regions
+	// by then. Zero lets them finish.
+	Within time.Duration `json:"within,omitzero"`
 	// Lifts marks this record as a removal (a tombstone). It has no effect of its own, and only
 	// cancels the overrides on its subject whose timestamps are no later than Seen.
 	Lifts bool `json:"lifts,omitempty"`
@@ -163,7 +166,18 @@ func (o *Override) String() string {
 	if o.Over > 0 {
 		s += " over " + o.Over.String()
 	}
+	if o.Within > 0 {
+		s += " within " + o.Within.String()
+	}
 	return s
+}
+
+// Deadline returns when a drain's Within is over, or the zero time if it has none.
+func (o *Override) Deadline() time.Time {
+	if o.Within == 0 {
+		return time.Time{}
+	}
+	return o.At.Time().Add(o.Within)
 }
 
 // ramp returns the region's remaining weight during a gradual drain, or 0 once
@@ -189,6 +203,8 @@ func (o *Override) Validate() error {
 		return fmt.Errorf("invalid weight %g%%: use 0%% to 99%%, or 100%% to remove the override", float64(o.Weight)/10)
 	case o.Over != 0 && (o.Do != Drain || o.Lifts || o.Over < 0 || o.Over > Longest):
 		return fmt.Errorf("invalid ramp duration %v: it must be 0 to 31 days, and only a new drain can have one", o.Over)
+	case o.Within != 0 && (o.Do != Drain || o.Lifts || o.Within <= o.Over || o.Within > Longest):
+		return fmt.Errorf("invalid deadline %v: it must come after the ramp and within 31 days, and only a new drain can have one", o.Within)
 	case !o.Lifts && o.Reason == "":
 		return errors.New("an override needs a reason, so that other operators know when to remove it")
 	case len(o.Reason) > MaxReason:

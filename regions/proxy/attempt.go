@@ -51,6 +51,8 @@ type attempt struct {
 	paid, events atomic.Bool
 	hold         atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
 	stalled      atomic.Bool  // the attempt was canceled because its pod has stalled
+	// moves asks the stream to leave its pod. stranded means that the attempt was reported for having stayed.
+	moves, stranded atomic.Bool
 
 	offer atomic.Pointer[offer.Offer] // of a region that has made one
 

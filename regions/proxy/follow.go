@@ -20,11 +20,11 @@ func (s *stream) follow() bool {
 	// bringing memory back into the CPU's cache.
 	events, _ := s.Answer.(*answer.Events)
 	beat, watchdog, limit, read := &s.x.beat, body.a.watchdog, s.x.limits.Token, new(0)
-	progress := body.a.dest.Pod.Progress()
+	progress, moves := body.a.dest.Pod.Progress(), &body.a.moves
 	s.buf = nil
 	body.await()
 	last, err := chunks.Follow(func(p []byte) bool {
-		if events != nil {
+		if events != nil && !moves.Load() {
 			if out, rest := events.Repeat(p); len(out) > 0 {
 				watchdog.Pause()
 				progress.Mark()

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -36,6 +37,19 @@ func (f *inFlight) end(a *attempt) {
 	defer f.mu.Unlock()
 	s := a.podModel()
 	delete(f.at[s], a)
+}
+
+// list returns the running attempts of each pod and model that has any.
+func (f *inFlight) list() map[regions.Seat][]*attempt {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	running := map[regions.Seat][]*attempt{}
+	for at, attempts := range f.at {
+		if len(attempts) > 0 {
+			running[at] = slices.Collect(maps.Keys(attempts))
+		}
+	}
+	return running
 }
 
 // PodOut records whether a pod is out of rotation for a model. Requests that

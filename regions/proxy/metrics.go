@@ -23,6 +23,7 @@ type metrics struct {
 	replays  *prometheus.CounterVec   // model
 	spilled  *prometheus.CounterVec   // model, direction
 	resumes  *prometheus.CounterVec   // model, result
+	moves    *prometheus.CounterVec   // model, result
 	errors   *prometheus.CounterVec   // model
 
 	streamTTFT *prometheus.HistogramVec // model
@@ -93,6 +94,10 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m.resumes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_resumes_total",
 		Help: "Streams whose pod failed, by result: resumed, or the reason they were not.",
+	}, []string{"model", "result"})
+	m.moves = factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "rhumb_proxy_moves_total",
+		Help: "Requests on pods that were about to be stopped, by result: moved, or why they were still there at the deadline.",
 	}, []string{"model", "result"})
 	m.errors = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_told_errors_total",

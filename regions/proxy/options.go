@@ -97,6 +97,9 @@ type Limits struct {
 	// Rest is how long an interrupted response waits for a pod that can resume
 	// it, if no region has one.
 	Rest time.Duration
+	// PodGrace is how long a pod keeps running after it has begun to drain. Streams move to other pods shortly before
+	// that time is over. Zero means that it is not known, and streams move only once the pod is lost.
+	PodGrace time.Duration
 	// KeepAlive is how long an accepted event stream may be silent before the client gets a comment. Zero means never.
 	KeepAlive time.Duration
 	// Total is the maximum duration of a request. Zero means no limit.

@@ -5,7 +5,7 @@
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
 //   - retry.go: the retry loop. The rules and budgets are in package budget.
-//   - stall.go: moving requests off a pod that has stopped generating.
+//   - stall.go, move.go: moving requests off a pod that has stopped generating, or is about to be stopped.
 //   - destination.go: queueing for a pod, or spilling over by one hop.
 //   - fleet.go: running beside a client, with whole regions as the destinations.
 //   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
@@ -55,15 +55,21 @@ const (
 // Proxy forwards requests to the pods of one region. It is safe for concurrent
 // use.
 type Proxy struct {
-	opts        Options
-	limits      atomic.Pointer[Limits]
-	routes      atomic.Pointer[map[regions.ModelName]Route]
-	links       *link.Links
-	admission   *admit.Admission
-	budgets     budget.Models
-	inFlight    inFlight
-	spilledIn   place.Guests // counts requests from other regions that run on local pods
-	places      place.Places
+	opts      Options
+	limits    atomic.Pointer[Limits]
+	routes    atomic.Pointer[map[regions.ModelName]Route]
+	links     *link.Links
+	admission *admit.Admission
+	budgets   budget.Models
+	inFlight  inFlight
+	spilledIn place.Guests // counts requests from other regions that run on local pods
+	places    place.Places
+	// emptying means that requests prefer other regions. The next two fields belong to MoveLeaving: since when they do,
+	// and when each draining pod was first seen.
+	emptying      atomic.Bool
+	emptyingSince time.Time
+	notices       map[regions.Seat]time.Time
+
 	idleStreams idleStreams
 	owners      *ownerTable
 	rejecters   *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
@@ -83,7 +89,8 @@ func New(o Options) *Proxy {
 		metrics:   newMetrics(o.Registry),
 	}
 	p.rejecters, _ = lru.New[regions.Seat, time.Time](maxRejecters) // fails only for a size below 1
-	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn}
+	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
+	p.notices = map[regions.Seat]time.Time{}
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
 	return p

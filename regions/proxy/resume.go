@@ -42,6 +42,9 @@ func (s *stream) resumeOrFail() {
 			s.endWithError(cut, refused)
 			return
 		}
+		if !a.settled && errors.Is(s.cut, errMoved) {
+			s.leavePod()
+		}
 		if !a.settled {
 			a.bodyErr = s.cut
 			_ = s.from.Close()
@@ -154,6 +157,8 @@ func interruptionMessage(cut error) string {
 		return bad.Error()
 	case errors.Is(cut, errStalled), errors.Is(cut, errFirstByteTimeout):
 		return "no token from the pod for too long"
+	case errors.Is(cut, errMoved):
+		return "the pod is being stopped, and the stream could not be continued on another"
 	case errors.Is(cut, errTotal):
 		return "the request took too long"
 	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errShuttingDown), errors.As(cut, new(unservedError)):

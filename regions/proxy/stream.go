@@ -283,6 +283,9 @@ func (s *stream) hear(p []byte, err error) {
 		a.bodyErr = io.EOF // the response is complete, even if the pod is still generating
 	}
 	s.resumable.Store(!s.x.route.NoResume && s.Refusal() == "")
+	if h.Output && a.moves.Load() && s.movesNow() {
+		s.cut = errMoved
+	}
 }
 
 // complete reports whether the client has received the last event. A connection that breaks after

@@ -240,6 +240,7 @@ func (c *checker) limits(l Limits) {
 	between(c, "agent.limits.write_timeout", l.WriteTimeout, time.Second, 24*time.Hour)
 	between(c, "agent.limits.idle_timeout", l.IdleTimeout, time.Second, time.Hour)
 	between(c, "agent.limits.stream_idle_timeout", l.StreamIdleTimeout, time.Second, 24*time.Hour)
+	between(c, "agent.limits.pod_grace", l.PodGrace, 0, 24*time.Hour)
 	between(c, "agent.limits.resume_wait", l.ResumeWait, 0, time.Hour)
 	if l.StreamKeepAlive != 0 {
 		between(c, "agent.limits.stream_keep_alive", l.StreamKeepAlive, 100*time.Millisecond, time.Hour)

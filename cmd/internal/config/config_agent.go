@@ -202,6 +202,8 @@ type Limits struct {
 	StreamIdleTimeout time.Duration `mapstructure:"stream_idle_timeout" default:"600s" reload:"live"`
 	// Time to wait for a pod that can resume a stream.
 	ResumeWait time.Duration `mapstructure:"resume_wait" default:"5s" reload:"live"`
+	// Time for which a terminating pod keeps running. Streams move off it just before; 0s waits until it is gone.
+	PodGrace time.Duration `mapstructure:"pod_grace" default:"0s" reload:"live"`
 	// Silence on an accepted event stream after which the client gets a comment; 0s for none.
 	StreamKeepAlive time.Duration `mapstructure:"stream_keep_alive" default:"15s" reload:"live"`
 	// Time for running requests to finish at shutdown.

@@ -68,7 +68,7 @@ func TestRequestsSurviveTheLossOfTheirRegionAndAllDirectors(t *testing.T) {
 				g.Errorf("stream %d paused for %v, want at most %v", i, r.pause, pause)
 			}
 		})
-		time.Sleep(10 * time.Second) // the route has expired
+		<-time.After(10 * time.Second) // the route has expired
 		if r := g.generate("any", "llama", "later"); r.text != wholeText("llama", "later") || r.took > (tokens+1)*tokenGap {
 			g.Errorf("a later request took %v and got %q", r.took, r.body)
 		}
@@ -244,7 +244,7 @@ func (g *rig) scripted(id string, serve http.HandlerFunc) (*listener, *atomic.In
 
 func respondAfter(wait time.Duration, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		time.Sleep(wait)
+		<-time.After(wait)
 		fmt.Fprint(w, body)
 	}
 }
@@ -280,7 +280,7 @@ func TestConversationStaysInItsRegion(t *testing.T) {
 		a.kill()
 		first := g.post("any", "/v1/responses", `{"model":"llama"}`)
 		a.dead.Store(false)
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		next := g.post("any", "/v1/responses", `{"model":"llama","previous_response_id":"resp_b"}`)
 		other := g.post("any", "/v1/responses", `{"model":"llama"}`)
 		if got := first.body + next.body + other.body; got != `{"id":"resp_b"}{"id":"resp_b"}{"id":"resp_a"}` {

@@ -51,7 +51,7 @@ type site struct {
 func withRig(t *testing.T, f func(g *rig)) {
 	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // for connections to time out
+		t.Cleanup(func() { <-time.After(time.Minute) }) // for connections to time out
 		g := &rig{T: t, network: &network{listeners: map[string]*listener{}}, keys: map[string]string{}}
 		pepper := make([]byte, keyring.HashSize)
 		var keys []keyring.Key
@@ -139,7 +139,7 @@ func (g *rig) region(id string, edits ...func(*tritontest.Options, *agent.Option
 // connect starts the director and the proxy.
 func (g *rig) connect() {
 	g.Helper()
-	time.Sleep(3 * time.Second) // for the agents to identify their pods
+	<-time.After(3 * time.Second) // for the agents to identify their pods
 	g.director = g.serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"ttl": 5, "endpoints": g.endpoints})
 	}))

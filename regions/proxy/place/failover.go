@@ -38,15 +38,16 @@ func (s *Search) mayLeave() bool {
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
 const lastChance = time.Second
 
-// divert tries to lease a peer region instead of a local pod that is likely to fail the request. If the peers are
+// divert tries to lease a peer region instead of a local pod that is likely to fail the request, or to be stopped. If the peers are
 // full, the request waits for them only while no local pod works at all. decided is false if the search should go
 // on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	judge, ok := s.Places.Pool.(healthJudge)
-	if !ok || !s.mayLeave() || !s.leaves && !judge.Diverts(now, s.Request.Model) {
+	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
+	if !ok || !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
 		return admit.Pass, false
 	}
-	waits := s.deadline.Sub(now) > lastChance && !judge.Working(now, s.Request.Model)
+	waits := !emptying && s.deadline.Sub(now) > lastChance && !judge.Working(now, s.Request.Model)
 	if (waits || s.spills < spillTries) && s.spill(now, true) {
 		return admit.Done, true
 	}

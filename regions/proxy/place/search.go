@@ -3,6 +3,7 @@ package place
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -18,6 +19,8 @@ type Places struct {
 	Spill Spiller
 	// Guests tracks the requests that other regions have spilled over to this one.
 	Guests *Guests
+	// Emptying, while true, makes requests prefer other regions. It may be nil.
+	Emptying *atomic.Bool
 }
 
 const (

@@ -1,0 +1,153 @@
+package proxy
+
+import (
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+// A planned move is a resume that the proxy causes, before a pod is stopped. The stream interrupts itself between two
+// events, at a point from which it can be continued.
+
+// errMoved interrupts a stream that is to move.
+var errMoved = errors.New("the stream was moved off a pod that is being stopped")
+
+// MoveLeaving moves streams off pods that are about to be stopped: those whose Limits.PodGrace is running out and,
+// unless emptyBy is zero, all that run here at that time. From then on, new requests prefer other regions too.
+// Requests that are still there at the deadline are logged and counted. Call it every [pool.CanariesEvery], from one
+// goroutine.
+func (p *Proxy) MoveLeaving(emptyBy time.Time) {
+	now, grace := p.opts.Now(), p.limits.Load().PodGrace
+	emptying := !emptyBy.IsZero() && emptyBy.Sub(now) <= place.MovesBegin
+	if !emptying {
+		p.emptyingSince = time.Time{}
+	} else if p.emptyingSince.IsZero() {
+		p.emptyingSince = now
+	}
+	p.emptying.Store(emptying)
+	if !emptying && grace == 0 {
+		return
+	}
+	running := p.inFlight.list()
+	maps.DeleteFunc(p.notices, func(at regions.Seat, _ time.Time) bool { return running[at] == nil })
+	var claimed []*pool.Lease
+	for at, attempts := range running {
+		deadline := emptyBy
+		if !emptying {
+			deadline = p.stopsAt(now, at, attempts[0], grace)
+		}
+		if !deadline.IsZero() {
+			claimed = append(claimed, p.moveOff(now, deadline, attempts, emptying)...)
+		}
+	}
+	for _, lease := range claimed {
+		lease.Done(now, regions.Outcome{End: regions.EndNotStarted})
+	}
+}
+
+// stopsAt returns when the pod of an attempt will be stopped, or the zero time if it has had no notice.
+func (p *Proxy) stopsAt(now time.Time, at regions.Seat, a *attempt, grace time.Duration) time.Time {
+	if a.dest.Pod.Verdict(now).State != regions.PodDraining {
+		delete(p.notices, at)
+		return time.Time{}
+	}
+	if p.notices[at].IsZero() {
+		p.notices[at] = now
+	}
+	return p.notices[at].Add(grace)
+}
+
+// moveOff asks the streams of one pod that are due to move. It returns the slots that it has found for them, which are
+// held so that no slot is counted twice.
+func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying bool) (claimed []*pool.Lease) {
+	var able []*attempt
+	for _, a := range attempts {
+		why := a.obstacle(emptying)
+		if why == "" && !a.moves.Load() {
+			able = append(able, a)
+		}
+		if !now.Before(deadline) && !a.x.req.Aside && !a.stranded.Swap(true) {
+			p.reportStranded(a, why)
+		}
+	}
+	due := place.MovesDue(now, deadline, pool.CanariesEvery, len(able))
+	for _, a := range able {
+		if due == 0 {
+			break
+		}
+		var lease *pool.Lease
+		if !emptying {
+			lease, _ = p.opts.Pool.Claim(now, a.continuation())
+		}
+		if lease != nil {
+			claimed = append(claimed, lease)
+		}
+		// Without a free slot the stream stays, because waiting for one could fail it early. A region that is
+		// being emptied takes a stream back if its peers are full.
+		if lease != nil || (emptying || !a.hasOtherPod()) && a.hasDestination(now, true, false) {
+			a.moves.Store(true)
+			due--
+		}
+	}
+	return claimed
+}
+
+// obstacle returns why the attempt cannot move, or "" if it can once it has a destination.
+func (a *attempt) obstacle(emptying bool) string {
+	switch {
+	case a.bound:
+		return "stateful"
+	case !a.events.Load():
+		return "not-streaming"
+	case !a.resumes():
+		return "not-resumable"
+	case emptying && a.x.req.From != "":
+		return "spilled-in"
+	case emptying && a.begun.After(a.x.proxy.emptyingSince): // no other region would take it
+		return "no-destination"
+	default:
+		return ""
+	}
+}
+
+// continuation describes the request that would resume the attempt, from fields that never change.
+func (a *attempt) continuation() regions.Request {
+	req := &a.x.req
+	return regions.Request{Model: req.Model, Frontend: req.Frontend, Version: req.Version, Pods: a.allowed, Same: a.fingerprint()}
+}
+
+func (a *attempt) hasOtherPod() bool {
+	return a.x.proxy.opts.Pool.HasOther(a.continuation(), a.dest.PodID())
+}
+
+// reportStranded records a request that still runs on a pod at its deadline.
+func (p *Proxy) reportStranded(a *attempt, why string) {
+	switch {
+	case why != "":
+	case a.moves.Load(): // it is finishing, or waits for its next token
+		why = "pending"
+	default:
+		why = "no-destination"
+	}
+	p.metrics.moves.WithLabelValues(string(a.x.req.Model), why).Inc()
+	p.log.Warn("request could not move before its deadline", "model", a.x.req.Model, "at", a.dest.String(), "request_id", a.x.account.ID, "why", why)
+}
+
+// movesNow reports whether a stream that was asked to move can be interrupted at this point.
+func (s *stream) movesNow() bool {
+	end, knows := s.Answer.(interface{ Finishing() bool })
+	return s.cut == nil && s.end == nil && s.resumable.Load() && !(knows && end.Finishing())
+}
+
+// leavePod ends the current attempt of a stream that moves, without blaming its pod.
+func (s *stream) leavePod() {
+	a := s.x.current
+	_ = s.from.Close()
+	a.settle(regions.EndClientGone)
+	s.x.end = regions.EndPodLost
+	s.x.proxy.metrics.moves.WithLabelValues(string(s.x.req.Model), "moved").Inc()
+}
