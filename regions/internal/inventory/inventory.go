@@ -127,19 +127,14 @@ func (v *Inventory) Server(id regions.PodID) Server {
 }
 
 // Pod returns a pod as it was discovered, or the zero Pod.
-func (v *Inventory) Pod(id regions.PodID) regions.Pod {
-	_, s := v.find(id)
-	return s.pod
-}
+func (v *Inventory) Pod(id regions.PodID) regions.Pod { return v.find(id).pod }
 
-// find returns a pod's entry, or nil, and a copy of its state.
-func (v *Inventory) find(id regions.PodID) (*entry, state) {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if e := v.byID[id]; e != nil {
-		return e, e.state
+// find returns a copy of a pod's state, or the zero state.
+func (v *Inventory) find(id regions.PodID) state {
+	if e := v.entry(id); e != nil {
+		return v.snapshot(e)
 	}
-	return nil, state{}
+	return state{}
 }
 
 // entry returns a pod's entry, or nil.

@@ -3,15 +3,12 @@ package inventory
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"sync"
 	"time"
-
-	"golang.org/x/net/http2"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -21,13 +18,8 @@ import (
 // connections stay open while the pod passes its checks. Only a success counts on such a connection. After anything
 // else, the caller asks again on a new one.
 
-const (
-	// maxKeptBytes bounds what one exchange on a kept connection reads.
-	maxKeptBytes = 1 << 20
-
-	// maxFrameSize is HTTP/2's default limit.
-	maxFrameSize = 16 << 10
-)
+// maxKeptBytes bounds what one exchange on a kept connection reads.
+const maxKeptBytes = 1 << 20
 
 // keptConns holds a pod's idle connections, by port.
 type keptConns struct {
@@ -140,35 +132,4 @@ func (v *Inventory) getKept(ctx context.Context, s *state, path string) (status 
 		return 0, nil
 	}
 	return status, body
-}
-
-var errGoingAway = errors.New("the server is closing the connection")
-
-// exchangeSettings has an HTTP/2 server acknowledge empty settings (RFC 9113, section 6.5.3). A ping would be simpler,
-// but gRPC servers close a connection for too many.
-func exchangeSettings(w io.Writer, r *bufio.Reader, isNew bool) (reusable bool, err error) {
-	request := emptySettings
-	if isNew {
-		request = http2.ClientPreface + emptySettings
-	}
-	_, err = io.WriteString(w, request)
-	framer := http2.NewFramer(w, r)
-	framer.SetMaxReadFrameSize(maxFrameSize)
-	for acknowledged := false; err == nil && (!acknowledged || r.Buffered() > 0); {
-		var frame http2.Frame
-		frame, err = framer.ReadFrame()
-		switch frame := frame.(type) {
-		case *http2.SettingsFrame:
-			if frame.IsAck() {
-				acknowledged = true
-			} else {
-				err = framer.WriteSettingsAck()
-			}
-		case *http2.PingFrame:
-			err = framer.WritePing(true, frame.Data)
-		case *http2.GoAwayFrame:
-			err = errGoingAway
-		}
-	}
-	return true, err
 }

@@ -1,8 +1,6 @@
 package inventory
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -122,17 +120,4 @@ func TestKeptConnectionHidesNoFailure(t *testing.T) {
 		ports[secondary].Close()
 		f.wantProbe(t, "closed", regions.SawRefused)
 	}
-}
-
-func FuzzExchangeSettings(f *testing.F) {
-	const ack, goAway = "\x00\x00\x00\x04\x01\x00\x00\x00\x00", "\x00\x00\x08\x07\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
-	f.Add([]byte(emptySettings + ack))
-	f.Add([]byte(ack + goAway))
-	f.Add([]byte("HTTP/1.1 400 Bad Request\r\n\r\n"))
-	f.Fuzz(func(t *testing.T, response []byte) {
-		_, err := exchangeSettings(io.Discard, bufio.NewReader(bytes.NewReader(response)), true)
-		if err == nil && (!bytes.Contains(response, []byte(ack[:4])) || string(response) == ack+goAway) {
-			t.Errorf("%q passes", response)
-		}
-	})
 }

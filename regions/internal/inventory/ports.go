@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -10,10 +11,9 @@ import (
 	"net/netip"
 	"time"
 
-	"golang.org/x/net/http2"
-
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -105,7 +105,10 @@ func (v *Inventory) reopen(ctx context.Context, e *entry) {
 // frontend returns one while any model on the pod is loading.
 func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
 	if f == regions.GRPC {
-		if v.onKept(ctx, s, f, exchangeSettings) {
+		settings := func(w io.Writer, r *bufio.Reader, isNew bool) (bool, error) {
+			return true, unary.ExchangeSettings(w, r, isNew)
+		}
+		if v.onKept(ctx, s, f, settings) {
 			return nil
 		}
 		return v.pingGRPC(ctx, s.pod.GRPC)
@@ -121,9 +124,6 @@ func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) erro
 	return err
 }
 
-// emptySettings is an HTTP/2 frame.
-const emptySettings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-
 // pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4). Unlike an
 // RPC, this works even if Triton restricts access to its APIs.
 func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
@@ -134,14 +134,14 @@ func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	var header [len(emptySettings)]byte
-	if _, err = io.WriteString(conn, http2.ClientPreface+emptySettings); err == nil {
+	var header [len(unary.EmptySettings)]byte
+	if _, err = io.WriteString(conn, unary.Preface+unary.EmptySettings); err == nil {
 		_, err = io.ReadFull(conn, header[:])
 	}
 	if err != nil {
 		return &requestError{transportSight(ctx, err, regions.SawClosed), err}
 	}
-	if header[frameType] != emptySettings[frameType] {
+	if header[frameType] != unary.EmptySettings[frameType] {
 		return fmt.Errorf("%s does not speak HTTP/2", at)
 	}
 	return nil

@@ -111,7 +111,7 @@ func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model r
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary].
 func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
-	_, s := v.find(pod.ID)
+	s := v.find(pod.ID)
 	if pod.HTTP.IsValid() {
 		sight, _, err := v.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
 		return sight, err
