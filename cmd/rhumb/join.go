@@ -8,10 +8,9 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
 
-	"github.com/miekg/dns"
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -105,15 +104,14 @@ func loadMember(dir string) map[string]*config.Config {
 // nameServerAddresses returns the addresses on which a director must listen if a local resolver, such as
 // systemd-resolved, has port 53 of a loopback address. Otherwise it returns nil, which means all.
 func nameServerAddresses() []netip.Addr {
-	resolvers, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	if err != nil || !slices.ContainsFunc(resolvers.Servers, func(server string) bool {
-		a, _ := netip.ParseAddr(server)
-		return a.IsLoopback()
-	}) {
-		return nil
+	resolvConf, _ := os.ReadFile("/etc/resolv.conf") // without the file, no local resolver is known
+	if localResolver.Match(resolvConf) {
+		return interfaceAddresses()
 	}
-	return interfaceAddresses()
+	return nil
 }
+
+var localResolver = regexp.MustCompile(`(?m)^nameserver\s+(127\.|::1\s)`)
 
 // joined is the output of rhumb join.
 type joined struct {

@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -143,7 +144,7 @@ func (m *Manager) step(ctx context.Context, via Presenter) (wait time.Duration, 
 	if names := *m.names.Load(); m.isDue(ctx, names) {
 		// This check costs the authority nothing, so it can be repeated often.
 		if err := via.PresentChallenges(ctx, nil); err != nil {
-			return directorsRetry, errors.Join(errNoDirectors, err)
+			return directorsRetry, fmt.Errorf("%w: %w", errNoDirectors, err)
 		}
 		if err := m.renew(ctx, names, via); err != nil {
 			m.failures++

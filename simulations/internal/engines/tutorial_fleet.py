@@ -1,0 +1,205 @@
+"""Runs docs/tutorial-fleet.md on three machines, then follows the fleet through renewals and the loss of a machine.
+
+It first moves into network and mount namespaces of its own. That network is the machines' whole internet: it routes
+between them, and has a client, unbound as the resolver and pebble as the certificate authority.
+"""
+
+import functools
+import json
+import os
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+import openai
+
+from fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
+from pages import Step, Terminal, read_steps
+
+PAGE = ROOT / "docs/tutorial-fleet.md"
+MOST_COMMANDS = 9
+ZONE = "inference.example.com"
+MACHINES = {"us-east": "192.0.2.10", "eu-west": "198.51.100.10", "tokyo": "203.0.113.10"}
+SERVICES = "192.0.2.53"  # the resolver and the authority
+CERTIFICATE_SECONDS = 90
+FAILOVER_SECONDS = 30
+
+T = TypeVar("T")
+
+
+def shell(command: str) -> None:
+    subprocess.check_call(["bash", "-ec", command])
+
+
+def eventually(fleet: Fleet, attempt: Callable[[], T], seconds: float = STARTUP_SECONDS) -> T:
+    deadline = time.monotonic() + seconds
+    while True:
+        fleet.check_running()
+        try:
+            return attempt()
+        except (Failure, OSError, openai.APIError) as error:
+            if time.monotonic() > deadline:
+                raise Failure(f"still failing after {seconds} s: {error}") from error
+        time.sleep(1)
+
+
+def build_network(fleet: Fleet) -> None:
+    (fleet.folder / "resolv.conf").write_text(f"nameserver {SERVICES}\n")
+    shell(f"""
+        mount -t tmpfs none /run
+        [[ -e /etc/resolv.conf ]] || install -D /dev/null "$(readlink -m /etc/resolv.conf)" # it was a link into /run
+        mount --bind {fleet.folder}/resolv.conf /etc/resolv.conf
+        ip address add {SERVICES}/32 dev lo
+        echo 1 >/proc/sys/net/ipv4/ip_forward""")
+    for name, address in MACHINES.items():
+        router = address.removesuffix("0")
+        shell(f"""
+            ip netns add {name}
+            ip link add {name} up type veth peer name eth0 netns {name}
+            ip address add {router}/28 dev {name}
+            ip -n {name} address add {address}/28 dev eth0
+            ip -n {name} link set lo up
+            ip -n {name} link set eth0 up
+            ip -n {name} route add default via {router}""")
+
+
+def start_authority(fleet: Fleet) -> Path:
+    """Starts pebble, and returns a file that stands for the system's list of trusted CAs."""
+    trusted, key = fleet.folder / "trusted.pem", fleet.folder / "pebble.key"
+    shell(f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -days 1 \
+        -addext subjectAltName=DNS:acme.example.com,IP:{SERVICES} -keyout {key} -out {trusted} 2>/dev/null""")
+    config = {
+        "listenAddress": f"{SERVICES}:443",
+        "managementListenAddress": f"{SERVICES}:15000",
+        "certificate": str(trusted),
+        "privateKey": str(key),
+        "profiles": {"default": {"description": "short", "validityPeriod": CERTIFICATE_SECONDS}},
+    }
+    (fleet.folder / "pebble.json").write_text(json.dumps({"pebble": config}))
+    # Without the reuse of authorizations, every renewal has to solve its challenges.
+    settings = ("env", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
+    fleet.start("pebble", *settings, TOOLS / "pebble/pebble", "-config", "pebble.json", "-dnsserver", f"{SERVICES}:53")
+    context = ssl.create_default_context(cafile=trusted)
+    url = f"https://{SERVICES}:15000/roots/0"
+    root = eventually(fleet, lambda: urllib.request.urlopen(url, context=context, timeout=10).read())
+    bundle = fleet.folder / "bundle.pem"
+    bundle.write_bytes(trusted.read_bytes() + root)
+    return bundle
+
+
+def start_resolver(fleet: Fleet, delegation: str) -> None:
+    """Starts unbound with a root zone that holds the parent's records."""
+    root = f". 60 IN SOA root. root. 1 60 60 60 60\n. 60 IN NS root.\nacme.example.com. 60 IN A {SERVICES}\n"
+    (fleet.folder / "root.zone").write_text(root + delegation)
+    (fleet.folder / "unbound.conf").write_text(f"""
+server:
+  interface: {SERVICES}
+  access-control: 0.0.0.0/0 allow
+  do-ip6: no
+  incoming-num-tcp: 100  # pebble opens three connections for each name
+  module-config: iterator
+  directory: "{fleet.folder}"
+  chroot: ""
+  username: ""
+  pidfile: ""
+  use-syslog: no
+auth-zone:
+  name: .
+  zonefile: root.zone
+  for-downstream: no
+""")
+    fleet.start("unbound", "unbound", "-d", "-c", "unbound.conf")
+
+
+def follow_page(fleet: Fleet, terminals: dict[str, Terminal]) -> None:
+    steps = read_steps(PAGE)
+    if len(steps) > MOST_COMMANDS:
+        raise Failure(f"the page has {len(steps)} commands, more than {MOST_COMMANDS}")
+    invitations = terminals["us-east"].run(steps[0])
+    start_resolver(fleet, (terminals["us-east"].home / "fleet/dns/delegation.zone").read_text())
+    for step in steps[1:]:
+        terminal = terminals[step.section.split()[-1]]
+        for inviter, code in re.findall(r"rhumb join (\S+/)(\S+)", invitations):
+            step.command = step.command.replace(inviter + "CODE", inviter + code)
+        if step.command == "rhumb status":
+            terminal.run(Step(step.section, step.command))  # it works at the first try, although regions are starting
+            eventually(fleet, functools.partial(terminal.run, step), 60)
+        else:
+            terminal.run(step)
+
+
+def stream(key: str, base: str = f"https://{ZONE}") -> str:
+    """Streams a chat on a new connection and without retries, and returns the address that served it."""
+    with openai.OpenAI(base_url=base + "/v1", api_key=key, max_retries=0, timeout=openai.Timeout(60, connect=3)) as sdk:
+        chunks = sdk.chat.completions.create(
+            model="smol", messages=[{"role": "user", "content": "Hello"}], max_tokens=4, stream=True
+        )
+        address: str = chunks.response.extensions["network_stream"].get_extra_info("server_addr")[0]
+        if not [chunk for chunk in chunks if chunk.choices and chunk.choices[0].finish_reason]:
+            raise Failure("the stream did not finish")
+    return address
+
+
+def serials(machines: list[str]) -> set[str]:
+    """Returns the serial numbers of the verified certificates of the machines' gateways and redirectors."""
+    found = set()
+    for name in machines:
+        for host, port in ((f"{name}.region.{ZONE}", 443), (f"route.{ZONE}", 8443)):
+            plain = socket.create_connection((MACHINES[name], port), timeout=10)
+            with ssl.create_default_context().wrap_socket(plain, server_hostname=host) as secure:
+                found.add(str((secure.getpeercert() or {})["serialNumber"]))
+    return found
+
+
+def stream_through_renewal(fleet: Fleet, key: str, machines: list[str]) -> None:
+    """Streams until every listener has a new certificate. A failed stream or an expired certificate raises an error."""
+    before, streams = serials(machines), 0
+    while serials(machines) & before:  # it ends at the latest when a certificate expires
+        fleet.check_running()
+        stream(key)
+        streams += 1
+        time.sleep(2)
+    print(f"all {len(before)} certificates were renewed, and {streams} of {streams} streams succeeded meanwhile")
+
+
+def main() -> None:
+    if sys.argv[1:] != ["isolated"]:
+        unshare = ["unshare", "--map-root-user", "--net", "--mount"]
+        os.execvp(unshare[0], [*unshare, sys.executable, __file__, "isolated"])
+    shell("ip link set lo up")
+    with open_fleet(ROOT / "bin/rhumb", "tutorial-fleet") as fleet:
+        build_network(fleet)
+        os.environ["SSL_CERT_FILE"] = bundle = str(start_authority(fleet))
+        os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        terminals = {}
+        for name in MACHINES:
+            inside = ("ip", "netns", "exec", name)
+            engine = (TOOLS / "llama-server/bin/llama-server", "--model", TOOLS / "model/smol.gguf", "--alias", "smol")
+            fleet.start(f"{name}-llama", *inside, *engine, "--port", "8080", "--threads", "1", "--metrics")
+            terminals[name] = Terminal(fleet, name, inside, {"SSL_CERT_FILE": bundle})
+        follow_page(fleet, terminals)
+
+        key = (terminals["us-east"].home / "fleet/keys/api.token").read_text().strip()
+        stream(key, f"https://route.{ZONE}:8443")
+        stream_through_renewal(fleet, key, list(MACHINES))
+
+        serving = stream(key)
+        lost = next(name for name, address in MACHINES.items() if address == serving)
+        shell(f"ip -n {lost} link set eth0 down")
+        fleet.kill(lost, f"{lost}-llama")
+        began = time.monotonic()
+        address = eventually(fleet, lambda: stream(key), FAILOVER_SECONDS)
+        print(f"{time.monotonic() - began:.1f} s after the loss of {lost}, which was serving, {address} took over")
+        stream_through_renewal(fleet, key, [name for name in MACHINES if name != lost])
+    print(f"ok: {len(read_steps(PAGE))} commands and no copied file")
+
+
+if __name__ == "__main__":
+    main()
