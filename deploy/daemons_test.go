@@ -60,7 +60,7 @@ func TestDaemons(t *testing.T) {
 		{"flags", checkFlags, []mutation{
 			{"agent.yaml", `"--config"`, `"--conf"`, "rhumb agent has no flag --conf"},
 			{"director.yaml", `"director", "--config"`, `"director", "--verbose", "--config"`, "rhumb director has no flag --verbose"},
-			{"director.yaml", `"director", "--config"`, `"run", "--config"`, "rhumb has no command run"},
+			{"director.yaml", `"director", "--config"`, `"direct", "--config"`, "rhumb has no command direct"},
 			{"README.md", "keygen gossip", "keygen gosip", "rhumb keygen has no command gosip"},
 			{"README.md", "eu-west --endpoint", "eu-west --endpoints", "rhumb keygen region has no flag --endpoints"},
 			{"check.yaml", "--key-file", "--key", "rhumb check regions has no flag --key"},
