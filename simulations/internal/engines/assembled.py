@@ -8,6 +8,7 @@ from typing import Any
 import anthropic
 import openai
 from openai.lib.streaming.chat import ChatCompletionStreamState
+from openai.lib.streaming.responses import ResponseStreamState
 
 from fleet import Failure
 
@@ -116,8 +117,7 @@ def messages(client: Client, answer: Answer) -> None:
 
 
 def responses(client: Client, answer: Answer) -> None:
-    """Uses create, because the SDK's stream helper needs output indexes, which llama.cpp leaves out."""
-    events = []
+    events, state = [], ResponseStreamState(input_tools=openai.omit, text_format=openai.omit)
     with client.openai() as sdk:
         for event in sdk.responses.create(
             model=MODEL,
@@ -129,6 +129,10 @@ def responses(client: Client, answer: Answer) -> None:
             stream=True,
         ):
             events.append(event)
+            if event.sequence_number is not None:  # the SDK's accumulator needs indexes, which llama.cpp leaves out
+                for built in state.handle_event(event):
+                    if built.type == "response.output_text.delta":
+                        require(built.snapshot == answer.text + built.delta, f"the SDK has {built.snapshot!r}")
             match event.type:
                 case "response.reasoning_text.delta":
                     answer.reasoning += event.delta
