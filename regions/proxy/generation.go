@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
@@ -40,7 +41,7 @@ func (x *exchange) supportOf(name string) resume.Support {
 	}
 }
 
-// toolCallsHeader is the request header that says how a stream delivers tool calls.
+// toolCallsHeader is the request header that overrides [Route.WholeCalls].
 const toolCallsHeader, wholeCalls, streamedCalls = "Rhumb-Tool-Calls", "whole", "stream"
 
 // checkToolCalls rejects an unknown value of toolCallsHeader.
@@ -55,7 +56,11 @@ func checkToolCalls(h http.Header) error {
 
 // toolCalls returns how the request's tool calls are to be delivered, or "" if nobody has chosen.
 func (x *exchange) toolCalls() string {
-	return strings.ToLower(header.Get(x.in.Header, toolCallsHeader))
+	configured := ""
+	if x.route.WholeCalls {
+		configured = wholeCalls
+	}
+	return cmp.Or(strings.ToLower(header.Get(x.in.Header, toolCallsHeader)), configured)
 }
 
 // shareToolCalls passes that choice on to a peer region, which can then generate a cut call again by itself.

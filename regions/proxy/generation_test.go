@@ -188,10 +188,13 @@ func (g *recordingRig) stream(path, members string, fields ...string) string {
 func TestToolCallsSettingAndHeader(t *testing.T) {
 	forEachScripted(t, func(t *testing.T, s scripted) {
 		for _, c := range []struct {
-			header string
-			hold   bool
-		}{{"", false}, {"Whole", true}, {"stream", false}} {
-			g := scriptedRig(t, s, nil, s.pod(s.eventsBefore("Central")))
+			setting bool
+			header  string
+			hold    bool
+		}{{false, "", false}, {true, "", true}, {false, "Whole", true}, {true, "stream", false}} {
+			g := scriptedRig(t, s, func(o *proxy.Options) {
+				o.Routes = map[regions.ModelName]proxy.Route{llama: {WholeCalls: c.setting}}
+			}, s.pod(s.eventsBefore("Central")))
 			if checkOutcome(t, s, fmt.Sprint(c), g.stream(s.path, greedy, "Rhumb-Tool-Calls", c.header), c.hold) != c.hold {
 				t.Errorf("%+v: wrong outcome", c)
 			}
@@ -308,13 +311,14 @@ func TestContinuationInAPeerRegion(t *testing.T) {
 		ready := make(chan struct{})
 		near = newRecordingRig(t, s.engine, func(o *proxy.Options) {
 			o.Spill = announcedSpiller{&fakeSpiller{urls: []string{"http://" + door}}}
+			o.Routes = map[regions.ModelName]proxy.Route{llama: {WholeCalls: true}}
 		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			<-ready
 			near.pool.SetState(time.Now(), "a", llama, regions.PodDraining)
 			cutting(w, r)
 		}))
 		close(ready)
-		if text := near.stream(s.path, greedy, "Rhumb-Tool-Calls", "whole"); !checkOutcome(t, s, "", text, true) {
+		if text := near.stream(s.path, greedy); !checkOutcome(t, s, "", text, true) {
 			t.Errorf("not resumed: %s", text[strings.LastIndex(text, "data:"):])
 		}
 		if r := near.next(); r.SpilledTo == "" || r.Resumes != 1 || r.Input != scriptedInput || r.Output != scriptedOutput || r.Estimated || held.Load() == 0 {

@@ -82,6 +82,9 @@ type Route struct {
 	// NoReplay disables retries of requests that may have started. NoResume disables resumption of
 	// interrupted streams.
 	NoReplay, NoResume bool
+	// WholeCalls withholds a stream's tool calls until its response is complete, so that a lost pod never leaves
+	// the client with part of one. A request's Rhumb-Tool-Calls header takes precedence.
+	WholeCalls bool
 }
 
 // Limits bounds one request. Only Total limits its overall duration: a generation may run for

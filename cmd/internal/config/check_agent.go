@@ -154,6 +154,9 @@ func (c *checker) generation(at string, m *Model) {
 			c.oneOf(at+x.key, x.value, "on", "off")
 		}
 	}
+	if m.ToolCalls != "" {
+		c.oneOf(at+".tool_calls", m.ToolCalls, "stream", "whole")
+	}
 	if m.QueueWait != 0 {
 		between(c, at+".queue_wait", m.QueueWait, time.Millisecond, time.Hour)
 	}

@@ -104,6 +104,9 @@ type Model struct {
 	// Continues interrupted streams elsewhere: on (the default) or off. If set to on explicitly, the agent
 	// also assumes that Triton vLLM pods with equal model version and configuration have equal weights.
 	Resume string `mapstructure:"resume" case:"lower"`
+	// How a stream delivers tool calls: stream (the default) as they are generated, or whole at the end of the
+	// response, so that a call survives the loss of its pod. A request's Rhumb-Tool-Calls header takes precedence.
+	ToolCalls string `mapstructure:"tool_calls" case:"lower"`
 	// Overrides `agent.limits.queue_wait`.
 	QueueWait time.Duration `mapstructure:"queue_wait"`
 }

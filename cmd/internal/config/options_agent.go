@@ -41,7 +41,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		if err != nil {
 			return o, fmt.Errorf("%s.affinity: %w", index("agent.models", i), err)
 		}
-		route := proxy.Route{NoReplay: m.Replay == "off", NoResume: m.Resume == "off"}
+		route := proxy.Route{NoReplay: m.Replay == "off", NoResume: m.Resume == "off", WholeCalls: m.ToolCalls == "whole"}
 		if m.Profile != "" {
 			if route.Profile, err = resume.NewProfile(m.Profile); err != nil {
 				return o, fmt.Errorf("%s.profile: %w", index("agent.models", i), err)
