@@ -50,6 +50,15 @@ install_node() {
   once "$1" "$(<"$here/$2/package-lock.json")" create_node_modules "$here/$2"
 }
 
+create_go_programs() {
+  go build -C "$1" -buildvcs=false -o "$2/bin/" ./...
+}
+
+# install_go NAME FOLDER builds the commands of the Go module in FOLDER.
+install_go() {
+  once "$1" "$(cat "$here/$2"/go.{mod,sum} "$here/$2"/*/*.go)" create_go_programs "$here/$2"
+}
+
 create_program() {
   local found
   if found=$(type -P micromamba || type -P mamba || type -P conda); then
