@@ -152,7 +152,8 @@ type Resolver struct {
 
 // SDK describes the clients' HTTP behaviour.
 type SDK struct {
-	// By is how clients find a region: "dns", "redirect" or "route" (GET /v1/route).
+	// By is how clients find a region: "dns", "redirect", "route" (GET /v1/route) or
+	// "connect" (through rhumb connect, in virtual time only).
 	By string `yaml:"by"`
 	// Reuse is the idle timeout of keep-alive connections. Zero disables keep-alive.
 	Reuse time.Duration `yaml:"reuse"`

@@ -2,6 +2,7 @@ package baseline
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -51,7 +52,7 @@ func TestOwnPodChoice(t *testing.T) {
 	for _, name := range Names() {
 		a := run(t, name, fmt.Sprintf(twoRegions, "pods: 3, balance: round-robin", load))
 		b := run(t, name, fmt.Sprintf(twoRegions, "pods: 3, balance: hash", load))
-		if same := a == b; same == (name == "rhumb-dns") || a.Requests == 0 || a.Errors > 0 {
+		if same := a == b; same == strings.HasPrefix(name, "rhumb") || a.Requests == 0 || a.Errors > 0 {
 			t.Errorf("%s: %+v with round-robin, %+v with hash", name, a, b)
 		}
 	}

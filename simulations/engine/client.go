@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -27,7 +28,8 @@ type request struct {
 	front      int   // region of the edge proxy in use, or -1
 	region     int   // region the request is sent to
 	exchange   *exchange
-	generation int // increases with every try and on reuse, invalidating pending events
+	relay      *relay // nil unless the request is in a rhumb connect
+	generation int    // increases with every try and on reuse, invalidating pending events
 
 	onEnd              func() // reports the end to the edge proxy; may be nil
 	done, begun        bool
@@ -48,6 +50,10 @@ func (q *request) begin() {
 	q.generation++
 	if q.w.router != nil {
 		q.connectEdge()
+		return
+	}
+	if q.w.usesConnect() {
+		q.beginRelay()
 		return
 	}
 	c := &q.host.conn
@@ -118,18 +124,21 @@ func (q *request) lookup() (Answer, time.Duration, bool) {
 // connect opens a connection to the region, moving to the next address on failure.
 func (q *request) connect() {
 	w, r := q.w, q.w.regions[q.region]
-	sdk := &w.drill.Clients.SDK
+	timeout := w.drill.Clients.SDK.Connect
+	if q.relay != nil {
+		timeout = silenceLimit
+	}
 	rtt := q.rtt()
 	switch {
 	case w.net.Weather[q.region].Hidden:
-		q.after(sdk.Connect, q.tryNextRegion)
+		q.after(timeout, q.tryNextRegion)
 	case r.down:
 		q.after(rtt, q.tryNextRegion)
 	default:
 		// TCP and TLS 1.3 are a round trip each.
 		took := 2*rtt + w.net.Resent(q.region, 4, true)
-		if took > sdk.Connect {
-			q.after(sdk.Connect, q.tryNextRegion)
+		if took > timeout {
+			q.after(timeout, q.tryNextRegion)
 			return
 		}
 		q.after(took, func() {
@@ -143,7 +152,7 @@ func (q *request) connect() {
 // tryNextRegion connects to the next address in the DNS answer, or fails if there is none.
 func (q *request) tryNextRegion() {
 	if len(q.fallbacks) == 0 {
-		q.fail()
+		q.lose(budget.Unwritten)
 		return
 	}
 	q.region, q.fallbacks = q.fallbacks[0], q.fallbacks[1:]
@@ -252,7 +261,7 @@ func (q *request) arrive() {
 	case q.retransmitIfLost(q.arrive):
 		return
 	case r.down:
-		q.after(q.rtt()/2, q.fail)
+		q.after(q.rtt()/2, func() { q.lose(budget.Lost) })
 		return
 	}
 	q.server = q.region
@@ -261,7 +270,7 @@ func (q *request) arrive() {
 	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
-	}, q.work, q)
+	}, q.remaining(), q)
 	if !s.over {
 		q.exchange = s
 	}
@@ -300,6 +309,10 @@ const stallTimeout = 30 * time.Second
 
 // ended implements caller: the gateway has finished the response.
 func (q *request) ended(how outcome) {
+	if q.exchange != nil && q.exchange.agent.ended {
+		how = reset
+	}
+	q.noteReceived()
 	q.exchange = nil
 	q.after(q.rtt()/2, func() {
 		if q.begun && q.w.net.Weather[q.region].Hidden {
@@ -315,12 +328,17 @@ func (q *request) close(how outcome) {
 		return
 	}
 	q.closeIfDue()
-	if how != served {
+	switch how {
+	case served:
+		q.read() // the first byte cannot arrive after the last
+		q.finish(false)
+	case reset:
+		q.lose(budget.Lost)
+	case busy:
+		q.refused()
+	default:
 		q.fail()
-		return
 	}
-	q.read() // the first byte cannot arrive after the last
-	q.finish(false)
 }
 
 // closeIfDue marks the connection as used, and closes it if the gateway has scheduled that.
@@ -354,6 +372,7 @@ func (q *request) notify(n requestEvent) {
 // retries remain.
 func (q *request) fail() {
 	q.releaseEdge()
+	q.endRelay()
 	sdk := &q.w.drill.Clients.SDK
 	q.host.conn.region = -1
 	if q.begun || q.tries >= sdk.Retries {
@@ -379,6 +398,7 @@ func (q *request) releaseEdge() {
 // finish records the outcome and recycles the request.
 func (q *request) finish(failed bool) {
 	q.releaseEdge()
+	q.endRelay()
 	q.done = true
 	out := simulations.Request{
 		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.resumed,

@@ -264,16 +264,22 @@ func (r *region) probeResponse() []*regions.Status {
 type Rhumb struct {
 	// Alone selects DNS-only mode: no spillover, and a 5 s TTL like the fastest DNS baselines.
 	Alone bool
+	// Connect sends every client through rhumb connect, whatever the drill says.
+	Connect bool
 
 	w *World
 }
 
 // Name implements Policy.
 func (r *Rhumb) Name() string {
-	if r.Alone {
+	switch {
+	case r.Alone:
 		return "rhumb-dns"
+	case r.Connect:
+		return "rhumb-connect"
+	default:
+		return "rhumb"
 	}
-	return "rhumb"
 }
 
 // minTTL is the lowest TTL that a zone allows.

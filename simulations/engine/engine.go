@@ -5,7 +5,7 @@
 // evaluation, planning and DNS answers. The network, resolvers, clients, GPU batching, gossip
 // and the Kubernetes autoscaler are modelled.
 //
-// A request passes through load.go, client.go, resolver.go, gateway.go, attempt.go and pod.go.
+// A request passes through load.go, client.go, resolver.go or connect.go, gateway.go, attempt.go and pod.go.
 // Health information passes through probe.go, agent.go, gossip.go and director.go.
 package engine
 

@@ -106,7 +106,9 @@ func (w *World) injectRegionFault(f *simulations.Fault) func() {
 			r.kill()
 			undo = append(undo, r.revive)
 		case simulations.HideRegion:
-			r.hides++
+			if r.hides++; r.hides == 1 {
+				r.hiddenAt = w.clock.Now()
+			}
 			weather.Hidden = true
 			undo = append(undo, func() { r.hides--; weather.Hidden = r.hides > 0 })
 		case simulations.Drain:

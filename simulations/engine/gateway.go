@@ -23,6 +23,7 @@ const (
 	busy           // rejected before starting: no pod or no capacity
 	broken         // a truncated stream, or an error of the gateway
 	erred          // a pod's error response
+	reset          // the gateway died; only clients tell this from broken
 )
 
 // caller receives a gateway's response. It is a client, or the gateway that spilled the

@@ -35,7 +35,8 @@ type client struct {
 // hostState is a client's state for one DNS name. Each model has its own name.
 type hostState struct {
 	conn  conn
-	route *route // cached response of GET /v1/route, if used
+	route *route        // cached response of GET /v1/route, if used
+	proxy *connectProxy // nil unless the client uses rhumb connect
 }
 
 // conn is a keep-alive connection to a region's gateway.

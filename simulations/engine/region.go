@@ -27,12 +27,13 @@ type region struct {
 	endpoint    regions.Endpoint
 	pods        []*pod
 	agents      []*agent
-	inactive    []*agent // agents that are starting or terminating
-	turn        int      // round-robin counter for agents
-	down        bool     // all processes are dead
-	losses      int      // active lose-region faults
-	hides       int      // active hide-region faults
-	drains      int      // active drain faults
+	inactive    []*agent      // agents that are starting or terminating
+	turn        int           // round-robin counter for agents
+	down        bool          // all processes are dead
+	losses      int           // active lose-region faults
+	hides       int           // active hide-region faults
+	hiddenAt    time.Duration // when the first of them began
+	drains      int           // active drain faults
 	impairments []*simulations.Fault
 	since       time.Duration // time of the last restart; older connections are dead
 	drained     bool

@@ -69,6 +69,9 @@ func validate(d *simulations.Drill, o Options, net string) error {
 	if n := len(clientPlaces(d)); net == "wan" && n > maxLocations {
 		refuse("clients.places", fmt.Sprintf("%d client locations exceed the WAN limit of %d; run with --net loopback", n, maxLocations))
 	}
+	if d.Clients.SDK.By == "connect" {
+		refuse("clients.sdk.by", "rhumb connect is modeled only in virtual time")
+	}
 	if !d.World.Forward {
 		refuse("world.forward", "spillover cannot be disabled")
 	}
