@@ -6,7 +6,10 @@
 #
 # The base image has no shell. It includes the root certificates needed for spillover to other
 # regions' HTTPS endpoints.
-FROM gcr.io/distroless/static-debian12:nonroot
+FROM gcr.io/distroless/static-debian12:nonroot AS base
+FROM base
 COPY bin/rhumb /usr/local/bin/rhumb
+# A named volume takes its owner from the image.
+COPY --from=base --chown=65532:65532 /home/nonroot /var/lib/rhumb
 USER 65532:65532
 ENTRYPOINT ["/usr/local/bin/rhumb"]

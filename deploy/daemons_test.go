@@ -656,7 +656,7 @@ func checkSlices(w *fixture, at location, name, namespace string, found *problem
 
 // tritonFlags are flags that Triton's OpenAI frontend has.
 var tritonFlags = []string{
-	"--backend", "--enable-kserve-frontends", "--kserve-grpc-port", "--kserve-http-port", "--model-repository", "--openai-port", "--tokenizer",
+	"--backend", "--default-max-tokens", "--enable-kserve-frontends", "--kserve-grpc-port", "--kserve-http-port", "--model-repository", "--openai-port", "--tokenizer",
 }
 
 func checkTriton(w *fixture) (found problems) {

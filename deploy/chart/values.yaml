@@ -18,6 +18,9 @@ trustedCAs: ""
 # Replace the pods when a setting changes that the daemons cannot reload. Secrets are always reloaded.
 restartOnConfigChange: true
 
+# Refuse a key in agent.config or director.config that this chart's version of Rhumb does not have.
+checkConfigKeys: true
+
 # The chart creates each Secret that has data, a map from file name to text. The others must exist
 # already. Helm never deletes these Secrets, so an upgrade that omits the data does no harm.
 secrets:
@@ -45,6 +48,10 @@ agent:
         read_timeout: 600s
         write_timeout: 30s
         drain_timeout: 600s
+  # Has each agent write a file of usage records, named after its pod (docs/usage.md). The default
+  # volume is deleted with the pod. For billing, use one that all agents share, such as
+  # {persistentVolumeClaim: {claimName: rhumb-usage}} with the access mode ReadWriteMany.
+  usage: {enabled: false, volume: {}}
   replicas: 2
   # Must exceed linger plus drain_timeout above.
   terminationGracePeriodSeconds: 660
@@ -80,7 +87,7 @@ director:
       journal: {size: 512MiB}
   # The Service needs a static address that serves both TCP and UDP.
   service:
-    type: LoadBalancer
+    type: LoadBalancer   # ClusterIP with ip uses externalIPs, which Kubernetes 1.36 deprecates
     ip: ""
     class: ""
     annotations: {}
@@ -111,14 +118,13 @@ expose:
   ingress:
     enabled: false
     className: nginx
+    grpc: false   # adds an Ingress for Triton's gRPC API; needs ingress-nginx
     # Keep the body size and timeouts equal to agent.limits, because the lower value applies.
     annotations:
       nginx.ingress.kubernetes.io/proxy-body-size: 100m
       nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
       nginx.ingress.kubernetes.io/proxy-send-timeout: "30"
       nginx.ingress.kubernetes.io/proxy-buffering: "off"
-      # Pins a URI to one agent. Set agent.balance to uri-hash to pin it to one pod too.
-      nginx.ingress.kubernetes.io/upstream-hash-by: $request_uri
   gatewayAPI:
     enabled: false
     # Set className to create a Gateway, or parentRefs to attach the route to existing ones.
@@ -195,6 +201,8 @@ triton:
   image: nvcr.io/nvidia/tritonserver:25.09-vllm-python-py3
   # The tokenizer for chat templates: a path on the volume or a Hugging Face model ID.
   tokenizer: /models/llama/tokenizer
+  # The output limit of requests that set none; 0 leaves it at 16, for images without this option.
+  defaultMaxTokens: 2048
   # An existing volume that holds the model repository, such as a file share.
   volumeName: ""
   storage: {size: 100Gi, className: ""}

@@ -81,6 +81,7 @@ spec:
             - --tokenizer=/models/llama/tokenizer
             - --openai-port=9000
             - --enable-kserve-frontends
+            - --default-max-tokens=2048
           env:
             # vLLM and Hugging Face write their caches below the home directory.
             - {name: HOME, value: /var/lib/triton}

@@ -16,12 +16,15 @@ expose:
       service.beta.kubernetes.io/aws-load-balancer-listener-attributes.TCP-443: tcp.idle_timeout.seconds=660
       # IP targets do not see the client's address by default. The other two attributes let a stopping
       # agent finish its streams.
-      service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true,deregistration_delay.timeout_seconds=660,deregistration_delay.connection_termination.enabled=false
+      service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true,deregistration_delay.timeout_seconds=780,deregistration_delay.connection_termination.enabled=false
 
 agent:
   # A new target takes minutes to receive traffic. Instead of waiting, you can label the namespace
   # elbv2.k8s.aws/pod-readiness-gate-inject=enabled.
   minReadySeconds: 180
+  # A load balancer can send new connections to a deregistered target for about two minutes.
+  config: {agent: {linger: 150s}}
+  terminationGracePeriodSeconds: 780
 
 director:
   service:

@@ -1,7 +1,7 @@
 # Puts the agents behind ingress-nginx. The region's address must be that of the controller.
 expose:
   loadBalancer: {enabled: false}
-  ingress: {enabled: true}
+  ingress: {enabled: true, grpc: true}
 
 agent:
   config:

@@ -17,13 +17,18 @@
 {{- .Values.secrets.tls.name }}{{ if .Values.certManager.enabled }}-issued{{ end -}}
 {{- end }}
 
-{{/* The host names that the gateway serves, as a JSON array. */}}
+{{/*
+The host names that the gateway serves, as a JSON array. With cert-manager they include the region's name, because
+Let's Encrypt issues only five certificates a week for one set of names.
+*/}}
 {{- define "rhumb.hosts" -}}
 {{- $zone := .Values.zone -}}
-{{- $hosts := list $zone (print "*." $zone) (print "*.region." $zone) (print "*.route." $zone) -}}
+{{- $own := .Values.certManager.enabled | ternary .Values.agent.config.agent.region "*" | default .Values.director.name -}}
+{{- $hosts := list $zone (print "*." $zone) (print $own ".region." $zone) (print $own ".route." $zone) -}}
 {{- range .Values.agent.config.agent.endpoints -}}
 {{- $host := (urlParse .url).hostname -}}
-{{- if not (or (hasSuffix (print "." $zone) $host) (regexMatch "^[0-9.]+$|:" $host)) }}{{ $hosts = append $hosts $host }}{{ end -}}
+{{- $wildcard := regexReplaceAll "^[^.]+" $host "*" -}}
+{{- if not (or (has $wildcard $hosts) (regexMatch "^[0-9.]+$|:" $host)) }}{{ $hosts = append $hosts $host }}{{ end -}}
 {{- end -}}
 {{- uniq $hosts | toJson -}}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $agent := .Values.agent }}
 {{- $namespace := .Release.Namespace }}
 {{- $tls := .Values.expose.loadBalancer.enabled }}
+{{- $usage := $agent.usage | default dict }}
 {{- $watched := list }}
 {{- range $agent.config.agent.discovery }}
 {{- if eq (lower .type) "kubernetes" }}{{ $watched = append $watched (.namespace | default $namespace) | uniq }}{{ end }}
@@ -93,6 +94,10 @@ spec:
               value: "{{ $agent.ipv6 | ternary "[$(POD_IP)]" "$(POD_IP)" }}:7946"
             - name: RHUMB_AGENT_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if $usage.enabled }}
+            - name: RHUMB_AGENT_USAGE_FILE
+              value: /var/lib/rhumb/usage-$(RHUMB_AGENT_NAME).jsonl
+            {{- end }}
             - name: GOMEMLIMIT
               value: {{ quote $agent.goMemLimit }}
             {{- if .Values.trustedCAs }}
@@ -128,6 +133,9 @@ spec:
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
             - {name: bodies, mountPath: /tmp}
+            {{- if $usage.enabled }}
+            - {name: usage, mountPath: /var/lib/rhumb}
+            {{- end }}
             {{- if include "rhumb.authenticates" . }}
             - {name: keys, mountPath: /etc/rhumb/keys, readOnly: true}
             {{- end }}
@@ -142,6 +150,10 @@ spec:
         # Holds request bodies above 1 MiB, up to 4 GiB in total.
         - name: bodies
           emptyDir: {sizeLimit: 5Gi}
+        {{- if $usage.enabled }}
+        - name: usage
+          {{- $usage.volume | default (dict "emptyDir" dict) | toYaml | nindent 10 }}
+        {{- end }}
         - name: config
           configMap: {name: rhumb-agent}
         - name: fleet

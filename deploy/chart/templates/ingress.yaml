@@ -22,4 +22,31 @@ spec:
             backend:
               service: {name: {{ $.Values.expose.clusterIP.name }}, port: {number: 8000}}
     {{- end }}
+{{- if .Values.expose.ingress.grpc }}
+---
+# ingress-nginx takes one backend protocol per Ingress, so gRPC needs its own.
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: triton-ingress-grpc
+  namespace: {{ .Release.Namespace }}
+  {{- include "rhumb.annotations" (merge (dict "nginx.ingress.kubernetes.io/backend-protocol" "GRPC") .Values.expose.ingress.annotations) }}
+spec:
+  ingressClassName: {{ .Values.expose.ingress.className }}
+  tls:
+    - hosts: {{ include "rhumb.hosts" . }}
+      secretName: {{ include "rhumb.tlsSecret" . }}
+  rules:
+    {{- range include "rhumb.hosts" . | fromJsonArray }}
+    - host: {{ quote . }}
+      http:
+        paths:
+          {{- range list "inference.GRPCInferenceService" "grpc.health.v1.Health" }}
+          - path: /{{ . }}/
+            pathType: ImplementationSpecific   # the other types may not contain dots
+            backend:
+              service: {name: {{ $.Values.expose.clusterIP.name }}, port: {number: 8000}}
+          {{- end }}
+    {{- end }}
+{{- end }}
 {{- end }}

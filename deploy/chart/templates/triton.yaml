@@ -61,6 +61,9 @@ spec:
             - --tokenizer={{ $triton.tokenizer }}
             - --openai-port=9000
             - --enable-kserve-frontends
+            {{- with $triton.defaultMaxTokens }}
+            - --default-max-tokens={{ int . }}
+            {{- end }}
           env:
             # vLLM and Hugging Face write their caches below the home directory.
             - {name: HOME, value: /var/lib/triton}

@@ -3,6 +3,12 @@
 {{- $hint := "pass the values.yaml that rhumb init wrote for this cluster" -}}
 {{- if not .Values.zone }}{{ fail (print "zone is not set; " $hint) }}{{ end -}}
 {{- if not (or .Values.agent.enabled .Values.director.enabled) }}{{ fail "set agent.enabled, director.enabled or both" }}{{ end -}}
+{{- if .Values.checkConfigKeys -}}
+  {{- range list "agent" "director" -}}
+    {{- $daemon := get $.Values . -}}
+    {{- if $daemon.enabled }}{{ include "rhumb.checkKeys" (list ($.Files.Lines "config-keys.txt") (print . ".config") "" $daemon.config) }}{{ end -}}
+  {{- end -}}
+{{- end -}}
 {{- if .Values.agent.enabled -}}
   {{- range list "region" "location" "endpoints" "discovery" -}}
     {{- if not (get $.Values.agent.config.agent .) }}{{ fail (printf "agent.config.agent.%s is not set; %s" . $hint) }}{{ end -}}
