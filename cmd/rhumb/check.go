@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -66,7 +65,7 @@ type checkResult struct {
 	Roles    []string         `json:"roles,omitempty"`
 	Problems []config.Problem `json:"problems,omitempty"`
 	Warnings []config.Problem `json:"warnings,omitempty"`
-	Settings map[string]any   `json:"settings,omitempty"`
+	Settings config.Values    `json:"settings,omitempty"`
 }
 
 // String formats the result for a valid file, with any warnings first.
@@ -76,10 +75,7 @@ func (v checkResult) String() string {
 		fmt.Fprintf(&b, "warning: %v\n", p)
 	}
 	if v.Settings != nil {
-		e := yaml.NewEncoder(&b)
-		e.SetIndent(2)
-		_, _ = e.Encode(v.Settings), e.Close() // plain values always encode
-		b.WriteString("# ")
+		b.WriteString(v.Settings.String() + "# ")
 	}
 	fmt.Fprintf(&b, "%s: ok (%s)", v.File, strings.Join(v.Roles, ", "))
 	return b.String()

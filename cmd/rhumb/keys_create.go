@@ -79,6 +79,9 @@ beside the keys file.`,
 					return badInput{err}
 				}
 				file = filepath.Join(dir, keysName)
+				if stored, _ := home.LoadContext(); stored.Source == "init" || stored.Source == "join" {
+					cmd.PrintErrln("warning: this key is for rhumb serve; for the fleet, pass --keys fleet/keys/keys.yaml where rhumb init ran")
+				}
 			}
 			// A new pepper would not match the keys that the file already has.
 			if pepper := pepperBeside(file); isAbsent(pepper) && isAbsent(file) {

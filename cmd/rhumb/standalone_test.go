@@ -101,7 +101,11 @@ func expectOutput(t *testing.T, args, pattern string) {
 
 func fetchText(t *testing.T, url string) string {
 	t.Helper()
-	res, err := http.Get(url)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,6 +161,9 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	}
 	await("", 200, "no key is needed at first")
 	token := createKey(t, "alice")
+	if _, _, errs := rhumb(t, "keys", "create", "bob"); !strings.Contains(errs, "for the fleet, pass --keys") {
+		t.Errorf("no warning that the fleet will not see the key: %s", errs)
+	}
 	await("", 401, "a key is needed")
 	await(token, 200, "the new key works")
 	expectOutput(t, "keys revoke alice", "removed alice")

@@ -3,13 +3,28 @@ package config
 import (
 	"fmt"
 	"reflect"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
+// Values holds settings by their keys.
+type Values map[string]any
+
+// String formats v as YAML.
+func (v Values) String() string {
+	var b strings.Builder
+	e := yaml.NewEncoder(&b)
+	e.SetIndent(2)
+	_, _ = e.Encode(v), e.Close() // plain values always encode
+	return b.String()
+}
+
 // Effective returns the settings that apply, by their keys, after defaults and overrides. It omits empty settings that
 // have no default. Secrets are in files, so only their paths appear.
-func (c *Config) Effective() map[string]any {
+func (c *Config) Effective() Values {
 	all := effectiveMapping(reflect.ValueOf(c).Elem())
 	if c.loaded.standalone {
 		delete(all, "gossip")
