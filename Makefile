@@ -1,5 +1,5 @@
 # Needs Go, make, gcc (for the race detector), git and bash. For lint-scripts,
-# test-engines, test-vllm, demo-real and bench-routing, see docs/testing-engines.md. Run make to list the targets.
+# test-engines, test-vllm, demo-real and bench-routing, see simulations/internal/engines/README.md. Run make to list the targets.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -189,7 +189,7 @@ test-alerts: ## test the Prometheus alerts with promtool, which is installed fro
 	promtool check rules deploy/alerts/*.yaml
 	promtool test rules deploy/alerts/tests/*.yaml
 
-# These install pinned engines, SDKs and a small model under .tools: docs/testing-engines.md.
+# These install pinned engines, SDKs and a small model under .tools: simulations/internal/engines/README.md.
 ENGINES := simulations/internal/engines
 
 .PHONY: test-engines
@@ -211,6 +211,13 @@ test-resume: build ## kill pods during reasoning, text and tool calls, in three 
 demo-real: build ## chat with a real model in three regions while one region fails, stalls and is killed
 	$(ENGINES)/setup demo
 	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
+
+# Each tutorial runs in network namespaces of its own, which needs root or user namespaces.
+.PHONY: test-tutorials
+test-tutorials: build ## run the tutorials' commands on llama-server, and read the dashboard in Chromium
+	$(ENGINES)/setup demo
+	type -P "$${CHROMIUM:-chromium}" curl ip >/dev/null || .ci/install chromium curl iproute2
+	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 
 .PHONY: test-usage
 test-usage: build ## compare bills with the token counts of llama-server and vLLM; ARGS="--requests 50"
@@ -237,9 +244,9 @@ helm:
 	source $(ENGINES)/install.sh && install_program helm kubernetes-helm=4.2.0
 
 .PHONY: test-chart
-test-chart: build helm ## check the Helm chart, the generated Terraform, and that the plain manifests are current
-	source $(ENGINES)/install.sh && install_program tofu opentofu=1.11.5
-	$(CHART_TEST) -tofu $(CURDIR)/.tools/engines/tofu/bin/tofu
+test-chart: build helm ## check the Helm chart, the Compose file, the generated Terraform, and that the plain manifests are current
+	source $(ENGINES)/install.sh && install_program tofu opentofu=1.11.5 && install_program docker-compose docker-compose=5.5.1
+	$(CHART_TEST) -tofu $(CURDIR)/.tools/engines/tofu/bin/tofu -compose $(CURDIR)/.tools/engines/docker-compose/bin/docker-compose
 
 .PHONY: manifests
 manifests: helm ## render deploy/manifests from the Helm chart
@@ -248,7 +255,7 @@ manifests: helm ## render deploy/manifests from the Helm chart
 QUIET ?= 10m
 STEPS ?=
 
-# Needs root and installs Kubernetes, Helm and Prometheus under .tools: docs/testing-kubernetes.md.
+# Needs root and installs Kubernetes, Helm and Prometheus under .tools: simulations/internal/kube/README.md.
 .PHONY: test-kube
 test-kube: build helm ## install, upgrade, scale and monitor a fleet on three real control planes; QUIET=1m STEPS=upgrade
 	simulations/internal/kube/setup

@@ -50,7 +50,7 @@ zone:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}
   # Additional routed host names; the apex ("@") and <model>.<zone> are routed by default. A name
-  # without a model follows the most used model. A name with a model replaces <model>.<zone>, so
+  # without a model follows the fleet's mix of models. A name with a model replaces <model>.<zone>, so
   # list that name too if you want to keep it.
   names:
     - {name: chat, model: llama}

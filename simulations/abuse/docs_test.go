@@ -18,9 +18,9 @@ var (
 	cases          = regexp.MustCompile(`"[^"]+"`)
 )
 
-// TestDocs checks that the tests and cases cited in docs/limits.md exist.
+// TestDocs checks that the tests and cases cited in README.md exist.
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "limits.md"))
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,11 +63,11 @@ func script(all []block) string {
 	return b.String()
 }
 
-// TestOperatingPage runs the commands of docs/operating.md on a private loopback network
+// TestOperatingPage runs the commands of deploy/example/README.md on a private loopback network
 // and compares their output with the page.
 func TestOperatingPage(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operating.md")
+	page, err := os.ReadFile("../../deploy/example/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,9 +107,9 @@ func compareOutput(t *testing.T, all []block, out, errs string) {
 		got, _, _ := strings.Cut(rest, "@@ ")
 		switch {
 		case !ran:
-			t.Fatalf("docs/operating.md:%d was never reached; before it:\n%s\n%s", x.line, out, errs)
+			t.Fatalf("deploy/example/README.md:%d was never reached; before it:\n%s\n%s", x.line, out, errs)
 		case x.output != "" && got != x.output:
-			t.Errorf("docs/operating.md:%d: want\n%s\ngot\n%s\n%s", x.line, x.output, got, errs)
+			t.Errorf("deploy/example/README.md:%d: want\n%s\ngot\n%s\n%s", x.line, x.output, got, errs)
 		}
 	}
 	if !strings.HasSuffix(out, "@@ end\n") {

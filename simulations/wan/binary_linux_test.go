@@ -139,12 +139,12 @@ func testPod(t *testing.T, bin string) {
 	}
 }
 
-// testPage runs the commands of docs/wan.md and compares their output with the page.
+// testPage runs the commands of README.md and compares their output with the page.
 func testPage(t *testing.T, bin string) {
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skip("the page needs curl")
 	}
-	page, err := os.ReadFile("../../docs/wan.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// File is the configuration file of a WAN; see docs/wan.md.
+// File is the configuration file of a WAN; see README.md.
 type File struct {
 	Seed int `mapstructure:"seed"`
 	// Matrix is the path of an RTT matrix, relative to the file's directory.

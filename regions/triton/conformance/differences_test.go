@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// reasons explains each intentional difference. docs/triton.md must quote every reason verbatim.
+// reasons explains each intentional difference. README.md must quote every reason verbatim.
 var reasons = []struct {
 	cases *regexp.Regexp
 	why   string
@@ -64,14 +64,14 @@ var reasons = []struct {
 
 // TestEveryDifferenceHasAReason checks that each difference has exactly one documented reason.
 func TestEveryDifferenceHasAReason(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/triton.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	listed := readTranscripts(t, differences)
 	for _, r := range reasons {
 		if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), r.why) {
-			t.Errorf("docs/triton.md is missing the reason: %s", r.why)
+			t.Errorf("README.md is missing the reason: %s", r.why)
 		}
 	}
 	used := make(map[int]bool)

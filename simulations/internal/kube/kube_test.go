@@ -213,7 +213,7 @@ func testUpgrade(t *testing.T, monitor prometheus) {
 	// A director of the last release breaks its redirector's connections when it stops, so no client uses the redirector
 	// here. testDirectorRestart covers it.
 	load := startLoad(t, 3, 10, gatewayNames()...)
-	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag="+current, "image.tag="+current+",agent.readinessPath=/readyz", 1))
+	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz", 1))
 	awaitDaemons(t, monitor)
 	monitor.await(t, time.Minute, `count(`+memberExpiry+`) == count(up)`)
 	load.finish(t, regions...)
