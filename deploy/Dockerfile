@@ -9,7 +9,7 @@
 FROM gcr.io/distroless/static-debian12:nonroot AS base
 FROM base
 COPY bin/rhumb /usr/local/bin/rhumb
-# A named volume takes its owner from the image.
-COPY --from=base --chown=65532:65532 /home/nonroot /var/lib/rhumb
+# An empty state directory, because a named volume takes its owner from the image.
+COPY --from=base --chown=65532:65532 /tmp /var/lib/rhumb
 USER 65532:65532
 ENTRYPOINT ["/usr/local/bin/rhumb"]
