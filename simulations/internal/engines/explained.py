@@ -11,22 +11,10 @@ class Explanation:
     reason: str
     comparisons: str  # regular expression for the whole of "client/path/case"
     required: tuple[str, ...]  # regular expressions that must all occur in the JSON of Rhumb's result
-    except_for: str = ""  # if set, the results must be equal apart from the fields of this name
 
-    def covers(self, comparison: str, direct: Any, result: Any) -> bool:
-        return (
-            bool(re.fullmatch(self.comparisons, comparison))
-            and all(re.search(pattern, json.dumps(result)) for pattern in self.required)
-            and (not self.except_for or without(self.except_for, direct) == without(self.except_for, result))
-        )
-
-
-def without(dropped: str, value: Any) -> Any:
-    if isinstance(value, dict):
-        return {name: without(dropped, field) for name, field in value.items() if name != dropped}
-    if isinstance(value, list):
-        return [without(dropped, item) for item in value]
-    return value
+    def covers(self, comparison: str, result: Any) -> bool:
+        named = re.fullmatch(self.comparisons, comparison)
+        return bool(named) and all(re.search(pattern, json.dumps(result)) for pattern in self.required)
 
 
 FOR_ALL_ENGINES = [
@@ -68,16 +56,5 @@ EXPLANATIONS = [
         "tritonclient cannot follow redirects. The redirector's error tells it to use the DNS name.",
         r"triton-.*/redirector/infer non-Latin",
         ('"status": "(307|StatusCode.UNIMPLEMENTED)"', "DNS name inference.test"),
-    ),
-]
-
-VLLM_EXPLANATIONS = [
-    *FOR_ALL_ENGINES,
-    Explanation(
-        "Rhumb asks vLLM for token counts in every stream, and removes the usage event if the client did not ask for"
-        " it. vLLM puts system_fingerprint only in that event.",
-        r".*",
-        ('"chat.completion|"text_completion',),
-        except_for="system_fingerprint",
     ),
 ]

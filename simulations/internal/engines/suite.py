@@ -128,7 +128,7 @@ class Report:
             name = f"{label}/{case}"
             if result == baseline[case]:
                 counts["equal"] += 1
-            elif explanation := next((e for e in self.explanations if e.covers(name, baseline[case], result)), None):
+            elif explanation := next((e for e in self.explanations if e.covers(name, result)), None):
                 counts["explained"] += 1
                 self.explained[explanation].append(name)
             else:

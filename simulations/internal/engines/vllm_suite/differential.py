@@ -1,6 +1,6 @@
 """Runs the differential suite on vLLM with the whole model."""
 
-from explained import VLLM_EXPLANATIONS
+from explained import FOR_ALL_ENGINES
 from fleet import HERE, Fleet
 from suite import CLIENTS, MODEL, compare_paths, start_paths
 from vllm_suite.pod import Pod
@@ -25,4 +25,4 @@ def differential(fleet: Fleet, clients: list[str] | None, cases: str) -> str:
         pod.wait_until_ready()
     targets = start_paths(fleet, "vllm", [pod.config for pod in chats], pooling.config, tritons=[])
     whole = not clients and not cases
-    return compare_paths(fleet, targets, clients or OPENAI_CLIENTS, cases, VLLM_EXPLANATIONS, whole)
+    return compare_paths(fleet, targets, clients or OPENAI_CLIENTS, cases, FOR_ALL_ENGINES, whole)
