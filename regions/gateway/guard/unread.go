@@ -6,12 +6,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/spool"
 )
 
 // net/http grants every HTTP/2 stream a fixed window, and holds in memory whatever arrives before the handler
 // reads it. Windows that suit a long round trip would allow gigabytes. The guard therefore counts the unread bytes
 // of all connections. While they exceed [Limits].Unread, it stops reading from the connections that have any,
-// which leaves the rest to TCP's flow control.
+// which leaves the rest to TCP's flow control. It does the same while bodies wait to be stored, because receiving
+// further ahead would then only take CPU time from other requests.
 
 const (
 	// unreadFloor is how many unread bytes a connection may have in any case. Clients whose requests are being
@@ -77,7 +80,7 @@ func (u *unread) settle() {
 
 // exceeds reports whether the connection must wait before it receives more.
 func (u *unread) exceeds(limit int64) bool {
-	if limit <= 0 || u.total.Load() <= limit {
+	if limit <= 0 || u.total.Load() <= limit && !spool.Backlogged() {
 		return false
 	}
 	u.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // ErrFull is returned when there is no room to store a body.
@@ -28,6 +29,15 @@ var (
 // writers holds a token for each write to a file that is in progress. A thousand uploads would otherwise
 // be runnable at once, and every other request and health check would wait behind all of them for the CPU.
 var writers = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+
+// queued is the number of writes to files that wait for a token or are in progress.
+var queued atomic.Int64
+
+// Backlogged reports whether bodies arrive faster than they can be written to files.
+func Backlogged() bool { return queued.Load() > int64(cap(writers))+maxQueued }
+
+// maxQueued is more than the writes that wait when uploads merely coincide.
+const maxQueued = 8
 
 // budget bounds the total size of a set of buffers.
 type budget struct {
@@ -103,6 +113,8 @@ func (b *Buffer) Expect(size int64) { b.large = b.large || size > b.Threshold }
 func (b *Buffer) Write(p []byte) (int, error) {
 	size := b.size + int64(len(p))
 	if size > b.Threshold || b.large && size > largeStart {
+		queued.Add(1)
+		defer queued.Add(-1)
 		writers <- struct{}{}
 		defer func() { <-writers }()
 		// Reserving at least the threshold makes the budget bound the number of open files too.

@@ -89,3 +89,30 @@ func TestWritesToFilesTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklog(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	defer func(was chan struct{}) { writers = was }(writers)
+	synctest.Test(t, func(t *testing.T) {
+		writers = make(chan struct{}, 1)
+		writers <- struct{}{}
+		for n := range maxQueued + 2 {
+			if Backlogged() {
+				t.Errorf("%d writes are a backlog", n)
+			}
+			go func() {
+				var b Buffer
+				defer b.Close()
+				_, _ = io.WriteString(&b, "x")
+			}()
+			synctest.Wait()
+		}
+		if !Backlogged() {
+			t.Error("there is no backlog")
+		}
+		<-writers
+		if synctest.Wait(); Backlogged() {
+			t.Error("the backlog has not ended")
+		}
+	})
+}
