@@ -212,12 +212,16 @@ demo-real: build ## chat with a real model in three regions while one region fai
 	$(ENGINES)/setup demo
 	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
 
+PEBBLE := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
+
 # Each tutorial runs in network namespaces of its own, which needs root or user namespaces.
 .PHONY: test-tutorials
 test-tutorials: build ## run the tutorials' commands on llama-server, and read the dashboard in Chromium
 	$(ENGINES)/setup demo
-	type -P "$${CHROMIUM:-chromium}" curl ip >/dev/null || .ci/install chromium curl iproute2
+	type -P "$${CHROMIUM:-chromium}" curl ip openssl unbound >/dev/null || .ci/install chromium curl iproute2 openssl unbound
+	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
+	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
 
 .PHONY: test-usage
 test-usage: build ## compare bills with the token counts of llama-server and vLLM; ARGS="--requests 50"
