@@ -141,7 +141,7 @@ func (l *Links) Calls() *unary.Transport { return l.calls }
 func (l *Links) To(t Target) *http.Transport {
 	switch {
 	case t.GRPC && !t.Region && (t.Fresh || !t.Whole): // a large call can provoke an error that ends its connection
-		return l.grpcFresh
+		return l.grpcFresh.Clone() // with a shared pool, another call can take the new connection and make this one fail
 	case t.GRPC && !t.Region:
 		return l.grpc
 	case t.GRPC && t.Scheme == "https":
