@@ -43,7 +43,7 @@ func TestHostNamesAreFollowed(t *testing.T) {
 		}}
 		expect := func(step string, want any) {
 			t.Helper()
-			time.Sleep(retryDelay)
+			<-time.After(retryDelay) // virtual time
 			synctest.Wait()
 			if got, _ := last.Load("pods"); got != want {
 				t.Errorf("%s: got %v, want %v", step, got, want)
