@@ -47,8 +47,12 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	if !ok || !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
 		return admit.Pass, false
 	}
-	waits := !emptying && s.deadline.Sub(now) > lastChance && !judge.Working(now, s.Request.Model)
-	if (waits || s.spills < spillTries) && s.spill(now, true) {
+	working := judge.Working(now, s.Request.Model)
+	waits := !emptying && s.deadline.Sub(now) > lastChance && !working
+	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
+	// together would otherwise exchange their requests.
+	back := !working || emptying || s.leaves
+	if (waits || s.spills < spillTries) && s.spillTo(now, true, back) {
 		return admit.Done, true
 	}
 	return admit.Pass, waits && s.CanSpill(now)

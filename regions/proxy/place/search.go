@@ -185,9 +185,12 @@ func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line)
 
 // spill tries to lease a peer region. Unless must is set, it skips regions that are spilling over
 // to this one. must means that no local pod can serve the request, as opposed to all being busy.
-func (s *Search) spill(now time.Time, must bool) bool {
+func (s *Search) spill(now time.Time, must bool) bool { return s.spillTo(now, must, must) }
+
+// spillTo is like spill. It skips regions that are spilling over to this one unless back is set.
+func (s *Search) spillTo(now time.Time, must, back bool) bool {
 	req := *s.Request
-	if !must {
+	if !back {
 		req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
 	}
 	lease, ok := s.Places.Spill.Spill(now, req, must)
