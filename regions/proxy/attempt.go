@@ -75,6 +75,7 @@ type attempt struct {
 	whole           bool          // the request body was complete when the attempt began
 	settled         bool
 	heardComment    bool // the latest read had only a keep-alive
+	midLine         bool // the latest read ended inside an event's line, so a colon does not begin a comment
 	halfClosed      bool // the slot is released and the pod is left to end the stream
 
 	asksUsage bool        // the request asks for token counts that the client did not
@@ -312,11 +313,14 @@ func (b answerBody) await() {
 func (b answerBody) received(p []byte, err error) error {
 	b.a.read += len(p)
 	// A keep-alive shows that the server runs, not that its engine does.
-	if b.a.heardComment = b.a.streamed && !b.a.x.duplex() && isComment(p); !b.a.heardComment {
+	if b.a.heardComment = b.a.streamed && !b.a.x.duplex() && !b.a.midLine && isComment(p); !b.a.heardComment {
 		b.a.watchdog.Pause()
 		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
 			b.a.dest.Pod.Progress().Mark()
 		}
+	}
+	if len(p) > 0 {
+		b.a.midLine = p[len(p)-1] != '\n' && p[len(p)-1] != '\r' && !b.a.heardComment
 	}
 	b.a.scanErrors(p)
 	b.a.meterBody(p)

@@ -229,6 +229,19 @@ func TestWithheldFirstCallIsRetried(t *testing.T) {
 	}
 }
 
+func TestColonInsideAnEventIsNoKeepAlive(t *testing.T) {
+	const firstRead = 512
+	start := `data: {"id":"`
+	end := `","choices":[{"delta":{"role"`
+	stream := start + strings.Repeat("x", firstRead-len(start)-len(end)) + end + `:"assistant"}}]}` + "\n\n"
+	g := newVLLMRig(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		recording{http.StatusOK, "text/event-stream", stream}.serve(w, r)
+	})
+	if status, text := g.chat(chatURL, streamChat); status != http.StatusBadGateway {
+		t.Errorf("the headers were sent before any output: %d %s", status, text)
+	}
+}
+
 func TestWithheldCallIsBilledIfTheClientLeaves(t *testing.T) {
 	call := splitEvents(takes()[engine.LlamaCPP+" "+messagesURL][4].Stream)
 	g := newRecordingRig(t, engine.LlamaCPP, func(o *proxy.Options) { o.Limits.KeepAlive = time.Hour }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
