@@ -197,6 +197,11 @@ test-engines: build ## compare real SDKs on llama-server and Triton, direct and 
 	$(ENGINES)/setup suite
 	.tools/engines/latest/bin/python $(ENGINES)/suite.py $(ARGS)
 
+.PHONY: test-clients
+test-clients: build ## test the SDK settings of docs/clients.md while regions fail (needs root); ARGS="--sdk openai-go"
+	$(ENGINES)/setup clients
+	.tools/engines/latest/bin/python $(ENGINES)/timeouts.py $(ARGS)
+
 .PHONY: test-vllm
 test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM; ARGS="--step sleep"
 	$(ENGINES)/setup vllm
