@@ -135,7 +135,7 @@ func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
 		g = newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			r.Body = io.NopCloser(bytes.NewReader(body))
-			if bytes.Contains(body, []byte(`"max_tokens":4`)) {
+			if bytes.Contains(body, []byte(`"max_tokens":1,`)) || bytes.Contains(body, []byte(`"max_tokens":1}`)) {
 				healthy(w, r)
 				return
 			}

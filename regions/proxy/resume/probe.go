@@ -16,9 +16,9 @@ import (
 // between the prompt's tokens with and without that text. Other probes check that the chat template
 // keeps all of the output, and leaves the message open.
 
-// probeTokens is the token limit of a probe. It allows for one whole character,
-// which can take four tokens.
-const probeTokens = 4
+// A probe generates one token, because each further one lengthens the client's pause. Only the check for an echo
+// needs text. If the token yields none, that probe is repeated with characterTokens, the most that a character takes.
+const characterTokens = 4
 
 // padding is appended to a probe's message to detect a chat template that trims white space: the
 // prompt's token count then stays the same.
@@ -48,6 +48,7 @@ type probe struct {
 	original  int  // prompt tokens of the client's request; 0 until measured
 	continued int  // prompt tokens with the delivered text appended
 	trims     bool // the chat template drops trailing white space
+	needsText bool // one token has yielded no text
 	reply     probeReply
 }
 
@@ -192,10 +193,14 @@ func (s *Session) startProbe(stage probeStage) []byte {
 	case stage == probeStub:
 		p.thought = []byte(stub)
 	}
-	if !s.request.dialect.choices {
-		return s.request.continued(p, probeTokens)
+	limit := 1
+	if stage == probeContinued && s.probe.needsText {
+		limit = characterTokens
 	}
-	return s.request.continued(p, probeTokens, change{streamOptions, []byte(`{"include_usage":true}`)})
+	if !s.request.dialect.choices {
+		return s.request.continued(p, limit)
+	}
+	return s.request.continued(p, limit, change{streamOptions, []byte(`{"include_usage":true}`)})
 }
 
 // probeEvent records an event of a probe's response.
@@ -237,6 +242,10 @@ func (s *Session) Advance() ([]byte, error) {
 		p.original = p.reply.tokens
 		return s.startProbe(probeContinued), nil
 	case probeContinued:
+		if p.reply.first == "" && !p.needsText {
+			p.needsText = true
+			return s.startProbe(probeContinued), nil
+		}
 		if echoes(p.reply.first, output.text) || echoes(p.reply.first, output.thought) {
 			return nil, s.refuse(ReasonEcho)
 		}
