@@ -34,6 +34,12 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 // noRegionError reports that a Fleet has no region for a request.
 type noRegionError struct{ error }
 
+// regionError marks the interruption of a response from a Fleet's region, as opposed to one from a pod.
+type regionError struct{ error }
+
+// Unwrap returns the cause.
+func (e regionError) Unwrap() error { return e.error }
+
 // errOtherWeights is the error for a continuation that a region of an earlier release has served without checking.
 var errOtherWeights = errors.New("the region does not confirm that it has the same weights")
 

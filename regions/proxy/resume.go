@@ -142,6 +142,9 @@ func (s *stream) sendContinuation(lost *attempt) error {
 // interrupted the stream, and why is the reason that the stream was not
 // resumed.
 func (s *stream) endWithError(cut, why error) {
+	if s.x.fleet != nil {
+		cut = regionError{cut}
+	}
 	s.out = append(s.out, s.Interrupt(interruptionMessage(cut))...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
@@ -163,6 +166,8 @@ func interruptionMessage(cut error) string {
 		return "the request took too long"
 	case errors.Is(cut, errIdle), errors.Is(cut, errDeadline), errors.Is(cut, errShuttingDown), errors.As(cut, new(unservedError)):
 		return cut.Error()
+	case errors.As(cut, new(regionError)):
+		return "the region was lost in the middle of its response, and no other could continue it"
 	default:
 		return "the pod was lost in the middle of its response"
 	}

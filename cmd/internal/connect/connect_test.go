@@ -137,7 +137,7 @@ func TestStreamEndsWithTheTypedErrorWithoutTheSameWeights(t *testing.T) {
 		g.connect()
 		time.AfterFunc(time.Second, func() { lose(a.listener) })
 		r := g.generate("any", "llama", "hello")
-		if !strings.Contains(r.body, `"code":"stream_interrupted"`) || !strings.HasPrefix(wholeText("llama", "hello"), r.text) || r.pause > pause {
+		if !strings.Contains(r.body, `no other could continue it","code":"stream_interrupted"`) || !strings.HasPrefix(wholeText("llama", "hello"), r.text) || r.pause > pause {
 			g.Errorf("after a pause of %v, got %q", r.pause, r.body)
 		}
 		if n := len(b.pod.Requests()); n > 0 && b.pod.Requests()[n-1].Stream {
