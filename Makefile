@@ -228,6 +228,12 @@ test-tutorials: build ## run the tutorials' commands on llama-server, and read t
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
 
+.PHONY: test-connect
+test-connect: ## lose a region under real SDKs behind rhumb connect, and measure its cost; ARGS="--step triton"
+	$(ENGINES)/setup connect
+	CGO_ENABLED=0 go build -o bin/rhumb-static ./cmd/rhumb # as in a release, since memory is measured
+	.tools/engines/latest/bin/python $(ENGINES)/connecting.py --rhumb bin/rhumb-static $(ARGS)
+
 .PHONY: test-usage
 test-usage: build ## compare bills with the token counts of llama-server and vLLM; ARGS="--requests 50"
 	$(ENGINES)/setup demo
