@@ -34,7 +34,7 @@ def resident_mib(pid: int, kind: str = "VmRSS") -> float:
     return int(re.findall(kind + r":\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) / 1024
 
 
-def measure(rhumb: Path) -> None:
+def measure(rhumb: Path) -> bool:
     print("\nThe proxy's cost, on simulated pods", flush=True)
     with open_fleet(rhumb, "connect") as fleet:
         site = start_site(fleet, real=False, token_gap="10ms")
@@ -60,5 +60,4 @@ def measure(rhumb: Path) -> None:
         )
         print(f"processor time per token, {STREAMS} streams: {own:.0f} µs, {own / agents:.2f} times the agent's")
         print(f"after the load: {resident_mib(proxy.pid):.1f} MiB resident")
-        if idle > IDLE_MIB:
-            raise Failure("the idle proxy uses too much memory")
+        return idle <= IDLE_MIB

@@ -115,7 +115,8 @@ def is_seamless(site: Site, prompt: str, text: str) -> bool:
     return any(a.output.startswith(b.prefill) and text == b.prefill + b.output for a in first for b in second)
 
 
-def check_loss(site: Site, name: str, streams: dict[str, Stream], whole: dict[str, Stream]) -> None:
+def check_loss(site: Site, name: str, streams: dict[str, Stream], whole: dict[str, Stream]) -> bool:
+    """Fails on a gap or a repeat, and reports whether all pauses are within the limit."""
     equal = [prompt for prompt in PROMPTS if streams[prompt].text == whole[prompt].text]
     pause = max(stream.pause for stream in streams.values())
     first_token = max(stream.first_token for stream in whole.values())
@@ -124,11 +125,10 @@ def check_loss(site: Site, name: str, streams: dict[str, Stream], whole: dict[st
     for prompt in PROMPTS:
         if not (is_seamless(site, prompt, streams[prompt].text) if site.taps else prompt in equal):
             raise Failure(f"the text for {prompt!r} has a gap or a repeat: {streams[prompt].text!r}")
-    if pause > EXTRA_PAUSE_SECONDS + first_token:
-        raise Failure("a stream paused for too long")
+    return pause <= EXTRA_PAUSE_SECONDS + first_token
 
 
-def check_engine(rhumb: Path, real: bool) -> None:
+def check_engine(rhumb: Path, real: bool) -> bool:
     clients = SDKS if real else TRITONCLIENT
     print(f"\n{', '.join(clients)} on {'llama-server' if real else 'simulated pods'}", flush=True)
     with open_fleet(rhumb, "connect") as fleet:
@@ -137,6 +137,7 @@ def check_engine(rhumb: Path, real: bool) -> None:
         f"{HOME} killed": lambda site: site.kill_home(),
         f"{HOME} drops packets": lambda site: site.drop_home(),
     }
+    in_time = []
     for name, fault in faults.items():
         for without_directors in (False, True):
             with open_fleet(rhumb, "connect") as fleet:
@@ -144,22 +145,24 @@ def check_engine(rhumb: Path, real: bool) -> None:
                 if without_directors:
                     site.kill_directors()
                 streams = run_streams(site, clients, partial(fault, site))
-                check_loss(site, name + (", all directors dead" if without_directors else ""), streams, whole)
+                title = name + (", all directors dead" if without_directors else "")
+                in_time.append(check_loss(site, title, streams, whole))
+    return all(in_time)
 
 
-def check_drain(rhumb: Path) -> None:
+def check_drain(rhumb: Path) -> bool:
     print("\nrhumb drain --by on simulated pods", flush=True)
     with open_fleet(rhumb, "connect") as fleet:
         whole = run_streams(start_site(fleet, real=False), TRITONCLIENT, lambda: None)
     with open_fleet(rhumb, "connect") as fleet:
         site = start_site(fleet, real=False)
-        check_loss(
-            site, f"{HOME} drained, then its pods killed", run_streams(site, TRITONCLIENT, site.drain_home), whole
-        )
+        streams = run_streams(site, TRITONCLIENT, site.drain_home)
+        return check_loss(site, f"{HOME} drained, then its pods killed", streams, whole)
 
 
 def main() -> None:
-    steps: dict[str, Callable[[Path], None]] = {
+    # Each step reports whether its figures are within their limits.
+    steps: dict[str, Callable[[Path], bool]] = {
         "sdks": partial(check_engine, real=True),
         "triton": partial(check_engine, real=False),
         "drain": check_drain,
@@ -169,8 +172,8 @@ def main() -> None:
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to run")
     parser.add_argument("--step", action="append", choices=steps, help="run only this step; can be repeated")
     arguments = parser.parse_args()
-    for step in arguments.step or steps:
-        steps[step](arguments.rhumb)
+    if exceeded := [step for step in arguments.step or steps if not steps[step](arguments.rhumb)]:
+        raise SystemExit(f"\nFAIL: a limit was exceeded in: {', '.join(exceeded)}")
     print("\nPASS")
 
 
