@@ -258,7 +258,8 @@ agent:
 		`"azure/japaneast"`:          "",
 		"{lat: 53.3498, lon: -6.26}": "",
 		"aws/eu-wset-1":              `rhumb.yaml:6: agent.location: unknown cloud region "aws/eu-wset-1"; did you mean aws/eu-west-1? If not, write lat and lon`,
-		"Dublin":                     `like aws/us-east-1`,
+		"Dublin":                     "",
+		"Atlantis":                   `like aws/us-east-1`,
 		"53.35":                      `unknown cloud region`,
 		"[53.35, -6.26]":             "is not a mapping",
 	} {
@@ -271,7 +272,7 @@ agent:
 		}
 		if err != nil {
 			t.Errorf("%s: %v", at, err)
-		} else if at == "aws/eu-west-1" && (c.Agent.Location != Location{Lat: 53.3498, Lon: -6.2603}) {
+		} else if (at == "aws/eu-west-1" || at == "Dublin") && (c.Agent.Location != Location{Lat: 53.3498, Lon: -6.2603}) {
 			t.Errorf("%s is at %+v", at, c.Agent.Location)
 		}
 	}
