@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -26,15 +27,21 @@ var errNoLink = errors.New("no open link to the member")
 // Call asks a linked agent to dial back and returns that connection, which the caller can use
 // as if it had dialed. It has a ten-second deadline.
 func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
+	// The caller is listed before the request is sent, because the agent may dial back at once.
+	answer := make(chan net.Conn, 1)
 	h.mu.Lock()
 	l := h.links[name]
+	if l != nil {
+		l.callers = append(l.callers, answer)
+	}
 	h.mu.Unlock()
 	if l == nil {
 		return nil, errNoLink
 	}
+	defer h.hangUp(l, answer)
 	l.put(dialBackMarker, []byte(dialBackMarker))
 	select {
-	case c := <-l.dialBacks:
+	case c := <-answer:
 		return c, nil
 	case <-l.done:
 		return nil, errNoLink
@@ -43,21 +50,30 @@ func (h *Hub) Call(ctx context.Context, name string) (net.Conn, error) {
 	}
 }
 
+// hangUp removes a caller, and closes a connection that arrived too late for it.
+func (h *Hub) hangUp(l *link, answer chan net.Conn) {
+	h.mu.Lock()
+	l.callers = slices.DeleteFunc(l.callers, func(c chan net.Conn) bool { return c == answer })
+	h.mu.Unlock()
+	select {
+	case late := <-answer:
+		_ = late.Close()
+	default:
+	}
+}
+
 // deliverDialBack passes a dial-back connection to a waiting Call and reports whether there was one.
 func (h *Hub) deliverDialBack(name string, conn net.Conn) bool {
 	h.mu.Lock()
+	defer h.mu.Unlock()
 	l := h.links[name]
-	h.mu.Unlock()
-	if l == nil {
+	if l == nil || len(l.callers) == 0 {
 		return false
 	}
 	_ = conn.SetDeadline(time.Now().Add(callTimeout))
-	select {
-	case l.dialBacks <- conn:
-		return true
-	default: // the caller gave up
-		return false
-	}
+	l.callers[0] <- conn
+	l.callers = l.callers[1:]
+	return true
 }
 
 // dialBack opens a second connection to a director and passes it to Options.Serve.

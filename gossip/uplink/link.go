@@ -15,7 +15,7 @@ type link struct {
 	wake chan struct{} // capacity 1; wakes the writer
 	done chan struct{} // closed when the reader exits
 
-	dialBacks chan net.Conn // delivers dial-back connections to Call
+	callers []chan net.Conn // Calls that wait for a dial-back, oldest first; guarded by the hub's lock
 
 	mu    sync.Mutex
 	queue *lane.Lane // guarded by mu
@@ -23,7 +23,7 @@ type link struct {
 }
 
 func newLink(conn *tls.Conn) *link {
-	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), dialBacks: make(chan net.Conn), queue: lane.New(queueSize)}
+	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), queue: lane.New(queueSize)}
 }
 
 // put queues a message. If the queue is full it is dropped, like a lost packet.
