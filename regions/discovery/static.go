@@ -7,14 +7,17 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Static is a [Source] with a fixed list of pods.
+// Static is a [Source] with a fixed list of pods. It may be run several times at once.
 type Static struct {
-	pods    []regions.Pod
-	journal *Journal
+	pods []regions.Pod
+	name string
+	// reporting holds the logger and metrics that Report has set. Each run uses a copy.
+	reporting atomic.Pointer[Journal]
 }
 
 // NewStatic returns a source for a copy of pods, which must pass [Validate]. A pod with a Host may have only a port in
@@ -27,13 +30,15 @@ func NewStatic(pods []regions.Pod) (*Static, error) {
 	if len(pods) > 0 {
 		name += " " + string(pods[0].ID) // an agent may have several lists
 	}
-	return &Static{pods: clone(pods), journal: NewJournal(name)}, nil
+	return &Static{pods: clone(pods), name: name}, nil
 }
 
 // Report gives the source a logger and metrics, which it uses if it has names to resolve. Call it before Run.
 func (s *Static) Report(log *slog.Logger, m *Metrics) {
 	if slices.ContainsFunc(s.pods, func(p regions.Pod) bool { return p.Host != "" }) {
-		s.journal.Report(log, m)
+		j := NewJournal(s.name)
+		j.Report(log, m)
+		s.reporting.Store(j)
 	}
 }
 
@@ -43,7 +48,8 @@ func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
 }
 
 func (s *Static) run(ctx context.Context, lookup lookupFunc, emit func([]regions.Pod)) error {
-	r := &hostResolver{journal: cmp.Or(s.journal, NewJournal("static")), lookup: lookup, emit: emit}
+	journal := *cmp.Or(s.reporting.Load(), NewJournal(s.name))
+	r := &hostResolver{journal: &journal, lookup: lookup, emit: emit}
 	defer r.journal.End()
 	r.set(ctx, s.pods)
 	<-ctx.Done()

@@ -49,7 +49,7 @@ func NewURL(raw string) (Source, error) {
 		pod.Host, addr = "localhost", netip.Addr{} // engines print their wildcard listen address, which users copy
 	}
 	pod.HTTP = netip.AddrPortFrom(addr.Unmap(), uint16(port))
-	return &urlSource{Static{[]regions.Pod{pod}, NewJournal(id)}, net.DefaultResolver.LookupNetIP}, nil
+	return &urlSource{Static{pods: []regions.Pod{pod}, name: id}, net.DefaultResolver.LookupNetIP}, nil
 }
 
 // Run implements [Source].
