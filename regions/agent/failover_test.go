@@ -2,7 +2,6 @@ package agent
 
 import (
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,16 +12,17 @@ import (
 )
 
 func TestFailoverPodsMetric(t *testing.T) {
-	t.Parallel()
+	inVirtualTime(t, checkFailoverPodsMetric)
+}
+
+func checkFailoverPodsMetric(m *members) {
 	const name = "rhumb_scale_failover_pods"
-	m := newMembers(t)
+	t := m.t
 	o, pods := m.options("us-east", "llama")
-	var skipped atomic.Int64
-	o.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 	s := m.start(o, pods)
 	absent := func() bool { return testutil.GatherAndCompare(o.Registry, strings.NewReader(""), name) == nil }
 
-	row := regions.SpillRow{Source: "us-east", Model: "llama", Lifetime: 5 * time.Minute, Table: 1}
+	row := regions.SpillRow{Source: "us-east", Model: "llama", Lifetime: time.Minute, Table: 1}
 	m.sends(s, row)
 	s.waitForDemand(0)
 	if !absent() {
@@ -41,6 +41,6 @@ func TestFailoverPodsMetric(t *testing.T) {
 		return false
 	}, "the metric is 2.5 pods")
 
-	skipped.Store(int64(row.Lifetime))
+	<-time.After(row.Lifetime)
 	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 && absent() }, "the metric expires without directors")
 }
