@@ -355,7 +355,9 @@ func TestLive(t *testing.T) {
 	}
 	c.checkRegions(director)
 
+	// The failover figure comes from the director, some time after the agent's own.
 	w.series = ok("the agent has a demand", "https://"+agent+":8088/metrics", c.token, "rhumb_scale_demand_pods{") +
+		ok("the agent has a failover figure", "https://"+agent+":8088/metrics", c.token, "rhumb_scale_failover_pods{") +
 		ok("the pod has metrics", "http://"+pod+":8002/metrics", "", "nv_")
 	check{"scaling", checkScaling, []mutation{
 		{"hpa.yaml", "name: rhumb_scale_demand_pods", "name: rhumb_scale_demand", "no daemon has the metric rhumb_scale_demand "},

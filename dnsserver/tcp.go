@@ -87,7 +87,7 @@ type tcpConn struct {
 	// proxied is set if the connection must start with a PROXY header.
 	proxied bool
 	slots   chan struct{} // semaphore, held from reading a query until its reply is sent
-	since   atomic.Int64  // start of the wait for the next query, in Unix nanoseconds
+	since   atomic.Int64  // when the connection was accepted or its latest query arrived, in Unix nanoseconds
 
 	mu      sync.Mutex
 	pending [][]byte // replies to send; guarded by mu
@@ -113,6 +113,7 @@ func (c *tcpConn) serve() string {
 		// wait is unbounded: a pipeline slot is released when its reply is sent or the write times out,
 		// and a worker slot is released as soon as its reply is built.
 		c.slots <- struct{}{}
+		c.since.Store(time.Now().UnixNano())
 		c.server.tcpSlots <- struct{}{}
 		replies.Go(func() { c.answer(query) })
 	}
@@ -156,9 +157,8 @@ func (c *tcpConn) readProxyHeader(reader *bufio.Reader) (reason string) {
 // readQuery reads one query. The first octet must arrive within the idle timeout and all the rest within
 // TCPMessage.
 func (c *tcpConn) readQuery(reader *bufio.Reader) (query []byte, reason string) {
-	s, now := c.server, time.Now()
-	c.since.Store(now.UnixNano())
-	if err := c.readUntil(now.Add(idleFor(s.conns.count(), s.limits))); err != nil {
+	s := c.server
+	if err := c.readUntil(time.Now().Add(idleFor(s.conns.count(), s.limits))); err != nil {
 		return nil, closedDone
 	}
 	if _, err := reader.Peek(1); err != nil {

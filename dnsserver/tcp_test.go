@@ -259,34 +259,41 @@ func TestTCPConnectionLimits(t *testing.T) {
 		o.Listen = []string{"127.0.0.1:0", "[::1]:0"}
 		o.Limits.TCPConnsPerSource = 3
 		o.Limits.TCPConns = 4
+		o.Limits.TCPIdle = time.Hour
 	})
 	v4, v6 := s.Addrs()[0], s.Addrs()[1]
-	query := frame(raw{id: 9, qtype: dns.TypeSOA}.wire())
-	var open []*net.TCPConn
-	for range 3 {
-		conn := dial(t, v4)
-		send(t, conn, query)
-		receive(t, conn)
-		open = append(open, conn)
-	}
+	first, second := leaveIdle(t, s, v4), leaveIdle(t, s, v4)
+	leaveIdle(t, s, v4)
 	wantClosed(t, dial(t, v4)) // per-source limit reached
-	other := dial(t, v6)
-	send(t, other, query)
-	receive(t, other)
-	late := dial(t, v6) // the table is full, so the longest-idle connection is evicted
-	send(t, late, query)
-	receive(t, late)
-	wantClosed(t, open[0])
+	leaveIdle(t, s, v6)
+	leaveIdle(t, s, v6) // the table is full, so the longest-idle connection is evicted
+	wantClosed(t, first)
 	for _, reason := range []string{closedSource, closedTotal} {
-		if !closedFor(s, reason)() {
-			t.Errorf("no connection was counted as closed for %s", reason)
-		}
+		regionstest.Eventually(t, testTimeout, closedFor(s, reason), "a connection counted as closed for "+reason)
 	}
-	_ = open[1].Close()
+	_ = second.Close()
 	regionstest.Eventually(t, testTimeout, func() bool { return s.conns.count() == 3 }, "a free place")
-	again := dial(t, v4)
-	send(t, again, query)
-	receive(t, again)
+	leaveIdle(t, s, v4)
+}
+
+// leaveIdle opens a connection, asks one query, and waits until the server counts the connection as idle, which
+// can be after the reply has arrived.
+func leaveIdle(t *testing.T, s *Server, addr netip.AddrPort) *net.TCPConn {
+	t.Helper()
+	conn := dial(t, addr)
+	send(t, conn, frame(raw{id: 9, qtype: dns.TypeSOA}.wire()))
+	receive(t, conn)
+	regionstest.Eventually(t, testTimeout, func() bool {
+		s.conns.mu.Lock()
+		defer s.conns.mu.Unlock()
+		for c := range s.conns.open {
+			if len(c.slots) > 0 {
+				return false
+			}
+		}
+		return true
+	}, "idle connections")
+	return conn
 }
 
 // TestTCPManyIdle checks that idle connections use one goroutine each and block no queries, even at
