@@ -58,8 +58,12 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	if !x.wantsOffer() || x.route.NoResume || weights == (regions.Fingerprint{}) {
 		return
 	}
-	engine, _ := a.engineName()
-	h.Set(offer.Header, offer.Offer{Weights: weights, Engine: engine, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}.String())
+	o := offer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}
+	o.Engine, _ = a.engineName()
+	if x.stream != nil && x.stream.openai != nil {
+		o.PromptTokens = int(x.stream.openai.Usage().Input)
+	}
+	h.Set(offer.Header, o.String())
 	x.offered = weights
 }
 

@@ -181,7 +181,11 @@ func (s *stream) noteEngine() {
 	if s.openai == nil || !known {
 		return
 	}
-	s.openai.ServedBy(x.supportOf(name))
+	support := x.supportOf(name)
+	if o := x.current.offer.Load(); o != nil {
+		support.PromptTokens = o.PromptTokens
+	}
+	s.openai.ServedBy(support)
 }
 
 // relaunch sends the next resumption request, which is either a probe that

@@ -31,6 +31,8 @@ type Offer struct {
 	// Model and Version are what an alias or a split resolved to. Version is 0 if the request names none.
 	Model   regions.ModelName
 	Version int64
+	// PromptTokens is the engine's count of the prompt, or 0 if it has not reported one.
+	PromptTokens int
 }
 
 // String returns the header value.
@@ -44,6 +46,9 @@ func (o Offer) String() string {
 	}
 	if o.Version != 0 {
 		fields.Set("version", strconv.FormatInt(o.Version, 10))
+	}
+	if o.PromptTokens != 0 {
+		fields.Set("prompt", strconv.Itoa(o.PromptTokens))
 	}
 	return fields.Encode()
 }
@@ -66,5 +71,8 @@ func Parse(value string) Offer {
 		Model:   regions.ModelName(fields.Get("model")),
 	}
 	o.Version, _ = strconv.ParseInt(fields.Get("version"), 10, 64) // 0 if it is absent
+	if tokens, err := strconv.ParseUint(fields.Get("prompt"), 10, 31); err == nil {
+		o.PromptTokens = int(tokens)
+	}
 	return o
 }

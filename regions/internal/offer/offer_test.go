@@ -7,7 +7,7 @@ import (
 )
 
 func TestOfferSurvivesTheHeader(t *testing.T) {
-	want := Offer{Weights: regions.Fingerprint{Version: 3, ConfigHash: 1<<64 - 1}, Engine: "llama.cpp", Model: "org/a&b=c\r\n", Version: 2}
+	want := Offer{Weights: regions.Fingerprint{Version: 3, ConfigHash: 1<<64 - 1}, Engine: "llama.cpp", Model: "org/a&b=c\r\n", Version: 2, PromptTokens: 17}
 	if got := Parse(want.String()); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -14,10 +14,11 @@ import (
 // OpenAI's events do not say how many tokens they carry. Before such a stream is continued, short
 // requests called probes count the tokens in the delivered text. The count is the difference
 // between the prompt's tokens with and without that text. Other probes check that the chat template
-// keeps all of the output, and leaves the message open.
+// keeps all of the output, and leaves the message open. Each probe lengthens the client's pause, so the prompt alone
+// is not measured if the first pod's count of it fits.
 
-// A probe generates one token, because each further one lengthens the client's pause. Only the check for an echo
-// needs text. If the token yields none, that probe is repeated with characterTokens, the most that a character takes.
+// A probe generates one token. Only the check for an echo needs text. If the token yields none, that probe is
+// repeated with characterTokens, the most that a character takes.
 const characterTokens = 4
 
 // padding is appended to a probe's message to detect a chat template that trims white space: the
@@ -46,6 +47,7 @@ const (
 type probe struct {
 	stage     probeStage
 	original  int  // prompt tokens of the client's request; 0 until measured
+	reported  int  // the same according to the first pod, whose template may differ; 0 if it did not say
 	continued int  // prompt tokens with the delivered text appended
 	trims     bool // the chat template drops trailing white space
 	needsText bool // one token has yielded no text
@@ -71,6 +73,8 @@ type Support struct {
 	Repeats bool
 	// HidesAborts means that it reports an aborted response of the Responses API as completed.
 	HidesAborts bool
+	// PromptTokens is the engine's count of the request's prompt, if it is known apart from the stream's events.
+	PromptTokens int
 }
 
 // ServedBy records what the current pod's engine supports. An OpenAI stream
@@ -78,6 +82,9 @@ type Support struct {
 // also handle probes; see [Session.Probing].
 func (s *Session) ServedBy(engine Support) {
 	s.supported, s.engine = true, engine
+	if s.length == 0 {
+		s.probe.reported = engine.PromptTokens
+	}
 	switch {
 	case !engine.Continues, engine.Repeats && !s.request.greedy:
 		s.disable(ReasonOff)
@@ -131,6 +138,7 @@ func (s *Session) prefilled() (p prefill, tokens int) {
 // continueOutput returns the first body with which a stream without token counts is continued.
 func (s *Session) continueOutput() ([]byte, error) {
 	s.kept.before = s.Usage()
+	s.probe.reported = cmp.Or(s.probe.reported, int(s.kept.before.Input))
 	blocks := s.request.dialect.blocks != nil
 	switch {
 	case blocks && !s.inherit():
@@ -141,7 +149,7 @@ func (s *Session) continueOutput() ([]byte, error) {
 		return s.repeatOr(s.obstacle())
 	case blocks && s.seam != "", s.thinking() && s.stops.seam(s.delivered) != "":
 		return s.repeatOr(ReasonStops) // only a chat's text can be withheld until a stop string is ruled out
-	case s.probe.original == 0:
+	case s.probe.original == 0 && s.probe.reported == 0:
 		return s.startProbe(probeOriginal), nil
 	default:
 		return s.startProbe(probeContinued), nil
@@ -239,8 +247,9 @@ func (s *Session) Advance() ([]byte, error) {
 	output, atLeast := s.prefilled()
 	switch p.stage {
 	case probeOriginal:
-		p.original = p.reply.tokens
-		return s.startProbe(probeContinued), nil
+		if p.original = p.reply.tokens; p.continued == 0 {
+			return s.startProbe(probeContinued), nil
+		}
 	case probeContinued:
 		if p.reply.first == "" && !p.needsText {
 			p.needsText = true
@@ -272,11 +281,19 @@ func (s *Session) Advance() ([]byte, error) {
 		return s.continueCounted(output, atLeast)
 	case notProbing:
 	}
+	if p.original == 0 {
+		if p.continued != p.reported+atLeast {
+			return s.startProbe(probeOriginal), nil
+		}
+		p.original = p.reported
+	}
+	// If the output adds just the tokens that were generated, the template has added none to close the message.
+	mayBeClosed := s.request.dialect.blocks != nil && p.continued != p.original+atLeast
 	// A model that gets a closed message with reasoning starts to reason again, which the overlap rules out.
 	switch thought := !isBlank(string(output.thought)); {
 	case thought && output.answers:
 		return s.startProbe(probeThoughtless), nil
-	case thought, len(output.thought) == 0 && output.answers && s.request.dialect.blocks != nil:
+	case thought, len(output.thought) == 0 && output.answers && mayBeClosed:
 		return s.startProbe(probeStub), nil
 	default:
 		return s.continueCounted(output, atLeast)
