@@ -24,7 +24,7 @@ var data = flag.String("data", "", "take places and round trips from this `folde
 func measured(tb testing.TB) (places []Place, rtt map[[2]regions.ID]regions.Micros) {
 	tb.Helper()
 	if *data == "" {
-		tb.Skip("needs -data; see docs/benchmarks.md")
+		tb.Skip("needs -data; see simulations/MEASUREMENTS.md")
 	}
 	read := func(name string) [][]string {
 		f, err := os.Open(filepath.Join(*data, name))

@@ -231,7 +231,7 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 // virtual time.
 func BenchmarkNetworkRerouting(b *testing.B) {
 	if *people == "" {
-		b.Skip("needs -people; see docs/benchmarks.md")
+		b.Skip("needs -people; see simulations/MEASUREMENTS.md")
 	}
 	homes := drawHomes(b, 4000)
 	fleet := []regions.ID{
