@@ -88,7 +88,7 @@ func newRoot() *cobra.Command {
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
-	root.AddCommand(newUsage(), newConnect())
+	root.AddCommand(newUsage(), newRequests(), newConnect())
 	groupCommands(root)
 	addExamples(root)
 	unifyFlags(root)

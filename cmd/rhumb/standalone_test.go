@@ -142,6 +142,8 @@ func TestServeLimitsKeysAndKeepsUsage(t *testing.T) {
 	s, _ = startServe(t, "--backend", backend)
 	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400 +0 +600`)
 	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == 429 }, "the limit applies")
+	expectOutput(t, "status limits", `alice +- +- +- +1000 of 1000 \(100%\) +[1-9]`)
+	expectOutput(t, "status errors", `refused: limit-daily-tokens \(429\) +m +local`)
 }
 
 func TestServeFollowsTheKeysFile(t *testing.T) {

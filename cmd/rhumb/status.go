@@ -38,6 +38,7 @@ routing rules, names and certificates. With -o json, warnings go to standard err
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusPods(daemon), newStatusDistances(daemon))
+	cmd.AddCommand(newStatusLatency(daemon), newStatusErrors(daemon), newStatusLimits(daemon))
 	repeat := cmd.Flags().BoolP("watch", "w", false, "refresh every second until interrupted; with -o json, print one line each time")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		out := cmd.OutOrStdout()

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 var updateOpenAPI = flag.Bool("update-openapi", false, "regenerate the OpenAPI document")
@@ -37,6 +38,14 @@ type operation struct {
 }
 
 type mediaType string
+
+// Parameters that several routes share.
+const (
+	onlyRegion = "region: Include only this region"
+	onlyModel  = "model: Include only this model"
+	onlyKey    = "key: Include only this key"
+	listLimit  = "limit: The most rows to list, 1 to 500; by default 50"
+)
 
 // operations is the source of the OpenAPI document. TestOpenAPIMatchesHandlers checks it against a running director.
 var operations = []operation{
@@ -70,6 +79,16 @@ var operations = []operation{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
 		"by: The columns to group by, any of day,key,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
+	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
+		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
+		onlyRegion, onlyModel, onlyKey, listLimit,
+	}},
+	{pattern: "GET /api/v1/activity", id: "getActivity", summary: "Get latency percentiles and errors by cause", response: usage.Activity{},
+		params: []string{"minutes: The period, 1 to 60; by default 15", onlyRegion, onlyModel}},
+	{pattern: "GET /api/v1/limits", id: "listLimits", summary: "List the keys that are closest to their limits", response: usage.Limits{},
+		params: []string{onlyKey, listLimit}},
+	{pattern: "GET /api/v1/verdicts", id: "listVerdicts", summary: "List pods with their verdicts", response: adminapi.Verdicts{},
+		params: []string{onlyRegion, onlyModel}},
 	{pattern: "GET /api/v1/preflight", id: "preflight", summary: "Predict the overloads that overrides would cause", response: adminapi.Preflight{},
 		params: []string{"drain*: A region to drain", "weight*: A region and its weight in thousandths, such as us-east=500"}},
 	{pattern: "GET /api/v1/overrides", id: "listOverrides", summary: "List active and superseded overrides", response: override.Standing{}},
@@ -112,6 +131,8 @@ func newSchemas(t *testing.T) *schemas {
 			switch t {
 			case reflect.TypeFor[netip.Addr](), reflect.TypeFor[netip.Prefix]():
 				return &jsonschema.Schema{Type: "string"}
+			case reflect.TypeFor[usage.Duration]():
+				return &jsonschema.Schema{Type: "number"}
 			case reflect.TypeFor[override.Stamp]():
 				return &jsonschema.Schema{Type: "string", Format: "date-time"}
 			case reflect.TypeFor[adminapi.Severity]():

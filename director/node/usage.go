@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"net/http"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -36,4 +38,18 @@ func (n *Node) adminUsage(r *http.Request) (any, error) {
 		return nil, admin.Invalid("%w", err)
 	}
 	return n.usage.Report(r.Context(), q), nil
+}
+
+// askAgents returns the handler of a route whose response is collected from the agents.
+func askAgents[T any](n *Node, collect func(context.Context, usage.Filter) T) admin.Handler {
+	return func(r *http.Request) (any, error) {
+		f, err := usage.ParseFilter(r.URL.Query())
+		if err != nil {
+			return nil, admin.Invalid("%w", err)
+		}
+		if known, _ := n.usageRegions(); f.Region != "" && !slices.Contains(known, regions.ID(f.Region)) {
+			return nil, unknown("region", f.Region, regionNames(n.Table()))
+		}
+		return collect(r.Context(), f), nil
+	}
 }

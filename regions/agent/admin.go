@@ -123,6 +123,7 @@ func (a *Agent) adminMux() *admin.Mux {
 		return out, nil
 	})
 	m.Handle("GET /api/v1/usage", a.adminUsage)
+	a.mountRecent(m.Handle)
 	m.Handle("GET /api/v1/drain", func(*http.Request) (any, error) { return a.drainedBy(), nil })
 	m.Handle("POST /api/v1/drain", func(r *http.Request) (any, error) {
 		var in struct {

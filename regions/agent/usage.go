@@ -149,10 +149,19 @@ func (a *Agent) adminUsage(r *http.Request) (any, error) {
 	return q.Report(a.opts.Now(), totals), nil
 }
 
-// withUsagePages adds the route from which directors collect this agent's totals to h.
+// withUsagePages adds the routes from which directors collect this agent's totals, pods and recent requests to h.
 func (a *Agent) withUsagePages(h http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", h)
+	a.mountRecent(func(pattern string, respond admin.Handler) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if body, err := respond(r); err != nil {
+				http.Error(w, err.Error(), http.StatusBadRequest)
+			} else {
+				_ = json.NewEncoder(w).Encode(body) // the reader detects a truncated response
+			}
+		})
+	})
 	mux.HandleFunc("GET "+usage.PagePath, func(w http.ResponseWriter, r *http.Request) {
 		totals, err := a.records.totals()
 		if err != nil {

@@ -32,6 +32,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/recent"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -205,6 +206,8 @@ type Gateway struct {
 	splits        *splitMemory
 	background    *backgroundSet
 	paces         meter.Paces
+	recent        recent.Log
+	limitedKeys   recent.Keys
 }
 
 // New returns a Gateway. Its only goroutines follow background responses; see [Gateway.Close].

@@ -25,7 +25,7 @@ type Tracer interface {
 // begin gives a request its ID and span. It returns a copy of r whose context carries the record.
 func (g *Gateway) begin(v *requestState, r *http.Request) *http.Request {
 	v.id = usage.RequestID(r.Header[usage.IDHeader])
-	v.rec.ID = v.id
+	v.rec.ID, v.rec.Arrived = v.id, v.begun
 	if g.opts.Tracer != nil {
 		v.rec.TraceID, v.endSpan = g.opts.Tracer.Start(r, v.begun)
 	}
@@ -110,7 +110,8 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 		g.counted(v, rec.Tokens, unbilled)
 	}
 	keep := v.route.model != ""
-	if rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound) {
+	refused := rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound)
+	if refused {
 		if rec.Skipped, keep = g.refusals.Keep(rec.Time, rec.Key, rec.Status); !keep {
 			g.metrics.skipped.Inc()
 		}
@@ -121,6 +122,9 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 		g.opts.Record(rec)
 	}
 	rec.Tokens = rec.Plus(v.reported) // the span and the log line describe the whole of a gRPC stream
+	if keep || refused {
+		g.remember(v, model, keep)
+	}
 	if keep && v.endSpan != nil {
 		v.endSpan(rec)
 	}

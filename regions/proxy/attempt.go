@@ -375,6 +375,7 @@ func (a *attempt) settle(end regions.End) {
 		}
 	}
 	a.addCacheReport(&outcome)
+	a.addToAccount(&outcome)
 	if a.aborted || a.noPort {
 		// The request itself may be at fault, or may need an API that the region lacks, so do not
 		// count the failure against the pod or region.

@@ -67,6 +67,9 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
+	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
+		x.account.Received = x.begun.Sub(x.account.Arrived)
+	}
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
 	x.tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x

@@ -180,6 +180,20 @@ func (s *stream) reportProgress() {
 	}
 }
 
+// addToAccount adds an attempt that has ended to the request's path.
+func (a *attempt) addToAccount(outcome *regions.Outcome) {
+	account := a.x.account
+	try := meter.Attempt{
+		To: string(a.dest.PodID()), Start: a.begun.Sub(account.Arrived), FirstOutput: outcome.TTFT, Took: outcome.Took, Status: int16(a.status), End: outcome.End,
+		Moved: a.moves.Load() && outcome.End == regions.EndClientGone && a.x.cause() == nil,
+	}
+	if a.dest.Region != nil {
+		try.To, try.Spilled = string(a.dest.Region.Region()), true
+	}
+	account.AddAttempt(try)
+	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
+}
+
 // fillRecord adds what happened upstream to the request's record.
 func (x *exchange) fillRecord() {
 	rec, a, s := &x.account.Record, x.current, x.stream

@@ -88,6 +88,19 @@ func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) 
 	return g, d
 }
 
+// Used returns what the key with the given ID has used of each limit, without the tokens of requests in progress. The
+// ledger counts only what the key's limits need.
+func (l *Ledger) Used(now time.Time, id string) Limits {
+	key := hash(id)
+	l.lock(now)
+	defer l.mu.Unlock()
+	var u usage
+	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
+		u = l.sum(a)
+	}
+	return Limits{RequestsPerMinute: u.requests, ConcurrentStreams: u.open, TokensPerMinute: u.tokens, TokensPerDay: u.today}
+}
+
 func allowance(limit, used int64, reset time.Duration) Allowance {
 	return Allowance{Limit: limit, Remaining: max(0, limit-used), Reset: reset}
 }

@@ -1,5 +1,5 @@
-// Package usage defines the record that a gateway keeps of each request, and the daily totals that
-// agents report to directors. It performs no I/O.
+// Package usage defines the record that a gateway keeps of each request, and what agents report to
+// directors about those records: daily totals, recent requests and their statistics. It performs no I/O.
 package usage
 
 import (

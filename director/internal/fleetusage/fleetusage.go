@@ -1,4 +1,5 @@
-// Package fleetusage collects the agents' usage totals at a director.
+// Package fleetusage collects the agents' usage totals at a director, and queries their pods and recent requests
+// on demand.
 //
 // The director keeps a copy of each ledger that it has read, so a report still includes agents that
 // have since stopped, or restarted without a usage file. The copies are in memory only.
@@ -21,6 +22,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -70,6 +72,8 @@ type Options struct {
 type Collector struct {
 	opts Options
 	wake chan struct{} // asks Run for a poll; capacity 1
+
+	queries singleflight.Group // by URL
 
 	mu      sync.Mutex
 	ledgers map[ledgerID]*usage.Ledger
@@ -221,10 +225,7 @@ func (c *Collector) read(ctx context.Context, a Agent, p *progress) error {
 	silent := time.AfterFunc(responseTimeout, func() { giveUp(errSilent) })
 	defer silent.Stop()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { silent.Stop() }})
-	transport := &http.Transport{
-		DialTLSContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return c.opts.Dial(ctx, a.Name) },
-		DisableCompression: true,
-	}
+	transport := c.transport(a)
 	defer transport.CloseIdleConnections()
 	for range maxPages {
 		page, err := fetch(ctx, transport, p)
@@ -242,24 +243,12 @@ func (c *Collector) read(ctx context.Context, a Agent, p *progress) error {
 }
 
 func fetch(ctx context.Context, via http.RoundTripper, after *progress) (page usage.Page, err error) {
-	target := fmt.Sprintf("https://agent%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	body, err := open(ctx, via, fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version), errOldAgent)
 	if err != nil {
 		return page, err
 	}
-	res, err := via.RoundTrip(req)
-	if err != nil {
-		return page, err
-	}
-	defer func() { _ = res.Body.Close() }()
-	switch res.StatusCode {
-	case http.StatusOK:
-		err = json.NewDecoder(io.LimitReader(res.Body, maxPage)).Decode(&page)
-	case http.StatusNotFound:
-		err = errOldAgent
-	default:
-		err = fmt.Errorf("it responded with status %d", res.StatusCode)
-	}
+	defer func() { _ = body.Close() }()
+	err = json.NewDecoder(io.LimitReader(body, maxPage)).Decode(&page)
 	return page, err
 }
 

@@ -22,6 +22,15 @@ type Account struct {
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)
+
+	// Arrived is when the gateway began to handle the request, and Received how much later the proxy got it.
+	Arrived  time.Time
+	Received time.Duration
+	// Streamed reports that the output was a stream, and Aside that the request takes no slot.
+	Streamed, Aside bool
+	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
+	Attempts     []Attempt
+	firstAttempt [1]Attempt
 }
 
 // Progress describes an open gRPC stream. Its messages are numbered from 0.

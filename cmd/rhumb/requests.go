@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+func newRequests() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "requests [ID]", Aliases: []string{"request"}, Short: "List recent requests, or show where one went and how long it took", Args: cobra.MaximumNArgs(1),
+		Long: `List the requests that have recently ended. With an ID, which is the response's
+X-Request-Id or a trace ID, show that request's path through regions and pods
+and where its time went. Prompts and responses are never recorded.
+
+Agents keep a limited number of records, in memory. The command exits with 1 if
+none has the ID.`,
+		Example: "  rhumb requests --slowest\n  rhumb requests --errors --key alice\n  rhumb requests 5f0c2a9be1d04c7788a1c3e6b2d94f10",
+	}
+	daemon := addAdminFlags(cmd)
+	slowest := cmd.Flags().Bool("slowest", false, "list the requests that waited longest for their first output")
+	failed := cmd.Flags().Bool("errors", false, "list only requests that were not served")
+	cmd.MarkFlagsMutuallyExclusive("slowest", "errors")
+	addFilterFlags(cmd, "region", "model", "key", "limit")
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		params := url.Values{"id": args}
+		switch {
+		case len(args) == 1 && args[0] == "":
+			return badInput{errors.New("rhumb requests: the ID is empty; copy it from the response's X-Request-Id header")}
+		case *slowest:
+			params.Set("show", "slowest")
+		case *failed:
+			params.Set("show", "errors")
+		}
+		var found usage.Requests
+		if err := getFiltered(cmd, c, "/api/v1/requests", params, &found); err != nil {
+			return err
+		}
+		cmd.PrintErr(terminalWarnings(found.Warnings))
+		switch {
+		case len(args) == 0:
+			return show(cmd, requestList(found))
+		case len(found.Requests) == 0:
+			return fmt.Errorf("no record of request %s; it may still be running, or be so old that only the agents' logs and usage files have it", args[0])
+		default:
+			return show(cmd, requestPath(found))
+		}
+	})
+	return cmd
+}
+
+// filterFlags are the flags that set the parameters of a [usage.Filter].
+var filterFlags = map[string]struct{ value, help string }{
+	"region":  {"", "include only the region with this `name`"},
+	"model":   {"", "include only the model with this `name`"},
+	"key":     {"", "include only the key with this `ID`"},
+	"limit":   {"20", "list at most this `number` of rows, up to 500"},
+	"minutes": {"15", "cover this `number` of minutes, up to 60"},
+}
+
+func addFilterFlags(cmd *cobra.Command, names ...string) {
+	for _, name := range names {
+		cmd.Flags().String(name, filterFlags[name].value, filterFlags[name].help)
+	}
+}
+
+// errOldDaemon is the error for a daemon that lacks the routes about pods and recent requests.
+var errOldDaemon = errors.New("the daemon at the admin address is too old to report pods and recent requests; upgrade it")
+
+// getFiltered reads a route with the given parameters and those of the command's filter flags.
+func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params url.Values, out any) error {
+	for name := range filterFlags {
+		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Value.String() != "" {
+			params.Set(name, flag.Value.String())
+		}
+	}
+	if _, err := usage.ParseFilter(params); err != nil {
+		return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
+	}
+	return describeOldDaemon(c.Get(cmd.Context(), path+"?"+params.Encode(), out))
+}
+
+// describeOldDaemon replaces the error for a missing route with errOldDaemon.
+func describeOldDaemon(err error) error {
+	if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusNotFound {
+		return errOldDaemon
+	}
+	return err
+}
+
+// terminalWarnings formats warnings that may quote an agent.
+func terminalWarnings(all []string) string { return formatWarnings(mapSlice(all, terminalCell)) }
+
+// textTable formats rows under a header whose columns are separated by tabs.
+func textTable[T any](header string, rows []T, cells func(T) []any) string {
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, header)
+	for _, row := range rows {
+		fmt.Fprintln(w, strings.Join(mapSlice(cells(row), func(cell any) string { return terminalCell(fmt.Sprint(cell)) }), "\t"))
+	}
+	_ = w.Flush() // a strings.Builder cannot fail
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// shortDuration formats a duration with about three digits, or returns "" for zero.
+func shortDuration(took usage.Duration) string {
+	switch d := time.Duration(took); {
+	case d == 0:
+		return ""
+	case d < 10*time.Millisecond:
+		return fmt.Sprintf("%.1fms", d.Seconds()*1000)
+	case d < time.Second:
+		return d.Round(time.Millisecond).String()
+	case d < time.Minute:
+		return d.Round(10 * time.Millisecond).String()
+	default:
+		return d.Round(time.Second).String()
+	}
+}
+
+// describeOutcome returns an outcome with its reason and status, if it has them.
+func describeOutcome(outcome, reason string, status int) string {
+	if reason != "" {
+		outcome += ": " + reason
+	}
+	if status >= http.StatusMultipleChoices {
+		outcome += " (" + strconv.Itoa(status) + ")"
+	}
+	return outcome
+}
+
+// requestList is the output of rhumb requests.
+type requestList usage.Requests
+
+// String formats a table with one row per request.
+func (l requestList) String() string {
+	if len(l.Requests) == 0 {
+		return "no recent request matches"
+	}
+	return textTable("ID\tENDED\tKEY\tMODEL\tREGION\tSENT TO\tQUEUE\tTTFT\tTOOK\tOUTCOME", l.Requests, func(r usage.Request) []any {
+		return []any{
+			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, cmp.Or(r.SpilledTo, r.Pod),
+			shortDuration(usage.Duration(time.Duration(r.Queue).Truncate(time.Millisecond))), shortDuration(r.TTFT), shortDuration(r.Took), describeOutcome(string(r.Outcome), r.Reason, r.Status),
+		}
+	})
+}
+
+// requestPath is the output of rhumb requests ID.
+type requestPath usage.Requests
+
+// String describes each record of the request, followed by its steps.
+func (p requestPath) String() string {
+	return strings.Join(mapSlice(p.Requests, func(r usage.Request) string {
+		return describeRequest(&r) + "\n\n" + textTable("START\tTOOK\tSTEP\tAT\tRESULT", r.Steps, func(s usage.Step) []any {
+			at := s.Pod
+			if s.Region != "" {
+				at = "region " + s.Region
+			}
+			return []any{cmp.Or(shortDuration(s.Start), "0"), cmp.Or(shortDuration(s.Took), "0"), s.Kind, at, describeOutcome(s.Result, "", s.Status)}
+		})
+	}), "\n\n")
+}
+
+func describeRequest(r *usage.Request) string {
+	var lines []string
+	add := func(label, value string) {
+		if value != "" {
+			lines = append(lines, fmt.Sprintf("%-9s %s", label+":", terminalCell(value)))
+		}
+	}
+	region, model := r.Region, r.Model
+	if r.SpilledFrom != "" {
+		region += ", spilled over from " + r.SpilledFrom
+	}
+	if r.RequestedModel != r.Model {
+		model += ", requested as " + r.RequestedModel
+	}
+	add("Request", r.ID)
+	add("Region", region)
+	add("Agent", r.Agent)
+	add("Ended", r.Time.Local().Format(timeLayout))
+	add("Outcome", describeOutcome(string(r.Outcome), r.Reason, r.Status))
+	add("gRPC", r.GRPCStatus)
+	add("Model", model)
+	add("Route", r.Route)
+	add("Key", r.Key)
+	add("Client", r.Client)
+	add("Trace", r.TraceID)
+	if r.Total() > 0 {
+		tokens := fmt.Sprintf("%d input (%d cached), %d output", r.Input, r.Cached, r.Output)
+		if r.Estimated {
+			tokens += ", estimated"
+		}
+		add("Tokens", tokens)
+	}
+	add("TTFT", shortDuration(r.TTFT))
+	add("Took", shortDuration(r.Took))
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+)
+
+func TestRequestsOnOneMachine(t *testing.T) {
+	t.Setenv(home.Variable, t.TempDir())
+	token := createKey(t, "alice")
+	s, _ := startServe(t, "--backend", chatBackend(t))
+	chatStatus(t, http.DefaultClient, s.URL, "wrong")
+	chatStatus(t, http.DefaultClient, s.URL, token)
+	expectOutput(t, "requests --errors", `OUTCOME\n.* refused: unauthorized \(401\)\n$`)
+	expectOutput(t, "requests --slowest --key alice", `OUTCOME\n.* alice +m +local +localhost:\d+ .* served\n$`)
+	expectOutput(t, "status latency --model m", `\nm +local +1 +0 +0 +- +- +- +[\d.]+m?s`)
+	_, list, _ := rhumb(t, "requests", "--key", "alice")
+	id := strings.Fields(strings.Split(list, "\n")[1])[0]
+	expectOutput(t, "request "+id, `(?s)Key: +alice\n.*400 input.* receive .* first-output +localhost:\d+.* served\n$`)
+
+	for args, want := range map[string]struct {
+		code int
+		text string
+	}{
+		"requests unknown":           {exitFailed, "no record of request unknown"},
+		"requests <id>":              {exitUsage, "is not a request ID"},
+		"requests --limit 501":       {exitUsage, "from 1 to 500"},
+		"status errors --minutes 5m": {exitUsage, "from 1 to 60"},
+		"status pods --region mars":  {exitUsage, "this agent is in region local"},
+	} {
+		if code, _, errs := rhumb(t, strings.Fields(args)...); code != want.code || !strings.Contains(errs, want.text) {
+			t.Errorf("%s: exit %d, %s", args, code, errs)
+		}
+	}
+}
+
+func TestRequestsAndPodsOfAnOldAgent(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/api/v1/pods", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`[{"id":"p","model":"m","state":"ready","slots":8}]`))
+	})
+	old := httptest.NewServer(mux)
+	defer old.Close()
+	admin := " --admin " + old.Listener.Addr().String()
+	expectOutput(t, "status pods"+admin, `(?s)p +m +ready.*older version`)
+	expectOutput(t, "requests"+admin, `too old to report`)
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+func newStatusLatency(daemon *adminclient.Options) *cobra.Command {
+	return withActivity(daemon, func(a usage.Activity) fmt.Stringer { return latencyTable(a) }, &cobra.Command{
+		Use: "latency", Short: "Show percentiles of the time to first token and of the duration",
+		Long: `Show the recent requests of each model, by the region that accepted the client.
+TTFT covers streams and includes the queue. TOOK covers all served requests.`,
+		Example: "  rhumb status latency --minutes 5",
+	})
+}
+
+func newStatusErrors(daemon *adminclient.Options) *cobra.Command {
+	return withActivity(daemon, func(a usage.Activity) fmt.Stringer { return causeTable(a) }, &cobra.Command{
+		Use: "errors", Short: "Count recent errors by cause",
+		Long: `Count the recent requests that were not served, by cause. "retried" counts the
+failed attempts after which a request went on. Pass an EXAMPLE to rhumb requests.`,
+		Example: "  rhumb status errors --region eu-west",
+	})
+}
+
+// withActivity makes cmd print the recent activity in the given format.
+func withActivity(daemon *adminclient.Options, format func(usage.Activity) fmt.Stringer, cmd *cobra.Command) *cobra.Command {
+	addFilterFlags(cmd, "region", "model", "minutes")
+	cmd.Args = cobra.NoArgs
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		var a usage.Activity
+		if err := getFiltered(cmd, c, "/api/v1/activity", url.Values{}, &a); err != nil {
+			return err
+		}
+		cmd.PrintErr(terminalWarnings(a.Warnings))
+		return show(cmd, format(a))
+	})
+	return cmd
+}
+
+// latencyTable is the output of rhumb status latency.
+type latencyTable usage.Activity
+
+// String formats a table with one row per model and region.
+func (t latencyTable) String() string {
+	if len(t.Models) == 0 {
+		return "no requests since " + t.Since.Local().Format(timeLayout)
+	}
+	return textTable("MODEL\tREGION\tREQUESTS\tERRORS\tSPILLED\tTTFT P50\tP90\tP99\tTOOK P50\tP90\tP99", t.Models, func(m usage.ModelActivity) []any {
+		cells := []any{m.Model, m.Region, m.Requests, m.Errors, m.Spilled}
+		for _, l := range []usage.Latency{m.TTFT, m.Took} {
+			cells = append(cells, shortDuration(l.P50), shortDuration(l.P90), shortDuration(l.P99))
+		}
+		return cells
+	})
+}
+
+// causeTable is the output of rhumb status errors.
+type causeTable usage.Activity
+
+// String formats a table with one row per cause.
+func (t causeTable) String() string {
+	if len(t.Causes) == 0 {
+		return "no errors since " + t.Since.Local().Format(timeLayout)
+	}
+	return textTable("COUNT\tCAUSE\tMODEL\tREGION\tLAST\tEXAMPLE", t.Causes, func(c usage.Cause) []any {
+		return []any{c.Count, describeOutcome(string(c.Outcome), c.Reason, c.Status), c.Model, c.Region, c.Last.Local().Format(time.TimeOnly), c.Example}
+	})
+}
+
+func newStatusLimits(daemon *adminclient.Options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "limits", Short: "Show how much of its limits each key has used", Args: cobra.NoArgs,
+		Long: `Show the keys that have fleet-wide limits and were used today (UTC), closest to a
+limit first. REFUSED counts today's requests that exceeded a limit.`,
+		Example: "  rhumb status limits\n  rhumb status limits --key alice",
+		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+			var all usage.Limits
+			if err := getFiltered(cmd, c, "/api/v1/limits", url.Values{}, &all); err != nil {
+				return err
+			}
+			cmd.PrintErr(terminalWarnings(all.Warnings))
+			return show(cmd, limitTable(all))
+		}),
+	}
+	addFilterFlags(cmd, "key", "limit")
+	return cmd
+}
+
+// limitTable is the output of rhumb status limits.
+type limitTable usage.Limits
+
+// String formats a table with one row per key.
+func (t limitTable) String() string {
+	if len(t.Keys) == 0 {
+		return "no key with limits matches or was used today"
+	}
+	names := []string{"requests_per_minute", "concurrent_streams", "tokens_per_minute", "tokens_per_day"}
+	return textTable("KEY\tREQUESTS/MIN\tCONCURRENT\tTOKENS/MIN\tTOKENS/DAY\tREFUSED", t.Keys, func(k usage.KeyLimits) []any {
+		used := map[string]string{}
+		for _, l := range k.Limits {
+			used[l.Name] = fmt.Sprintf("%d of %d (%d%%)", l.Used, l.Limit, 100*l.Used/max(1, l.Limit))
+		}
+		cells := []any{k.Key}
+		for _, name := range names {
+			cells = append(cells, used[name])
+		}
+		return append(cells, k.Refused)
+	})
+}

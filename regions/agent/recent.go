@@ -1,0 +1,84 @@
+package agent
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// mountRecent adds the routes that describe this agent's pods and recent requests. Operators and directors use the
+// same ones, and a director serves their sum under the same paths.
+func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
+	route := func(pattern string, respond func(usage.Filter) any) {
+		handle(pattern, func(r *http.Request) (any, error) {
+			f, err := usage.ParseFilter(r.URL.Query())
+			if err != nil {
+				return nil, admin.Invalid("%w", err)
+			}
+			if f.Region != "" && f.Region != string(a.opts.Region) {
+				return nil, admin.Invalid("this agent is in region %s; ask a director about %q", a.opts.Region, f.Region)
+			}
+			return respond(f), nil
+		})
+	}
+	route("GET /api/v1/requests", a.recentRequests)
+	route("GET /api/v1/activity", func(f usage.Filter) any { return a.gateway.Activity(f) })
+	route("GET /api/v1/limits", a.keyLimits)
+	route("GET /api/v1/verdicts", a.podVerdicts)
+}
+
+func (a *Agent) recentRequests(f usage.Filter) any {
+	all := a.gateway.Requests(f)
+	if !a.opts.Standalone {
+		for i := range all {
+			all[i].Agent = a.opts.Gossip.Name
+		}
+	}
+	return usage.Requests{Requests: all}
+}
+
+// keyLimits reports the keys that have used tokens here today, or the one that f names.
+func (a *Agent) keyLimits(f usage.Filter) any {
+	var out usage.Limits
+	ids := []string{f.Key}
+	if totals, err := a.records.totals(); err != nil {
+		out.Warnings = []string{"keys may be missing: " + err.Error()}
+	} else if f.Key == "" {
+		now := a.opts.Now()
+		today := now.UTC().Format(time.DateOnly)
+		for _, row := range (usage.Query{Since: today, Until: today, By: []string{"key"}}).Report(now, totals).Rows {
+			ids = append(ids, row.Key)
+		}
+	}
+	out.Keys = a.gateway.Limits(f, ids)
+	return out
+}
+
+// regionPod is an element of the response to GET /api/v1/verdicts.
+type regionPod struct {
+	Region string `json:"region"`
+	adminPod
+}
+
+// podVerdicts lists the pods, including those that have no model because they have never responded.
+func (a *Agent) podVerdicts(f usage.Filter) any {
+	pods, listed := a.adminPods(), map[string]bool{}
+	for _, p := range pods {
+		listed[p.ID] = true
+	}
+	for _, p := range a.catalog.Load().Pods {
+		if !listed[string(p.ID)] {
+			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: "it has not listed a model yet"})
+		}
+	}
+	out := []regionPod{}
+	for _, p := range pods {
+		if f.Model == "" || f.Model == p.Model {
+			out = append(out, regionPod{string(a.opts.Region), p})
+		}
+	}
+	return map[string]any{"pods": out}
+}

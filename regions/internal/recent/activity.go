@@ -1,0 +1,155 @@
+package recent
+
+import (
+	"math/bits"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+const (
+	// A minute counts up to maxModels models, and a model up to maxCauses causes. The rest are counted under other.
+	maxModels = 128
+	maxCauses = 32
+	other     = "_other"
+
+	// retried is the outcome of a failed attempt after which the request went on.
+	retried usage.Outcome = "retried"
+)
+
+// tally counts one model's requests in one minute.
+type tally struct {
+	requests, errors, spilled int64
+	ttft, took                histogram
+	causes                    map[causeKey]*usage.Cause
+}
+
+type causeKey struct {
+	outcome usage.Outcome
+	reason  string
+	status  int
+}
+
+func (m *minute) count(a *meter.Account, model string, hasRecord bool) {
+	if a.Aside && a.Outcome == usage.Served {
+		return // metadata and token counts would hide the latency of inference
+	}
+	t := m.tally(model)
+	for i, try := range a.Attempts {
+		if i < len(a.Attempts)-1 && (try.End.Resumable() || try.End == regions.EndTimeout) {
+			t.countCause(causeKey{retried, try.End.String(), int(try.Status)}, a, hasRecord)
+		}
+	}
+	if a.SpilledFrom != "" {
+		return // the region that accepted the client counts the request
+	}
+	t.requests++
+	if a.SpilledTo != "" {
+		t.spilled++
+	}
+	if a.Streamed && a.TTFT > 0 {
+		t.ttft.add(a.TTFT)
+	}
+	if a.Outcome == usage.Served {
+		t.took.add(a.Took)
+		return
+	}
+	if a.Outcome != usage.Abandoned {
+		t.errors++
+	}
+	t.countCause(causeKey{a.Outcome, clip(a.Reason), a.Status}, a, hasRecord)
+}
+
+func (m *minute) tally(model string) *tally {
+	if m.tallies[model] == nil && len(m.tallies) >= maxModels {
+		model = other
+	}
+	t := m.tallies[model]
+	if t == nil {
+		t = &tally{causes: map[causeKey]*usage.Cause{}}
+		m.tallies[strings.Clone(model)] = t
+	}
+	return t
+}
+
+func (t *tally) countCause(key causeKey, a *meter.Account, hasRecord bool) {
+	if t.causes[key] == nil && len(t.causes) >= maxCauses {
+		key.reason, key.status = other, 0
+	}
+	c := t.causes[key]
+	if c == nil {
+		key.reason = strings.Clone(key.reason)
+		c = &usage.Cause{Outcome: key.outcome, Reason: key.reason, Status: key.status}
+		t.causes[key] = c
+	}
+	c.Count++
+	c.Last = a.Time
+	if hasRecord {
+		c.Example = strings.Clone(a.ID)
+	}
+}
+
+// Activity sums the current minute and the f.Minutes before it. It labels the rows with the given region.
+func (l *Log) Activity(f usage.Filter, region string, now time.Time) usage.Activity {
+	last := now.Unix() / 60
+	first := last - int64(min(f.Minutes, keptMinutes))
+	var parts []usage.Activity
+	for i := range l.minutes {
+		l.mu.Lock()
+		m, part := &l.minutes[i], usage.Activity{}
+		for model, t := range m.tallies {
+			if m.number >= first && m.number <= last && (f.Model == "" || f.Model == model) {
+				t.addTo(&part, region, model)
+			}
+		}
+		l.mu.Unlock()
+		parts = append(parts, part)
+	}
+	sum := usage.SumActivity(parts)
+	sum.Since = time.Unix(60*first, 0).UTC()
+	return sum
+}
+
+func (t *tally) addTo(out *usage.Activity, region, model string) {
+	if t.requests > 0 {
+		out.Models = append(out.Models, usage.ModelActivity{
+			Region: region, Model: model, Requests: t.requests, Errors: t.errors, Spilled: t.spilled,
+			TTFT: usage.Latency{Buckets: t.ttft.buckets()}, Took: usage.Latency{Buckets: t.took.buckets()},
+		})
+	}
+	for _, c := range t.causes {
+		cause := *c
+		cause.Region, cause.Model = region, model
+		out.Causes = append(out.Causes, cause)
+	}
+}
+
+// A histogram has eight buckets for each doubling from 128 µs to 72 minutes, and counts other durations in the nearest.
+const (
+	minExponent, maxExponent = 7, 32
+	stepBits                 = 3
+	steps                    = 1 << stepBits
+)
+
+type histogram [(maxExponent - minExponent) * steps]uint32
+
+func (h *histogram) add(d usage.Duration) {
+	micros := uint64(min(max(time.Duration(d).Microseconds(), 1<<minExponent), 1<<maxExponent-1))
+	exponent := bits.Len64(micros) - 1
+	h[(exponent-minExponent)*steps+int(micros>>(exponent-stepBits))%steps]++
+}
+
+// buckets returns the counts by the middle of their bucket, in microseconds.
+func (h *histogram) buckets() map[int64]int64 {
+	out := map[int64]int64{}
+	for i, n := range h {
+		if n > 0 {
+			width := int64(1) << (minExponent + i/steps - stepBits)
+			out[width*int64(steps+i%steps)+width/2] = int64(n)
+		}
+	}
+	return out
+}

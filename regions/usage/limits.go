@@ -1,0 +1,41 @@
+package usage
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Limits is the response to GET /api/v1/limits.
+type Limits struct {
+	Keys []KeyLimits `json:"keys"` // those with fleet-wide limits that were used today, fullest first
+	// Warnings name the agents that were not read.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// KeyLimits is a key's use of its fleet-wide limits.
+type KeyLimits struct {
+	Key     string  `json:"key"`
+	Limits  []Limit `json:"limits"`
+	Refused int64   `json:"refused"` // requests that exceeded a limit today (UTC)
+}
+
+// Limit is the state of one limit.
+type Limit struct {
+	Name  string `json:"name"` // as in a keys file, such as tokens_per_day
+	Used  int64  `json:"used"`
+	Limit int64  `json:"limit"`
+}
+
+// SelectKeys returns the keys that are closest to a limit, up to f.Limit. It reuses the memory of all.
+func (f Filter) SelectKeys(all []KeyLimits) []KeyLimits {
+	fullness := func(k KeyLimits) (most float64) {
+		for _, l := range k.Limits {
+			most = max(most, float64(l.Used)/float64(max(1, l.Limit)))
+		}
+		return most
+	}
+	slices.SortFunc(all, func(a, b KeyLimits) int {
+		return cmp.Or(cmp.Compare(fullness(b), fullness(a)), cmp.Compare(a.Key, b.Key))
+	})
+	return all[:min(len(all), f.Limit)]
+}

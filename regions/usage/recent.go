@@ -1,0 +1,117 @@
+package usage
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Filter holds the parameters of the routes that report recent requests. Create it with [ParseFilter].
+type Filter struct {
+	// ID is a request's ID or trace ID. It, Region, Model and Key are empty for all.
+	ID, Region, Model, Key string
+	// Show is "latest", "slowest" or "errors".
+	Show string
+	// Limit is the most requests or keys to list.
+	Limit int
+	// Minutes is the period that an [Activity] covers.
+	Minutes int
+}
+
+// ParseFilter reads the parameters id, region, model, key, show, limit and minutes.
+func ParseFilter(v url.Values) (Filter, error) {
+	f := Filter{ID: v.Get("id"), Region: v.Get("region"), Model: v.Get("model"), Key: v.Get("key"), Show: cmp.Or(v.Get("show"), "latest")}
+	if len(f.ID) > maxID || strings.ContainsFunc(f.ID, notInID) {
+		return f, fmt.Errorf("%.140q is not a request ID; copy it from the response's %s header", f.ID, IDHeader)
+	}
+	if !slices.Contains([]string{"latest", "slowest", "errors"}, f.Show) {
+		return f, fmt.Errorf("cannot show %q; use latest, slowest or errors", f.Show)
+	}
+	for _, p := range []struct {
+		name           string
+		to             *int
+		usual, highest int
+	}{{"limit", &f.Limit, 50, 500}, {"minutes", &f.Minutes, 15, 60}} {
+		n, err := strconv.Atoi(cmp.Or(v.Get(p.name), strconv.Itoa(p.usual)))
+		if err != nil || n < 1 || n > p.highest {
+			return f, fmt.Errorf("%s is %q; use a whole number from 1 to %d", p.name, v.Get(p.name), p.highest)
+		}
+		*p.to = n
+	}
+	return f, nil
+}
+
+// Select returns the requests that f asks for, in the order in which to show them. It reuses the memory of all.
+//
+// The records of one ID are sorted by their start, so that those of a request that spilled over follow its path. Other
+// lists have only the record of the region that accepted the client, unless f names a region.
+func (f Filter) Select(all []Request) []Request {
+	all = slices.DeleteFunc(all, func(r Request) bool { return !f.matches(&r) })
+	slices.SortStableFunc(all, func(a, b Request) int {
+		if f.Show == "slowest" {
+			return cmp.Compare(b.Delay(), a.Delay())
+		}
+		return b.Time.Compare(a.Time)
+	})
+	all = all[:min(len(all), f.Limit)]
+	if f.ID != "" {
+		slices.SortStableFunc(all, func(a, b Request) int {
+			// Clocks differ between regions, so they do not decide which record comes first.
+			return cmp.Or(cmp.Compare(min(1, len(a.SpilledFrom)), min(1, len(b.SpilledFrom))), a.start().Compare(b.start()))
+		})
+	}
+	return all
+}
+
+func (f Filter) matches(r *Request) bool {
+	switch {
+	case f.ID != "" && r.ID != f.ID && r.TraceID != f.ID,
+		f.Region != "" && r.Region != f.Region,
+		f.Model != "" && r.Model != f.Model && r.RequestedModel != f.Model,
+		f.Key != "" && r.Key != f.Key,
+		f.Show == "errors" && r.Outcome == Served:
+		return false
+	default:
+		return r.SpilledFrom == "" || f.ID != "" || f.Region != ""
+	}
+}
+
+func (r *Record) start() time.Time { return r.Time.Add(-time.Duration(r.Took)) }
+
+// Delay returns how long the client waited for the first output or, if there was none, for the end of the request.
+func (r *Record) Delay() Duration { return cmp.Or(r.TTFT, r.Took) }
+
+// Requests is the response to GET /api/v1/requests.
+type Requests struct {
+	Requests []Request `json:"requests"`
+	// Warnings name the agents whose requests are missing.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Request is one agent's record of a recent request, with where its time went.
+type Request struct {
+	Record
+	Agent    string `json:"agent,omitempty"` // absent outside a fleet
+	Streamed bool   `json:"streamed"`
+	Steps    []Step `json:"steps"`
+}
+
+// Step is a part of a request's duration.
+type Step struct {
+	// Kind is "receive" (checking the request and reading its body), "queue", "first-output" (waiting for a pod or
+	// region to respond), "output" (relaying the response), or "retries" (attempts that were too many to keep).
+	Kind string `json:"kind"`
+	// Pod or Region is where the request was during first-output and output.
+	Pod    string   `json:"pod,omitempty"`
+	Region string   `json:"region,omitempty"`
+	Start  Duration `json:"start_ms"` // since the request arrived
+	Took   Duration `json:"took_ms"`
+	// Result is set on the last step at a pod or region, for example to "served", "pod-lost" or "moved". Status is the
+	// HTTP status that came from there, if any.
+	Result string `json:"result,omitempty"`
+	Status int    `json:"status,omitempty"`
+}
