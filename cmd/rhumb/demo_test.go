@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,6 +37,7 @@ func TestDemoCommands(t *testing.T) {
 		_, out, _ := rhumb(t, explain...)
 		return sendsToEurope(out)
 	}, "London is sent to eu-west")
+	drillDown(t, l)
 	if code, _, stderr := rhumb(t, append(at, "lose", "eu-west")...); code != exitOK || stderr != "" {
 		t.Errorf("lose eu-west: exit %d, %s", code, stderr)
 	}
@@ -48,6 +51,31 @@ func TestDemoCommands(t *testing.T) {
 	if !strings.HasPrefix(out.String(), "Dashboard: http://127.") || !strings.Contains(out.String(), "dig @") {
 		t.Errorf("no welcome:\n%s", out.String())
 	}
+}
+
+// drillDown follows a request without a key through the demo's regions, and exports the demo as a drill.
+func drillDown(t *testing.T, l layout.Layout) {
+	t.Helper()
+	admin := " --admin " + l.Admin(0).String()
+	expectOutput(t, "status pods --model mistral"+admin, `(?s)eu-west +eu-west-0 +mistral +serving .* \d+% .*us-east +us-east-0`)
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+l.Gateway(2).String()+"/v2/models/mistral/generate",
+			strings.NewReader(`{"text_input":"a private prompt","max_tokens":1}`))
+		req.Header.Set("X-Request-Id", "spilled")
+		res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			return false
+		}
+		defer res.Body.Close()
+		_, err = io.Copy(io.Discard, res.Body)
+		return err == nil && res.StatusCode == http.StatusOK
+	}, "ap-northeast spills a request over")
+	expectOutput(t, "requests spilled"+admin, `(?s)Region: +ap-northeast\n.*Key: +anonymous\n.* region [a-z-]+ +served\n.*spilled over from ap-northeast.*-\d +served`)
+	if _, out, _ := rhumb(t, strings.Fields("requests spilled -o json"+admin)...); strings.Contains(out, "private") {
+		t.Errorf("the prompt is shown: %s", out)
+	}
+	expectOutput(t, "status latency"+admin, `mistral +ap-northeast +\d+ +\d+ +[1-9]`)
+	expectOutput(t, "drill export"+admin, `(?s)name: "us-east".*pods: 3, slots: 8.*do: lose-region`)
 }
 
 func TestDemoInvalidFlags(t *testing.T) {

@@ -71,6 +71,8 @@ type Options struct {
 	TLS *tls.Config
 	// Keys are the accepted API keys. Nil disables authentication.
 	Keys *keyring.Ring
+	// DefaultKey is [gateway.Options.DefaultKey].
+	DefaultKey string
 	// StateFile, if set, preserves the keys' daily token counts across restarts.
 	StateFile string
 	// Issuers are the providers whose JSON Web Tokens are accepted like API keys. They need Keys to be set.

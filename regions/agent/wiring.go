@@ -180,6 +180,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Ledger = a.counts.Ledger
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})
 	gw.Policy = a.applyAccess(o)
+	gw.DefaultKey = o.DefaultKey
 	gw.Version = o.Version
 	gw.Now = o.Now
 	gw.Logger = parts

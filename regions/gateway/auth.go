@@ -82,6 +82,11 @@ func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request
 		return err
 	}
 	key, err := d.check(r.Context(), token, v.begun)
+	if err != nil && g.opts.DefaultKey != "" {
+		if standIn := d.keys.Named(g.opts.DefaultKey); standIn != nil {
+			key, err = standIn, nil
+		}
+	}
 	if v.key = key; err != nil {
 		return err
 	}

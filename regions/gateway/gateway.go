@@ -98,6 +98,9 @@ type Options struct {
 	Tracer Tracer
 	// Policy is the initial access policy. See [Gateway.SetPolicy].
 	Policy Policy
+	// DefaultKey is the ID of the key that stands in for a missing or invalid one. It opens the gateway to anyone, so
+	// only the demo sets it.
+	DefaultKey string
 	// Ledger counts requests and tokens for keys that have limits. If it is nil, the gateway uses a
 	// ledger of its own, and the limits apply to this gateway alone.
 	Ledger *quota.Ledger

@@ -20,6 +20,7 @@ type Question struct {
 	Tokens int
 	AtOnce bool // use generate instead of generate_stream
 	From   Home
+	Key    string // API key; optional
 }
 
 // Events returns the number of events in a complete response.
@@ -42,6 +43,9 @@ func (q Question) request(ctx context.Context, base string) (*http.Request, erro
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("X-Forwarded-For", q.From.Addr.String())
+	if q.Key != "" {
+		req.Header.Set("X-Api-Key", q.Key) // unlike Authorization, it survives a redirect
+	}
 	return req, nil
 }
 

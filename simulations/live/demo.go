@@ -69,7 +69,7 @@ func (w *World) runTask(ctx context.Context, task Task, out io.Writer) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return w.supervise(ctx, out) })
 	if !task.Idle {
-		g.Go(func() error { return background.Run(ctx, w.opts.Layout) })
+		g.Go(func() error { return background.Run(ctx, w.opts.Layout, nil) })
 	}
 	return g.Wait()
 }

@@ -28,8 +28,13 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 		defer mu.Unlock()
 		_, _ = fmt.Fprintf(out, "%8.2f s  %s\n", time.Since(begun).Seconds(), line)
 	}
+	var tokens background.Tokens
 	if !check {
 		o.Tell = func(e Event) { report(e.Line()) }
+		var err error
+		if o.keys, tokens, err = background.NewKeys(); err != nil {
+			return err
+		}
 	}
 	dir, err := os.MkdirTemp("", "rhumb-demo-")
 	if err != nil {
@@ -56,7 +61,7 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 			if err := w.Ready(parts); err == nil {
 				report("both directors are ready")
 				if !o.Idle {
-					g.Go(func() error { return background.Run(parts, o.Layout) })
+					g.Go(func() error { return background.Run(parts, o.Layout, tokens) })
 				}
 			}
 			w.Watch(parts, report)
@@ -98,6 +103,8 @@ func (w *World) Welcome(out io.Writer) {
 	printf("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
 	printf("Stream a completion from the nearest region:")
 	printf(`  curl -sN -L -H 'X-Forwarded-For: %s' http://%s/v2/models/llama/generate_stream -d '{"text_input":"hi","parameters":{"stream":true,"max_tokens":8}}'`, client.Homes[0].Addr, l.Redirect(0))
+	printf("Look into pods and requests:")
+	printf("  bin/rhumb status pods --admin %s      (or: status latency, status errors, status limits, requests)", l.Admin(0))
 	printf("Inject a fault from another terminal:")
 	printf("  bin/rhumb demo%s lose eu-west      (or: crash, darken, mute, heal, drain, undrain, weather)", move)
 	if w.operatorDir != "" {

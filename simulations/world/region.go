@@ -19,21 +19,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/simulations/internal/background"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
 // podSlots is how many sequences a simulated pod runs at a time.
 const podSlots = 8
 
-// vllm is the resume profile of the simulated pods. It lets an interrupted stream
-// continue on another pod.
-var vllm = func() resume.Profile {
-	p, err := resume.NewProfile("vllm")
+// trtllmModel runs on Triton's TensorRT-LLM backend, which reports KV cache use. The other models run on its vLLM
+// backend. kvBlocks makes the cache small enough for light traffic to show.
+const (
+	trtllmModel = "mistral"
+	kvBlocks    = 32
+)
+
+// resumeProfile returns the profile that lets a model's interrupted stream continue on another pod.
+func resumeProfile(model string) resume.Profile {
+	name := "vllm"
+	if model == trtllmModel {
+		name = "trtllm"
+	}
+	p, err := resume.NewProfile(name)
 	if err != nil {
-		panic(err) // the profile is built in
+		panic(err) // the profiles are built in
 	}
 	return p
-}()
+}
 
 // site is one demo region: its pods, its agent and the gate that can block their traffic.
 type site struct {
@@ -76,6 +87,9 @@ func (s *site) makePods() {
 		for _, name := range s.Models {
 			m := tritontest.DefaultModel(name)
 			m.Slots = podSlots
+			if name == trtllmModel {
+				m.Flavour, m.KVBlocks = tritontest.TRTLLM, kvBlocks
+			}
 			o.Models = append(o.Models, m)
 		}
 		s.pods = append(s.pods, tritontest.New(o))
@@ -149,12 +163,13 @@ func (s *site) options() agent.Options {
 		pods = append(pods, p)
 	}
 	for _, m := range s.Models {
-		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m), Route: proxy.Route{Profile: vllm}})
+		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m), Route: proxy.Route{Profile: resumeProfile(m)}})
 	}
 	source, err := discovery.NewStatic(pods)
 	if err != nil {
 		panic(fmt.Sprintf("invalid demo pod list: %v", err))
 	}
+	o.Keys, o.DefaultKey = s.world.keys, background.DefaultKey
 	o.Sources, o.Countries = []discovery.Source{source}, geo.CountryOf
 	o.Listen = []string{s.where.Gateway(s.index).String()}
 	o.Admin.Listen = s.where.AgentAdmin(s.index).String()

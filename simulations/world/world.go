@@ -28,6 +28,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -52,6 +53,8 @@ type Options struct {
 	// noHoldDown disables flap damping. With damping, a recovered region regains
 	// its clients over 30 s, during which routing depends on timing and load.
 	noHoldDown bool
+	// keys are the API keys of the background traffic. They are nil in tests, which send none.
+	keys *keyring.Ring
 }
 
 func (o *Options) registry() *prometheus.Registry {

@@ -3,6 +3,7 @@ package background
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 	mistralEvery  = 16
 	mistralTokens = 300
 
+	// One request in trialEvery has the trial's key, which is half as many again as its limit allows.
+	trialEvery = 40
+
 	// timeout ends requests to a black-holed region, which would otherwise pile up.
 	timeout = 15 * time.Second
 )
@@ -34,13 +38,17 @@ var countries = []regions.CellID{
 }
 
 // Run sends requests through the redirectors until ctx is canceled. It ignores failed requests, since the demo's user
-// injects faults on purpose.
-func Run(ctx context.Context, at layout.Layout) error {
+// injects faults on purpose. keys is nil if the cluster has none.
+//
+// Every other request for mistral goes straight to a region that lacks it, as from a client with a fixed address, and
+// so spills over.
+func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 	earth, err := geo.Default()
 	if err != nil {
 		return err
 	}
 	networks := earth.Samples(func(regions.CellID) int { return 1 }, 0)
+	withoutMistral := slices.IndexFunc(layout.Places, func(p layout.Place) bool { return !slices.Contains(p.Models, "mistral") })
 	c := client.New(at)
 	defer c.Close()
 	var requests sync.WaitGroup
@@ -54,13 +62,22 @@ func Run(ctx context.Context, at layout.Layout) error {
 		case <-tick.C:
 		}
 		q := client.Question{Model: "llama", Tokens: tokens, From: client.Home{Addr: networks[countries[n%len(countries)]][0].Addr()}}
-		if n%mistralEvery == mistralEvery-1 {
-			q.Model, q.Tokens = "mistral", mistralTokens
+		to := at.RedirectURL(n % layout.Directors)
+		switch {
+		case n%mistralEvery == mistralEvery-1:
+			q.Model, q.Tokens, q.Key = "mistral", mistralTokens, keys[batchKey]
+			if n/mistralEvery%2 == 0 {
+				to = "http://" + at.Gateway(withoutMistral).String()
+			}
+		case n%trialEvery == 0:
+			q.Key = keys[trialKey]
+		default:
+			q.Key = keys[chatKey]
 		}
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			_, _ = c.Generate(ctx, at.RedirectURL(n%layout.Directors), q, nil)
+			_, _ = c.Generate(ctx, to, q, nil)
 		})
 	}
 }

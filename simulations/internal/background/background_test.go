@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 		server.Start()
 		t.Cleanup(server.Close)
 	}
-	if err := Run(ctx, at); err != nil {
+	if err := Run(ctx, at, nil); err != nil {
 		t.Fatal(err)
 	}
 	if cell := earth.Cell(netip.MustParseAddr(<-clients)); !slices.Contains(countries, cell) {
