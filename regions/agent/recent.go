@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -76,6 +77,9 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 	}
 	out := []regionPod{}
 	for _, p := range pods {
+		if p.Verdict == verdict.Dead.String() {
+			p.KV = nil // the last reading is out of date
+		}
 		if f.Model == "" || f.Model == p.Model {
 			out = append(out, regionPod{string(a.opts.Region), p})
 		}
