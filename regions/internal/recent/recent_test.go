@@ -99,8 +99,8 @@ func TestStepsCoverTheRequest(t *testing.T) {
 
 func TestEndlessAttemptsAreBounded(t *testing.T) {
 	var a meter.Account
-	for i := range time.Duration(100) {
-		a.AddAttempt(meter.Attempt{To: fmt.Sprint("p", int(i)), Start: i * ms, Took: ms})
+	for i := range 100 {
+		a.AddAttempt(meter.Attempt{To: fmt.Sprint("p", i), Start: time.Duration(i) * ms, Took: ms})
 	}
 	var e entry
 	e.set(1, &a)
@@ -112,9 +112,9 @@ func TestEndlessAttemptsAreBounded(t *testing.T) {
 
 func TestActivity(t *testing.T) {
 	var l Log
-	for i := range time.Duration(1000) {
-		a := served("s", (i+1)*ms)
-		a.Time = noon.Add(-i % 3 * time.Minute)
+	for i := range 1000 {
+		a := served("s", time.Duration(i+1)*ms)
+		a.Time = noon.Add(-time.Duration(i%3) * time.Minute)
 		l.Add(a, "m", true)
 	}
 	old, aside, guest := served("old", time.Hour), served("aside", time.Hour), unserved("guest", usage.Failed, "pod-error", 500)
