@@ -55,6 +55,10 @@ drill-live: build ## run DRILLS on live processes, beside the same in virtual ti
 drill-addresses: build ## move, kill and freeze a region's load balancers under load, on live processes
 	go test -count=1 -v ./simulations/internal/balancers -args -rhumb $(CURDIR)/bin/rhumb
 
+.PHONY: test-stacks
+test-stacks: build ## check data residency on live processes; PREVIOUS=BINARY adds a region of an earlier release
+	go test -count=1 -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -previous "$(abspath $(PREVIOUS))"
+
 .PHONY: drill-triton
 drill-triton: build ## run a drill on real Triton servers (x86-64 Debian); NET=loopback|wan|auto
 	regions/triton/conformance/setup $(TRITON)

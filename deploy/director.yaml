@@ -55,9 +55,9 @@ zone:
   names:
     - {name: chat, model: llama}
     - {name: api}
-    # "only" is a hard restriction, even during outages. The policy applies while there is
-    # capacity.
-    - {name: eu, model: llama, only: [eu-west, eu-north], policy: europe}
+    # Served only by regions with this label in their certificates, even during outages. The
+    # policy applies while there is capacity.
+    - {name: eu, model: llama, geographies: [eu], policy: europe}
     # Returns addresses of two regions for client-side failover. Some clients will start with the
     # second (docs/dns.md).
     - {name: batch, model: llama, answers: 2}

@@ -27,6 +27,10 @@ type Decision struct {
 	AllLost bool
 	// Barred is set if operators have drained every candidate.
 	Barred bool
+	// Residency is the restriction of the host, which the region that gets the request must apply too.
+	Residency regions.Residency `json:",omitempty"`
+	// BoundModels holds the further restrictions of single models, if Model is [regions.Apex]. It must not be modified.
+	BoundModels map[regions.ModelName]regions.Residency `json:",omitempty"`
 }
 
 // Scope returns the prefix for which the decision is valid.
@@ -47,6 +51,7 @@ type Candidate struct {
 	TTFT, Slowdown regions.Micros `json:",omitempty"`
 	State          State          // the region's health as seen by this director
 	Reason         string
+	Geographies    []string `json:",omitempty"`
 }
 
 // Drawn is the result of [Draw]: a [Decision] without failover candidates and reasons.
@@ -193,8 +198,11 @@ func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
 	s, r := d.service, d.row
 	out := Decision{
 		ID: decisionID(t, model, d.Client), Model: model, Client: d.Client, TTL: d.TTL,
-		Wide: d.Wide, AllLost: s.AllLost, Barred: s.Barred,
+		Wide: d.Wide, AllLost: s.AllLost, Barred: s.Barred, Residency: s.Residency,
 		Halved: d.second != None, Candidates: make([]Candidate, 0, len(r.ranked)),
+	}
+	if model == regions.Apex && len(t.boundModels) > 0 {
+		out.BoundModels = t.boundModels
 	}
 	out.Candidates = append(out.Candidates, candidate(t, s, r, d.first, d.reason(t)))
 	if out.Halved {
@@ -219,7 +227,7 @@ func candidate(t *Table, s *Service, r *row, i uint16, reason string) Candidate 
 		state = Degraded
 	}
 	return Candidate{
-		Region: t.Regions[i].ID, Endpoints: t.Regions[i].Endpoints,
+		Region: t.Regions[i].ID, Endpoints: t.Regions[i].Endpoints, Geographies: t.Regions[i].Geographies,
 		RTT: r.rtt[i], Wait: s.Supply[i].Wait, State: state, Reason: reason,
 		TTFT: s.Supply[i].TTFT, Slowdown: s.Supply[i].Slowdown,
 	}

@@ -11,9 +11,11 @@ import (
 type Host struct {
 	Label string            // "@" for the zone itself
 	Model regions.ModelName // [regions.Apex] for all models
-	// Only restricts clients to these regions even during failures, for example for data residency. Empty allows
+	// Only restricts clients to these regions even during failures, but does not restrict spillover. Empty allows
 	// all regions.
 	Only []regions.ID
+	// Geographies restricts both clients and spillover to regions that have one of these labels. Empty allows all.
+	Geographies []string `json:",omitempty"`
 	// Policy selects regions while they have capacity. Nil routes by latency.
 	Policy *policy.Tree
 	// Places is the number of regions in a DNS answer, for clients that try several addresses; 0 means 1. It does
@@ -24,7 +26,17 @@ type Host struct {
 }
 
 // Ruled reports whether h has a region restriction or a policy.
-func (h *Host) Ruled() bool { return len(h.Only) > 0 || h.Policy != nil }
+func (h *Host) Ruled() bool { return len(h.Only) > 0 || len(h.Geographies) > 0 || h.Policy != nil }
+
+// Residency returns the restriction on requests for model m at h: its own, and that of the model's primary host among
+// all.
+func (h *Host) Residency(all []Host, m regions.ModelName) regions.Residency {
+	residency := regions.InAnyOf(h.Geographies)
+	if primary := primaryHost(all, m); primary != nil {
+		return residency.And(regions.InAnyOf(primary.Geographies))
+	}
+	return residency
+}
 
 // Key returns the host's key in demand counts. The key starts with a slash, so it cannot collide with a model's name,
 // which is a directory name and never does.
@@ -62,7 +74,7 @@ func (p *planner) planHosts() map[string]*Table {
 				continue
 			}
 			supply := p.restrict(h, p.supply(m))
-			if x := p.primaryHost(m); x != nil {
+			if x := primaryHost(p.in.Hosts, m); x != nil {
 				supply = p.restrict(x, supply) // the primary host's restriction applies to every host
 			}
 			s := p.service(m, supply, h)
@@ -79,9 +91,9 @@ func (p *planner) planHosts() map[string]*Table {
 }
 
 // primaryHost returns the model's primary host, or nil if none has rules.
-func (p *planner) primaryHost(m regions.ModelName) *Host {
-	for i := range p.in.Hosts {
-		if h := &p.in.Hosts[i]; h.Speaks && h.Model == m {
+func primaryHost(all []Host, m regions.ModelName) *Host {
+	for i := range all {
+		if h := &all[i]; h.Speaks && h.Model == m {
 			return h
 		}
 	}
@@ -99,6 +111,9 @@ func (p *planner) finishTables(t *Table) {
 		if h.Speaks {
 			t.primaryHosts[h.Model] = h.Label
 		}
+		if h.Speaks && len(h.Geographies) > 0 {
+			t.boundModels[h.Model] = regions.InAnyOf(h.Geographies)
+		}
 	}
 	t.Hash = t.hash()
 	for label, own := range t.hosts {
@@ -109,10 +124,11 @@ func (p *planner) finishTables(t *Table) {
 	}
 }
 
-// restrict marks regions outside h.Only as absent.
+// restrict marks regions outside h.Only or h.Geographies as absent.
 func (p *planner) restrict(h *Host, all []Supply) []Supply {
+	residency := regions.InAnyOf(h.Geographies)
 	for i := range all {
-		if len(h.Only) > 0 && !slices.Contains(h.Only, p.places[i].ID) {
+		if len(h.Only) > 0 && !slices.Contains(h.Only, p.places[i].ID) || !residency.Allows(p.places[i].Geographies) {
 			all[i].Tier = Absent // its load still counts toward the model's demand
 		}
 	}

@@ -163,3 +163,26 @@ func TestHostRestrictionIgnoresHealth(t *testing.T) {
 		}
 	})
 }
+
+func TestHostKeepsToItsGeographies(t *testing.T) {
+	w := newWorld().region("a", 0, model("llama", 10, 1, 0)).region("b", 5, model("llama", 10, 1, 0)).region("c", 9, model("llama", 10, 1, 0))
+	w.status("b").Geographies, w.status("c").Geographies = []string{"eu"}, []string{"de", "eu"}
+	w.in.Snapshot = regions.NewSnapshot(w.in.Snapshot.Reports)
+	w.in.Hosts = []Host{
+		{Label: "llama", Model: "llama", Geographies: []string{"eu"}, Speaks: true},
+		{Label: "de", Geographies: []string{"de", "us"}},
+	}
+	table := w.plan(epoch)
+	for label, want := range map[string]struct {
+		regions   int
+		residency regions.Residency
+	}{"llama": {2, "eu"}, "de": {1, "de,us;eu"}} {
+		d, _ := Decide(table.At(label), "llama", client(0, 0))
+		if len(d.Candidates) != want.regions || d.Residency != want.residency || !d.Residency.Allows(d.Candidates[0].Geographies) {
+			t.Errorf("%s: got %+v", label, d)
+		}
+	}
+	if d, _ := Decide(table, regions.Apex, client(0, 0)); d.BoundModels["llama"] != "eu" {
+		t.Errorf("the default route has the bound models %v", d.BoundModels)
+	}
+}

@@ -14,12 +14,15 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	t := &Table{
 		Made: now, TTL: in.TTL, Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
 		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[regions.ModelName]string{},
+		boundModels: map[regions.ModelName]regions.Residency{},
 	}
 	ids := make([]regions.ID, len(p.regions))
 	for i := range p.regions {
 		r := &p.regions[i]
 		ids[i] = r.ID
-		t.Regions = append(t.Regions, Place{ID: r.ID, Location: r.Location, Endpoints: r.Endpoints, Verdict: p.verdict(r.ID)})
+		t.Regions = append(t.Regions, Place{
+			ID: r.ID, Location: r.Location, Endpoints: r.Endpoints, Verdict: p.verdict(r.ID), Geographies: r.Geographies, Restricted: r.Restricted,
+		})
 	}
 	for i, c := range in.Cells {
 		t.cells[c.ID] = i
@@ -211,6 +214,9 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
 	demoteFailing(supply)
 	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
+	if h != nil {
+		s.Residency = h.Residency(p.in.Hosts, m)
+	}
 	best := s.best()
 	if pin := p.overrides.Pinned(m); pin != nil && best <= Shaky {
 		if i := indexOf(p.places, pin.Region); i >= 0 && supply[i].Tier == best {

@@ -17,6 +17,9 @@ const (
 
 	// maxSpillTargets limits the spillover targets of one region and model. More distant targets would rarely be used.
 	maxSpillTargets = 4
+
+	// maxRankedTargets also counts [regions.SpillRow.Further]. A row with that many fits in one packet.
+	maxRankedTargets = 64
 )
 
 // SpillRows returns a region's spillover targets for each model, nearest first. Each target's free capacity is
@@ -37,9 +40,14 @@ func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow 
 	var out []regions.SpillRow
 	for _, m := range t.Models() {
 		s := t.Services[m]
-		out = append(out, regions.SpillRow{
-			Source: source, Model: m, Lifetime: SpillLifetime, Table: t.Hash, Leave: leave(s, from), Targets: t.targets(s, from, rtt),
-		})
+		row := regions.SpillRow{Source: source, Model: m, Lifetime: SpillLifetime, Table: t.Hash, Leave: leave(s, from), Targets: t.targets(s, from, rtt)}
+		if len(row.Targets) > maxSpillTargets {
+			row.Targets, row.Further = row.Targets[:maxSpillTargets:maxSpillTargets], row.Targets[maxSpillTargets:]
+			for i := range row.Further {
+				row.Further[i].Endpoint = regions.Endpoint{}
+			}
+		}
+		out = append(out, row)
 	}
 	return out
 }
@@ -75,8 +83,11 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 		region int
 		cost   regions.Micros
 	}
-	var nearest [maxSpillTargets + 1]target // the last element is scratch space
-	n := 0
+	var nearest [maxRankedTargets + 1]target // the last element is scratch space
+	n, most := 0, maxSpillTargets
+	if t.Regions[from].Restricted {
+		most = maxRankedTargets
+	}
 	for i, have := range s.Supply {
 		if i == from || !eligible(i) {
 			continue
@@ -88,7 +99,7 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 		for j := n; j > 0 && nearest[j].cost < nearest[j-1].cost; j-- {
 			nearest[j], nearest[j-1] = nearest[j-1], nearest[j]
 		}
-		n = min(n+1, maxSpillTargets)
+		n = min(n+1, most)
 	}
 	var out []regions.SpillTarget
 	for _, to := range nearest[:n] {

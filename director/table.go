@@ -28,7 +28,8 @@ type Table struct {
 	hosts map[string]*Table      // hosts that have rules, by label
 	// primaryHosts maps models to the label of their primary host.
 	primaryHosts map[regions.ModelName]string
-	rehome       map[rehomeKey]rehomeRequest // set by [Rehomer.Observe]
+	boundModels  map[regions.ModelName]regions.Residency // restrictions of the primary hosts
+	rehome       map[rehomeKey]rehomeRequest             // set by [Rehomer.Observe]
 }
 
 // Place is a region's entry in the table.
@@ -37,6 +38,9 @@ type Place struct {
 	Location  regions.Location
 	Endpoints []regions.Endpoint
 	Verdict   Verdict
+	// Geographies and Restricted are those of [regions.Region].
+	Geographies []string `json:",omitempty"`
+	Restricted  bool     `json:",omitempty"`
 }
 
 // Service is the routing plan for one model.
@@ -49,6 +53,8 @@ type Service struct {
 	AllLost bool
 	// Barred is set if operators have drained every region that has the model.
 	Barred bool
+	// Residency is the restriction of the host whose rules apply.
+	Residency regions.Residency `json:",omitempty"`
 
 	ttl    []time.Duration // by the index of an answer's first region
 	host   *Host           // the host whose rules apply, or nil
@@ -212,6 +218,9 @@ func (t *Table) hash() uint64 {
 	d.num(uint64(len(t.Regions)))
 	for _, p := range t.Regions {
 		d.str(string(p.ID))
+		for _, label := range p.Geographies {
+			d.str(label)
+		}
 		d.num(uint64(p.Verdict.State))
 		d.num(uint64(len(p.Endpoints)))
 		for _, e := range p.Endpoints {

@@ -54,6 +54,8 @@ type Request struct {
 	// Not lists regions excluded from spillover. Only, if not empty, lists the
 	// only regions that may serve the request.
 	Not, Only []ID
+	// Residency further restricts the regions that may serve the request.
+	Residency Residency
 	// Adapter is the LoRA adapter that the client requested, if any. Model is then its base model.
 	Adapter ModelName
 	// Version is the Triton model version that the request names, or 0. Pods that lack it are skipped.
@@ -74,6 +76,8 @@ type Guest struct {
 	Key   string // ID of the client's API key; empty if none
 	Class Class
 	Same  Fingerprint // model fingerprint that the pod must have; see Request.Same
+	// Residency is the restriction under which the source chose this region.
+	Residency Residency
 }
 
 // Class is a request's queue priority. The higher class gets the next free

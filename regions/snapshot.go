@@ -49,6 +49,9 @@ type Region struct {
 	Heard     time.Time // latest Report.Heard of its agents
 	Said      time.Time // latest Report.Said of its agents
 	Models    []ModelStatus
+	// Geographies are the labels that all live agents report, since any of them may get a request.
+	Geographies []string `json:",omitempty"`
+	Restricted  bool     `json:",omitempty"` // a live agent has set Status.Restricted
 }
 
 // Model returns the merged status of a model, or nil if no agent reports it.
@@ -87,6 +90,14 @@ func (s Snapshot) Agents(region ID, now time.Time) []AgentID {
 // any of them is drained, and otherwise Stopping.
 func (s Snapshot) Regions() []Region { return s.merged }
 
+// Region returns the merged status of one region, or nil if it is unknown. It must not be modified.
+func (s Snapshot) Region(id ID) *Region {
+	if i := slices.IndexFunc(s.merged, func(r Region) bool { return r.ID == id }); i >= 0 {
+		return &s.merged[i]
+	}
+	return nil
+}
+
 func (s Snapshot) merge() []Region {
 	var out []Region
 	for i := 0; i < len(s.Reports); {
@@ -109,7 +120,7 @@ func mergeRegion(reports []Report) Region {
 	}
 	out := Region{
 		ID: newest.Status.Region, Location: newest.Status.Location,
-		Endpoints: newest.Status.Endpoints, Heard: newest.Heard,
+		Endpoints: newest.Status.Endpoints, Heard: newest.Heard, Geographies: slices.Clone(newest.Status.Geographies),
 	}
 	for _, r := range reports {
 		if r.Said.After(out.Said) {
@@ -124,6 +135,8 @@ func mergeRegion(reports []Report) Region {
 		}
 		takes = takes || !r.Status.Draining && !r.Status.Stopping
 		drains = drains || r.Status.Draining
+		out.Restricted = out.Restricted || r.Status.Restricted
+		out.Geographies = slices.DeleteFunc(out.Geographies, func(label string) bool { return !slices.Contains(r.Status.Geographies, label) })
 		for _, m := range r.Status.Models {
 			if old, ok := models[m.Name]; ok {
 				m = mergeModel(old, m)

@@ -68,6 +68,10 @@ type Status struct {
 	// Spills are the requests that this agent has forwarded to other regions and that are still
 	// running. They are reported for operators; plans do not depend on them.
 	Spills []Spill `json:",omitempty"`
+	// Geographies are the labels in the agent's certificate. An agent that does not enforce them reports none.
+	Geographies []string `json:",omitempty"`
+	// Restricted is set if the agent serves requests that only certain regions may take; see [SpillRow.Further].
+	Restricted bool `json:",omitempty"`
 }
 
 // Spill counts an agent's running spillover requests for one model in one other region.
@@ -143,6 +147,9 @@ type SpillRow struct {
 	Source  ID
 	Model   ModelName
 	Targets []SpillTarget // best first
+	// Further continues Targets, for requests that may not use some of those. Its entries have no Endpoint. It is
+	// empty unless an agent of the source has set [Status.Restricted].
+	Further []SpillTarget `json:",omitempty"`
 	// Lifetime is how long after its receipt this SpillRow may be used.
 	Lifetime time.Duration
 	// Leave is the share of the region's load that the plan now assigns

@@ -58,6 +58,8 @@ type Region struct {
 	Autoscale *Autoscale `yaml:"autoscale"`
 	// Drained starts the region in the drained state.
 	Drained bool `yaml:"drained"`
+	// Geographies are the labels in the region's certificate.
+	Geographies []string `yaml:"geographies"`
 }
 
 // Model is one model's pods in one region.
@@ -171,6 +173,8 @@ type SDK struct {
 // Load is a stream of requests for one model.
 type Load struct {
 	Model regions.ModelName `yaml:"model"`
+	// Geography, if not empty, makes the clients use a name that is bound to the regions with this label.
+	Geography string `yaml:"geography"`
 	// Rate is the total requests per second. Alternatively, Fill is the mean fraction of all
 	// slots in use, in thousandths. A trace with neither is replayed at its original speed.
 	Rate float64          `yaml:"rate"`

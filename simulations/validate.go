@@ -113,6 +113,10 @@ func (c *checker) region(path string, r *Region) {
 	if _, err := places.Lookup(r.At); err != nil {
 		c.badPlace(path+".at", r.At, err)
 	}
+	if err := regions.CheckGeographies(r.Geographies); err != nil {
+		what, remedy, _ := strings.Cut(err.Error(), "; ")
+		c.fail(path+".geographies", what, remedy)
+	}
 	c.between(path+".agents", r.Agents, 1, maxAgents)
 	c.require(len(r.Models) > 0, path+".models", "has no model", "add one, like \"- {name: llama}\", or remove the line")
 	seen := map[string]bool{}
@@ -191,6 +195,8 @@ func (c *checker) load() {
 	for i, l := range c.drill.Load {
 		path := fmt.Sprintf("load[%d]", i)
 		c.model(path+".model", l.Model, "")
+		labelled := slices.ContainsFunc(c.drill.World.Regions, func(r Region) bool { return slices.Contains(r.Geographies, l.Geography) })
+		c.require(l.Geography == "" || labelled, path+".geography", fmt.Sprintf("no region has the geography %q", l.Geography), "add it to a region's geographies")
 		c.require(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
 		recordedRate := l.Shape == "trace" && l.Rate == 0 && l.Fill == 0
 		c.require(recordedRate || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")

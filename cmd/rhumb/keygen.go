@@ -127,10 +127,10 @@ func usageNote(role fleet.Role) string {
 // keygenMember returns the command that issues a region, director or operator certificate.
 func keygenMember(role fleet.Role) *cobra.Command {
 	var (
-		ca          caFlags
-		dir         string
-		endpoints   []string
-		slots, days int
+		ca                     caFlags
+		dir                    string
+		endpoints, geographies []string
+		slots, days            int
 	)
 	cmd := &cobra.Command{
 		Use:   string(role) + " NAME",
@@ -141,6 +141,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			if err != nil {
 				return badInput{err}
 			}
+			request.Grant.Geographies = geographies
 			authority, err := ca.load(cmd)
 			if err != nil {
 				return badInput{fmt.Errorf("%w (create the CA with rhumb keygen fleet)", err)}
@@ -167,6 +168,7 @@ limits the addresses that directors serve for the region:
   --endpoint https://HOST=192.0.2.0/24             any address in the block
   --endpoint https://HOST                          whatever HOST resolves to`
 		cmd.Flags().StringArrayVar(&endpoints, "endpoint", nil, "an endpoint that the region may publish, `URL[=ADDRESS|CIDR,...]`; can be repeated")
+		cmd.Flags().StringArrayVar(&geographies, "geography", nil, "a `label`, such as eu, to which keys and names can be bound; can be repeated")
 		cmd.Flags().IntVar(&slots, "max-slots", 0, "maximum `slots` that the region may report per model; 0 for no limit")
 	}
 	return cmd

@@ -91,17 +91,19 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 
 // keyInfo is one key in the output of rhumb keys list. It omits the hash.
 type keyInfo struct {
-	ID       string              `json:"id"`
-	State    string              `json:"state"` // active or expired
-	Expires  time.Time           `json:"expires,omitzero"`
-	Models   []regions.ModelName `json:"models,omitempty"`
-	Regions  []regions.ID        `json:"regions,omitempty"`
-	Priority string              `json:"priority"`
-	Limits   map[string]float64  `json:"limits,omitempty"` // by their names in the keys file
+	ID          string              `json:"id"`
+	State       string              `json:"state"` // active or expired
+	Expires     time.Time           `json:"expires,omitzero"`
+	Models      []regions.ModelName `json:"models,omitempty"`
+	Regions     []regions.ID        `json:"regions,omitempty"`
+	Geographies []string            `json:"geographies,omitempty"`
+	Providers   []string            `json:"providers,omitempty"`
+	Priority    string              `json:"priority"`
+	Limits      map[string]float64  `json:"limits,omitempty"` // by their names in the keys file
 }
 
 func describeKey(k *keyring.Key, now time.Time) keyInfo {
-	info := keyInfo{ID: k.ID, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Priority: k.Class.String()}
+	info := keyInfo{ID: k.ID, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
 	if k.Expired(now) {
 		info.State = "expired"
 	}
@@ -112,6 +114,15 @@ func describeKey(k *keyring.Key, now time.Time) keyInfo {
 	}
 	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
 	return info
+}
+
+// allowedRegions describes the regions and providers that may serve the key.
+func (k *keyInfo) allowedRegions() string {
+	text := strings.Join(append([]string{joinOr(k.Regions, "all")}, k.Providers...), "+")
+	if len(k.Geographies) > 0 {
+		text += " in " + strings.Join(k.Geographies, ",")
+	}
+	return text
 }
 
 // keyList is the output of rhumb keys list.
@@ -131,7 +142,7 @@ func (all keyList) String() string {
 			limits = append(limits, name+"="+strconv.FormatFloat(k.Limits[name], 'f', -1, 64))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.State, formatExpiry(k.Expires),
-			joinOr(k.Models, "all"), joinOr(k.Regions, "all"), k.Priority, joinOr(limits, "none"))
+			joinOr(k.Models, "all"), k.allowedRegions(), k.Priority, joinOr(limits, "none"))
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")

@@ -26,6 +26,8 @@ type keyFlags struct {
 func (f *keyFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.models, "model", nil, "restrict the key to this `model`; can be repeated (default: all)")
 	flags.StringArrayVar(&f.regions, "region", nil, "restrict the key to this `region`; can be repeated (default: all)")
+	flags.StringArrayVar(&f.key.Geographies, "geography", nil, "restrict the key to regions with this `label` in their certificate; can be repeated (default: all)")
+	flags.StringArrayVar(&f.key.Providers, "provider", nil, "let the hosted provider of this `name` serve the key when the fleet cannot; can be repeated")
 	flags.Float64Var(&f.key.Rate, "rate", 0, "sustained limit in `requests` per second at each agent; 0 for no limit")
 	flags.IntVar(&f.key.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
 	flags.Int64Var(&f.key.Limits.RequestsPerMinute, "requests-per-minute", 0, "limit on `requests` per minute across the fleet; 0 for no limit")

@@ -138,6 +138,8 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	switch {
 	case !ok && !w.complete:
 		return director.Decision{}, redirect.ErrNotReady
+	case !ok && isBound(w.table.At(host).Services[model]):
+		return director.Decision{}, redirect.ErrResidency
 	case !ok:
 		return director.Decision{}, redirect.ErrUnknownModel
 	case d.Barred:
@@ -147,6 +149,9 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	a.recordDecision(w, host, &d)
 	return d, nil
 }
+
+// isBound reports whether s exists and is restricted to geographies.
+func isBound(s *director.Service) bool { return s != nil && s.Residency != "" }
 
 // rulesHost returns the host whose rules apply to a request for m at label. label is empty for hosts outside the
 // zone.

@@ -10,14 +10,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spill sends each region its spillover targets and its autoscaling figures, every [director.SpillEvery] and whenever
-// changed is signaled.
+// spill sends each region the bound host names, its spillover targets and its autoscaling figures, every
+// [director.SpillEvery] and whenever changed is signaled.
 func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	tick := time.NewTicker(director.SpillEvery)
 	defer tick.Stop()
 	var headroom director.Headroom
+	var hostsSent time.Time
 	for {
 		if w := n.loop.state.Load(); w != nil {
+			hostsSent = n.publishBoundHosts(w, hostsSent)
 			var diverted director.Diversion
 			n.loop.withRecover(func() {
 				diverted = director.Diverted(w.table, w.inputs)

@@ -26,7 +26,7 @@ func unknownRegions(hosts []Host, t *director.Table) (out []string) {
 			}
 		}
 	}
-	return out
+	return append(out, unknownGeographies(hosts, t)...)
 }
 
 func unknownRegionRemedy(id regions.ID, t *director.Table) string {
@@ -70,7 +70,8 @@ func (n *Node) zoneWarnings() []string {
 	if !w.synced {
 		return nil
 	}
-	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.static, w.labels))
+	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.static, w.labels),
+		unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now()))
 }
 
 // logUnknownRegions logs each unknown region once, when the director has had time to hear from the whole fleet.

@@ -32,7 +32,7 @@ import (
 type Decider interface {
 	// Decide returns at least one ranked candidate for a client, whose address is invalid if unknown. label is the
 	// requested host's label: "@" for the apex and "" outside the zone. model is [regions.Apex] if the request
-	// named none. Errors match [ErrUnknownModel], [ErrBarred] or [ErrNotReady].
+	// named none. Errors match [ErrUnknownModel], [ErrBarred], [ErrResidency] or [ErrNotReady].
 	Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error)
 }
 
@@ -163,6 +163,7 @@ type outcome struct {
 	problem      shape.Error // the error to send; write sets its Status
 	location     string
 	decision     string
+	reason       string            // for Rhumb-Reason
 	model        regions.ModelName // for the access log
 	region       regions.ID        // for the access log
 	degraded     bool
@@ -202,7 +203,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 			"timed out reading the model name from the body; name it in the path or in the header "+modelHeader)
 	}
 	client := h.Client(r)
-	d, err := h.opts.Decider.Decide(h.label(r.Host), model, client)
+	d, err := h.decide(r, model, client)
 	if err != nil {
 		return h.refusal(err, model, namedBy)
 	}
@@ -213,7 +214,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 	}
 	a := outcome{
 		status: http.StatusTemporaryRedirect, result: resultRedirected, namedBy: namedBy, decision: d.ID, model: model, region: first.Region,
-		location: base + h.withTicket(h.opts.Origins.AddOrigin(t.escaped(), r), r, first.Region),
+		location: base + h.withTicket(h.opts.Origins.AddOrigin(withResidency(t.escaped(), d.Residency), r), r, first.Region),
 		content:  redirection{first.Region, "repeat the request at the Location header's URL; if your client cannot follow redirects, " + h.useDNS()},
 	}
 	if d.AllLost {
@@ -270,6 +271,11 @@ func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) ou
 		a.status, a.result = http.StatusNotFound, resultUnknownModel
 		text = "Request for unknown model: '" + string(model) + "' is not found"
 		a.problem.Param, a.problem.Code = "model", "model_not_found"
+	case errors.As(err, new(badResidencyError)):
+		a.status, a.result, text = http.StatusBadRequest, resultBadQuery, err.Error()
+	case errors.Is(err, ErrResidency):
+		a.result, a.retryAfter, text = resultBarred, jitter(retryBarred), err.Error()
+		a.reason, a.problem.Code = residencyReason, residencyReason
 	case errors.Is(err, ErrBarred):
 		a.result, a.retryAfter = resultBarred, jitter(retryBarred)
 		text = "every region is drained; retry later"
@@ -295,6 +301,7 @@ func (h *Handler) write(w http.ResponseWriter, r *http.Request, a outcome, start
 	head.Set("X-Content-Type-Options", "nosniff")
 	for name, value := range map[string]string{
 		"Location": a.location, "Rhumb-Decision": a.decision, "Allow": a.allow, "WWW-Authenticate": a.authenticate,
+		"Rhumb-Reason": a.reason,
 	} {
 		if value != "" {
 			head.Set(name, value)

@@ -29,18 +29,23 @@ type ranking struct {
 	TTL       int64             `json:"ttl"` // seconds
 	Degraded  string            `json:"degraded,omitempty"`
 	Endpoints []endpoint        `json:"endpoints"` // in the order to try them
+	// Geography is the restriction that the client must send to the endpoints as Rhumb-Geography. BoundModels holds the
+	// further restrictions of single models, if none was named.
+	Geography   regions.Residency                       `json:"geography,omitempty"`
+	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models,omitempty"`
 }
 
 // endpoint is a candidate region. Durations are in milliseconds.
 type endpoint struct {
-	Region    regions.ID   `json:"region"`
-	URL       string       `json:"url"`
-	Addresses []netip.Addr `json:"addresses"`
-	RTT       float64      `json:"rtt_ms"`
-	Wait      float64      `json:"wait_ms"`
-	Slowdown  float64      `json:"slowdown_ms,omitempty"`
-	State     string       `json:"state"`
-	Reason    string       `json:"reason"`
+	Region      regions.ID   `json:"region"`
+	URL         string       `json:"url"`
+	Addresses   []netip.Addr `json:"addresses"`
+	RTT         float64      `json:"rtt_ms"`
+	Wait        float64      `json:"wait_ms"`
+	Slowdown    float64      `json:"slowdown_ms,omitempty"`
+	State       string       `json:"state"`
+	Reason      string       `json:"reason"`
+	Geographies []string     `json:"geographies,omitempty"`
 }
 
 // route answers a request to [routePath].
@@ -72,7 +77,7 @@ func (h *Handler) route(r *http.Request) outcome {
 	if model == "" {
 		model, namedBy = h.headModel(r)
 	}
-	d, err := h.opts.Decider.Decide(h.label(r.Host), model, client)
+	d, err := h.decide(r, model, client)
 	if err != nil {
 		return h.refusal(err, model, namedBy)
 	}
@@ -111,7 +116,7 @@ func (h *Handler) denyUnauthorized(r *http.Request) (a outcome, ok bool) {
 func (h *Handler) ranked(d *director.Decision, namedBy string) outcome {
 	out := ranking{
 		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(d.TTL / time.Second),
-		Endpoints: []endpoint{},
+		Endpoints: []endpoint{}, Geography: d.Residency, BoundModels: d.BoundModels,
 	}
 	var errs []error
 	for i := range d.Candidates {
@@ -125,7 +130,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string) outcome {
 			continue
 		}
 		out.Endpoints = append(out.Endpoints, endpoint{
-			c.Region, base, h.addresses(c), millis(c.RTT), millis(c.Wait), millis(c.Slowdown), c.State.String(), c.Reason,
+			c.Region, base, h.addresses(c), millis(c.RTT), millis(c.Wait), millis(c.Slowdown), c.State.String(), c.Reason, c.Geographies,
 		})
 	}
 	if len(out.Endpoints) == 0 {

@@ -118,7 +118,7 @@ func (a *Authority) check(r Request, now time.Time) error {
 	if err := checkSubject(r.Role, r.Name); err != nil {
 		return err
 	}
-	empty := len(r.Grant.Endpoints) == 0 && len(r.Grant.Prefixes) == 0 && r.Grant.MaxSlots == 0
+	empty := len(r.Grant.Endpoints) == 0 && len(r.Grant.Prefixes) == 0 && r.Grant.MaxSlots == 0 && len(r.Grant.Geographies) == 0
 	switch {
 	case a.key == nil:
 		return errors.New("the fleet's private key is not loaded")
@@ -129,7 +129,7 @@ func (a *Authority) check(r Request, now time.Time) error {
 	case r.Role == RoleRegion && len(r.Grant.Endpoints) == 0:
 		return errors.New("a region certificate must allow at least one endpoint")
 	case r.Role != RoleRegion && !empty:
-		return fmt.Errorf("endpoints, address blocks and slots apply only to regions, not to role %s", r.Role)
+		return fmt.Errorf("endpoints, address blocks, geographies and slots apply only to regions, not to role %s", r.Role)
 	}
 	for _, e := range r.Grant.Endpoints {
 		if !hostPattern.MatchString(e.Host) {

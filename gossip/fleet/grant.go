@@ -23,7 +23,8 @@ import (
 //	    endpoints SEQUENCE OF SEQUENCE {
 //	        url    Text,
 //	        addrs  SEQUENCE OF Text },
-//	    prefixes  SEQUENCE OF Text }
+//	    prefixes  SEQUENCE OF Text,
+//	    geographies [0] SEQUENCE OF Text OPTIONAL }
 //	Text ::= CHOICE { PrintableString, UTF8String }
 //
 // under object identifier 2.25.1395862869. Identifiers that start with 2.25 need no registration (ITU-T
@@ -39,6 +40,8 @@ type Grant struct {
 	// MaxSlots caps the slots reported per model, so that a stolen key cannot attract all traffic.
 	// Zero means no limit.
 	MaxSlots int
+	// Geographies are the labels by which keys, host names and requests may select the region; see [regions.Residency].
+	Geographies []string
 }
 
 var grantOID = asn1.ObjectIdentifier{2, 25, 1395862869}
@@ -50,6 +53,8 @@ type grantDER struct {
 	MaxSlots  int
 	Endpoints []endpointDER
 	Prefixes  []string
+	// Geographies is last, where earlier releases ignore it.
+	Geographies []string `asn1:"optional,omitempty,tag:0"`
 }
 
 type endpointDER struct {
@@ -84,12 +89,17 @@ func (g *Grant) AllowsResolved(e regions.Endpoint, a netip.Addr) bool {
 	})
 }
 
-// AllowsStatus checks a status's endpoints and slot counts against the grant. The error wraps
+// AllowsStatus checks a status's endpoints, geographies and slot counts against the grant. The error wraps
 // ErrRefused.
 func (g *Grant) AllowsStatus(s *regions.Status) error {
 	for _, e := range s.Endpoints {
 		if err := g.AllowsEndpoint(e); err != nil {
 			return err
+		}
+	}
+	for _, label := range s.Geographies {
+		if !slices.Contains(g.Geographies, label) {
+			return fmt.Errorf("%w: the certificate does not have the geography %q", ErrRefused, label)
 		}
 	}
 	for i := range s.Models {
@@ -102,7 +112,10 @@ func (g *Grant) AllowsStatus(s *regions.Status) error {
 
 // extension encodes the grant as a certificate extension.
 func (g *Grant) extension() (pkix.Extension, error) {
-	out := grantDER{Version: grantVersion, MaxSlots: g.MaxSlots}
+	if err := regions.CheckGeographies(g.Geographies); err != nil {
+		return pkix.Extension{}, err
+	}
+	out := grantDER{Version: grantVersion, MaxSlots: g.MaxSlots, Geographies: slices.Compact(slices.Sorted(slices.Values(g.Geographies)))}
 	for _, e := range g.Endpoints {
 		if _, err := regions.ParseEndpoint(e.URL(), e.Addrs...); err != nil {
 			return pkix.Extension{}, err
@@ -150,7 +163,7 @@ func decodeGrant(der []byte) (Grant, error) {
 	case in.Version < 1 || in.MaxSlots < 0:
 		return Grant{}, fmt.Errorf("decode grant extension: invalid version %d or slot limit %d", in.Version, in.MaxSlots)
 	}
-	g := Grant{MaxSlots: in.MaxSlots}
+	g := Grant{MaxSlots: in.MaxSlots, Geographies: in.Geographies}
 	for _, one := range in.Endpoints {
 		var addrs []netip.Addr
 		for _, s := range one.Addrs {

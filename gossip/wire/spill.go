@@ -54,6 +54,9 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 		}
 		m.Targets = append(m.Targets, &SpillTarget{Region: string(t.Region), Endpoint: e, Budget: uint64(t.Budget)})
 	}
+	for _, t := range r.Further {
+		m.Further, m.FurtherBudgets = append(m.Further, string(t.Region)), append(m.FurtherBudgets, uint64(t.Budget))
+	}
 	if err := checkSpillRow(m); err != nil {
 		return nil, fmt.Errorf("encode spillover targets: %w", err)
 	}
@@ -94,6 +97,9 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 			Region: regions.ID(t.GetRegion()), Endpoint: e, Budget: regions.MilliSlots(t.GetBudget()),
 		})
 	}
+	for i, id := range m.GetFurther() {
+		r.Further = append(r.Further, regions.SpillTarget{Region: regions.ID(id), Budget: regions.MilliSlots(m.GetFurtherBudgets()[i])})
+	}
 	return r, nil
 }
 
@@ -112,25 +118,38 @@ func checkSpillRow(m *SpillRow) error {
 	switch {
 	case len(m.GetTargets()) > MaxSpillTargets:
 		return fmt.Errorf("%d targets, at most %d allowed", len(m.GetTargets()), MaxSpillTargets)
+	case len(m.GetFurther()) != len(m.GetFurtherBudgets()):
+		return fmt.Errorf("%d further targets have %d budgets", len(m.GetFurther()), len(m.GetFurtherBudgets()))
 	case time.Duration(m.GetLifetimeMs())*time.Millisecond > maxLifetime:
 		return fmt.Errorf("lifetime of %d ms, at most %v allowed", m.GetLifetimeMs(), maxLifetime)
 	case m.GetLeave() > uint32(regions.Whole):
 		return fmt.Errorf("share of connections to close is %d thousandths, at most %d allowed", m.GetLeave(), regions.Whole)
 	}
+	for i, id := range m.GetFurther() {
+		if err := checkSpillTarget(m, id, m.GetFurtherBudgets()[i]); err != nil {
+			return err
+		}
+	}
 	for _, t := range m.GetTargets() {
-		if err := regions.ID(t.GetRegion()).Validate(); err != nil {
-			return fmt.Errorf("target: %w", err)
-		}
-		if t.GetRegion() == m.GetSource() {
-			return fmt.Errorf("target %q is the source region itself", t.GetRegion())
-		}
-		if t.GetBudget() > uint64(MaxSlots) {
-			return fmt.Errorf("target %q: budget of %d thousandths of a slot, at most %d allowed",
-				t.GetRegion(), t.GetBudget(), MaxSlots)
+		if err := checkSpillTarget(m, t.GetRegion(), t.GetBudget()); err != nil {
+			return err
 		}
 		if err := checkEndpoint(t.GetEndpoint()); err != nil {
 			return fmt.Errorf("target %q: %w", t.GetRegion(), err)
 		}
+	}
+	return nil
+}
+
+func checkSpillTarget(m *SpillRow, region string, budget uint64) error {
+	if err := regions.ID(region).Validate(); err != nil {
+		return fmt.Errorf("target: %w", err)
+	}
+	if region == m.GetSource() {
+		return fmt.Errorf("target %q is the source region itself", region)
+	}
+	if budget > uint64(MaxSlots) {
+		return fmt.Errorf("target %q: budget of %d thousandths of a slot, at most %d allowed", region, budget, MaxSlots)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		Region: string(s.Region), Protocol: s.Protocol,
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
 		Draining: s.Draining, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
-		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths,
+		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths, Geographies: s.Geographies, Restricted: s.Restricted,
 	}
 	for i := range s.Endpoints {
 		m.Endpoints = append(m.Endpoints, encodeEndpoint(&s.Endpoints[i]))
@@ -97,7 +97,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		Region: regions.ID(m.GetRegion()), Protocol: m.GetProtocol(),
 		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
 		Draining: m.GetDraining(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
-		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(),
+		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(), Geographies: m.GetGeographies(), Restricted: m.GetRestricted(),
 	}
 	for _, e := range m.GetEndpoints() {
 		if endpoint, known := decodeEndpoint(e); known {

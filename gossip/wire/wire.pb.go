@@ -375,6 +375,8 @@ type Status struct {
 	Stopping      bool                   `protobuf:"varint,9,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	TicketKey     []byte                 `protobuf:"bytes,10,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"` // X25519 public key; empty if the agent cannot open tickets
 	ExtraPaths    []string               `protobuf:"bytes,11,rep,name=extra_paths,json=extraPaths,proto3" json:"extra_paths,omitempty"`
+	Geographies   []string               `protobuf:"bytes,12,rep,name=geographies,proto3" json:"geographies,omitempty"` // those of the certificate; older agents omit them
+	Restricted    bool                   `protobuf:"varint,13,opt,name=restricted,proto3" json:"restricted,omitempty"`  // the agent needs SpillRow.further
 	Spills        []*Spill               `protobuf:"bytes,15,rep,name=spills,proto3" json:"spills,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,6 +487,20 @@ func (x *Status) GetExtraPaths() []string {
 		return x.ExtraPaths
 	}
 	return nil
+}
+
+func (x *Status) GetGeographies() []string {
+	if x != nil {
+		return x.Geographies
+	}
+	return nil
+}
+
+func (x *Status) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 func (x *Status) GetSpills() []*Spill {
@@ -955,9 +971,12 @@ type SpillRow struct {
 	Diverted uint64 `protobuf:"varint,9,opt,name=diverted,proto3" json:"diverted,omitempty"`
 	// Capacity that the source needs so that the loss of any one region still fits, in thousandths of a slot.
 	// Older directors omit it, and older agents ignore it.
-	Failover      *uint64 `protobuf:"varint,10,opt,name=failover,proto3,oneof" json:"failover,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failover *uint64 `protobuf:"varint,10,opt,name=failover,proto3,oneof" json:"failover,omitempty"`
+	// Regions that rank after the targets, and one budget for each. Older agents ignore them.
+	Further        []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
+	FurtherBudgets []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SpillRow) Reset() {
@@ -1058,6 +1077,20 @@ func (x *SpillRow) GetFailover() uint64 {
 		return *x.Failover
 	}
 	return 0
+}
+
+func (x *SpillRow) GetFurther() []string {
+	if x != nil {
+		return x.Further
+	}
+	return nil
+}
+
+func (x *SpillRow) GetFurtherBudgets() []uint64 {
+	if x != nil {
+		return x.FurtherBudgets
+	}
+	return nil
 }
 
 // SpillTarget is one region of a SpillRow.
@@ -2021,7 +2054,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\x92\x03\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xd4\x03\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -2037,7 +2070,11 @@ const file_wire_proto_rawDesc = "" +
 	"ticket_key\x18\n" +
 	" \x01(\fR\tticketKey\x12\x1f\n" +
 	"\vextra_paths\x18\v \x03(\tR\n" +
-	"extraPaths\x12.\n" +
+	"extraPaths\x12 \n" +
+	"\vgeographies\x18\f \x03(\tR\vgeographies\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\r \x01(\bR\n" +
+	"restricted\x12.\n" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\"J\n" +
 	"\x05Spill\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x0e\n" +
@@ -2084,7 +2121,7 @@ const file_wire_proto_rawDesc = "" +
 	"\bstopping\x18\x03 \x01(\bR\bstopping\x12\x1c\n" +
 	"\tendpoints\x18\x04 \x01(\x06R\tendpoints\x12\x14\n" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
-	"\x04load\x18\x06 \x01(\rR\x04load\"\xcf\x02\n" +
+	"\x04load\x18\x06 \x01(\rR\x04load\"\x92\x03\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2097,7 +2134,9 @@ const file_wire_proto_rawDesc = "" +
 	"\rrehome_max_ms\x18\b \x01(\x04R\vrehomeMaxMs\x12\x1a\n" +
 	"\bdiverted\x18\t \x01(\x04R\bdiverted\x12\x1f\n" +
 	"\bfailover\x18\n" +
-	" \x01(\x04H\x00R\bfailover\x88\x01\x01B\v\n" +
+	" \x01(\x04H\x00R\bfailover\x88\x01\x01\x12\x18\n" +
+	"\afurther\x18\v \x03(\tR\afurther\x12'\n" +
+	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgetsB\v\n" +
 	"\t_failover\"t\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +

@@ -33,14 +33,21 @@ func (t *Ticket) finish(now time.Time, err error) {
 	t.end(now, err)
 }
 
-// needs holds a request's constraints on the choice of pod.
+// needs holds a request's constraints on the choice of pod or region.
 type needs struct {
 	frontend regions.Frontend
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
 	same  regions.Fingerprint
 	tried bool // the request excludes some pods, such as those that it has already tried
+	// residency and boundKey restrict spillover. boundKey is the ID of a key that is bound to regions.
+	residency regions.Residency
+	boundKey  string
 }
 
 func needsOf(req *regions.Request) needs {
-	return needs{req.Frontend, req.Same, len(req.Tried) > 0 || req.Pods != nil || req.Version != 0}
+	n := needs{frontend: req.Frontend, same: req.Same, tried: len(req.Tried) > 0 || req.Pods != nil || req.Version != 0, residency: req.Residency}
+	if len(req.Only) > 0 {
+		n.boundKey = req.Key
+	}
+	return n
 }

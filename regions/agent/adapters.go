@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -14,7 +15,8 @@ import (
 // against the adapter's base model and goes only to pods that have the adapter.
 type adapterRouter struct {
 	*proxy.Proxy
-	catalog func() *catalog
+	catalog    func() *catalog
+	restricted *atomic.Bool // set by the first request that is bound to regions
 }
 
 // Forward implements gateway.Forwarder.
@@ -24,6 +26,9 @@ func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regio
 		if req.Pods == nil {
 			req.Pods = adapter.Pods
 		}
+	}
+	if len(req.Only) > 0 {
+		p.restricted.Store(true)
 	}
 	p.Proxy.Forward(w, r, req)
 }

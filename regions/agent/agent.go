@@ -62,6 +62,9 @@ type Agent struct {
 	// those in the latest status. They can differ briefly after a reload; see currentEndpoints.
 	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
 
+	boundHosts boundHosts
+	restricted atomic.Bool // a key that is bound to regions has been used here
+
 	clients    *clients.Table
 	tickets    *tickets // nil if standalone
 	tokens     *issuer.Verifier

@@ -22,7 +22,7 @@ func (a *Agent) newRouter() describingRouter {
 		body, _, err := client.Fetch(ctx, at, modelstats.Path, "")
 		return body, err
 	}
-	return describingRouter{adapterRouter{a.proxy, a.catalog.Load}, modelstats.NewCollector(a.tritonPods, fetch)}
+	return describingRouter{adapterRouter{a.proxy, a.catalog.Load, &a.restricted}, modelstats.NewCollector(a.tritonPods, fetch)}
 }
 
 // Details returns the engines' fields for a model's entry in /v1/models.

@@ -28,10 +28,12 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 	}
 	access := a.access.Load()
 	models = withRoutes(access.routes(current.Synonyms), models)
+	geographies := a.geographies(a.opts.Region)
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
 		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,
 		TicketKey: a.tickets.publicKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
+		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
 	}
 }
 

@@ -187,6 +187,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Registry = o.Registry
 	if !o.Standalone {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
+		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait
 		gw.HashPrompts = true // directors compare regions by their uncached prompts
 		gw.Status = a.statusResponder()
@@ -204,7 +205,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	a.server.HTTP.TLSConfig = a.tls.Server("h2", "http/1.1")
 }
 
-// handleRecord handles spillover plans and peer loads received by gossip.
+// handleRecord handles spillover plans, peer loads and bound host names received by gossip.
 func (a *Agent) handleRecord(r gossip.Received) {
 	switch r.Body.Kind {
 	case wire.Kind_SPILL:
@@ -220,6 +221,8 @@ func (a *Agent) handleRecord(r gossip.Received) {
 		}
 	case wire.Kind_PODS:
 		a.handlePeerReport(r)
+	case wire.Kind_RECORD:
+		a.handleBoundHosts(r)
 	default:
 	}
 }

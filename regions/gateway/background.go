@@ -174,6 +174,7 @@ func (g *Gateway) poll(v *requestState, id string) *polled {
 	g.opts.Forward.Forward(p, r, regions.Request{
 		Model: v.route.model, Client: v.client, URI: path, Frontend: regions.OpenAI, Aside: true,
 		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(v.key), Only: v.key.Bound(),
+		Residency: g.spillResidency(v),
 	})
 	return p
 }

@@ -2,7 +2,7 @@
 // authenticates a request, finds its model, and passes it to the proxy.
 //
 // The steps are, in order: syntax (400, 431), client address, API key (401), rate limit (429),
-// route (404, 405), body (400, 408, 413, 415), the key's models (403), model routing, the key's
+// route (404, 405), residency (421), body (400, 408, 413, 415), the key's models (403), model routing, the key's
 // fleet-wide limits (429), and forwarding. Authentication precedes routing so that clients without a
 // key learn nothing about routes or models.
 //
@@ -61,6 +61,11 @@ type Options struct {
 	Forward Forwarder
 	// Region is the local region, checked against keys that are restricted to certain regions.
 	Region regions.ID
+	// Geographies returns the labels of a region, which may be the local one. If it is nil, no region has any.
+	Geographies func(regions.ID) []string
+	// BoundHosts returns the restrictions of host names, which are in lower case and have no final dot. known is false
+	// until they have been received. If it is nil, no name is restricted.
+	BoundHosts func() (hosts map[string]regions.Residency, known bool)
 	// Ready reports whether the region accepts requests, for /v2/health/ready. If
 	// it is nil, the region is always ready.
 	Ready func() bool
@@ -123,6 +128,12 @@ func DefaultOptions(to Forwarder) Options { return Options{Forward: to} }
 func (o Options) withDefaults() Options {
 	if o.Ready == nil {
 		o.Ready = func() bool { return true }
+	}
+	if o.Geographies == nil {
+		o.Geographies = func(regions.ID) []string { return nil }
+	}
+	if o.BoundHosts == nil {
+		o.BoundHosts = func() (map[string]regions.Residency, bool) { return nil, true }
 	}
 	if o.Models == nil {
 		o.Models = func() []regions.ModelName { return nil }
@@ -270,6 +281,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 		writeError(v, r, err)
 		return
 	}
+	g.bindHost(v, r) // before clientOf removes X-Forwarded-Host
 	var direct bool
 	v.client, direct = clientOf(r, d.trusted)
 	if len(d.origins) > 0 && cors.IsPreflight(r) {
@@ -325,8 +337,8 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 // and model. It leaves the serving model in v.route.model. r must be a copy, because its body is replaced.
 func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error {
 	if v.route.serve == nil {
-		if !v.key.Within(g.opts.Region) {
-			return misdirected(v.key.Regions) // before reading any of the body
+		if err := g.checkResidency(v, r); err != nil {
+			return err
 		}
 		if err := v.parseOptions(r.Header); err != nil {
 			return err
@@ -396,6 +408,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
 		Key:         keyLabel(v.key),
 		Only:        v.key.Bound(),
+		Residency:   g.spillResidency(v),
 	}
 }
 

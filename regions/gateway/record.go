@@ -42,6 +42,7 @@ func (g *Gateway) describe(v *requestState, rec *usage.Record) {
 	rec.Key, rec.Client, rec.Route = keyLabel(v.key), v.client.String(), cmp.Or(v.route.name, routeNone)
 	rec.Model, rec.RequestedModel = clip(string(v.route.model)), clip(string(cmp.Or(v.asked, v.route.model)))
 	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(v.spilled.From), v.status
+	rec.Geography = g.servingGeography(rec)
 	if rec.SpilledFrom != "" {
 		rec.Tokens = usage.Tokens{} // the region that accepted the client counts them
 	}
@@ -144,7 +145,7 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 	)
 	for _, a := range [...]struct{ key, value string }{
 		{"grpc_status", rec.GRPCStatus}, {"reason", rec.Reason}, {"requested_model", clip(string(v.asked))}, {"pod", rec.Pod},
-		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"trace_id", rec.TraceID},
+		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"geography", rec.Geography}, {"trace_id", rec.TraceID},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))

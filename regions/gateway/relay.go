@@ -43,12 +43,15 @@ func (h relay) describe(v *requestState, r *http.Request) (regions.Request, erro
 	if err != nil {
 		return regions.Request{}, err
 	}
+	if err := v.bindRequest(r); err != nil {
+		return regions.Request{}, err
+	}
 	if v.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
 		return regions.Request{}, err // it may be a stream, whose body never ends
 	}
 	if err != nil || v.route.serve != nil {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
-		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe}, nil
+		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: v.residency}, nil
 	}
 	if err := v.parseOptions(r.Header); err != nil {
 		return regions.Request{}, err

@@ -41,6 +41,9 @@ type requestState struct {
 	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
 	done             bool           // the handler returned without a panic
 
+	residency    regions.Residency // of the host name, the key and the request
+	hostsUnknown bool              // the restrictions of host names have not been received
+
 	asked    regions.ModelName // the name that the client sent, if routing replaced it
 	rec      meter.Account
 	reported usage.Tokens        // tokens of a gRPC stream that interim records have covered
@@ -59,6 +62,8 @@ type recorder struct {
 	bytes  int64
 	// allowance is the state of the key's fleet-wide limits, if they were checked.
 	allowance *quota.Decision
+	// enforced is the restriction that the response confirms to the client.
+	enforced regions.Residency
 }
 
 // Unwrap lets http.ResponseController reach the server's writer.
@@ -77,6 +82,9 @@ func (w *recorder) WriteHeader(status int) {
 func (w *recorder) start(status int) {
 	w.status = status
 	w.Header()[usage.IDHeader] = []string{w.id}
+	if w.enforced != "" {
+		w.Header()[regions.GeographyHeader] = []string{string(w.enforced)}
+	}
 	if w.allowance != nil {
 		setAllowance(w.Header(), w.allowance)
 	}

@@ -15,6 +15,8 @@ const termsPath = "/rhumb/terms"
 type terms struct {
 	// Regions are those that the key is restricted to, if any.
 	Regions []regions.ID `json:"regions,omitempty"`
+	// Geography is the key's restriction to geographies, if any.
+	Geography regions.Residency `json:"geography,omitempty"`
 	// Profile, NoReplay and NoResume are the model's settings; see [proxy.Route].
 	Profile  string `json:"profile,omitempty"`
 	NoReplay bool   `json:"no_replay,omitempty"`
@@ -39,7 +41,10 @@ func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) 
 	}
 	route := g.recoveryOf(d, v, regions.ModelName(r.URL.Query().Get("model")))
 	v.Header().Set("Cache-Control", "no-store")
-	writeJSON(v, terms{Regions: v.key.Bound(), Profile: profileName(route.Profile), NoReplay: route.NoReplay, NoResume: route.NoResume})
+	writeJSON(v, terms{
+		Regions: v.key.Bound(), Geography: v.key.Residency(),
+		Profile: profileName(route.Profile), NoReplay: route.NoReplay, NoResume: route.NoResume,
+	})
 }
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.

@@ -218,6 +218,9 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 	if f.closeConn && r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
+	if x.req.Residency != "" && f.retry > 0 {
+		f.text += " (the request may be served only in the geography " + x.req.Residency.String() + ")"
+	}
 	shape.Error{Status: f.status, Text: f.text, Code: f.code()}.WriteFor(w, x.req.Frontend, r)
 }
 

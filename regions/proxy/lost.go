@@ -148,7 +148,7 @@ func (a *attempt) resumes() bool {
 // beside the request's goroutine, so it reads only fields that are atomic or never change.
 func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	x := a.x
-	req := regions.Request{Model: x.req.Model, Frontend: x.req.Frontend, From: x.req.From, Only: x.req.Only, Pods: a.allowed}
+	req := regions.Request{Model: x.req.Model, Frontend: x.req.Frontend, From: x.req.From, Only: x.req.Only, Residency: x.req.Residency, Pods: a.allowed}
 	if resumes {
 		req.Same = a.fingerprint()
 	}

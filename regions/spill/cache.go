@@ -50,12 +50,13 @@ type outlook struct {
 
 // outlooks describes the request's spillover targets, in order.
 func (s *Spiller) outlooks(now time.Time, req *regions.Request) []outlook {
+	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
 	var out []outlook
-	for _, t := range row.Targets {
-		if !allows(req, t.Region) || s.failedLocked(t.Region, now) {
+	for _, t := range scope.targets(&row) {
+		if s.failedLocked(t.Region, now) {
 			continue
 		}
 		match := s.opts.Prefixes.Find(now, holder(t.Region), req)

@@ -80,7 +80,7 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 
 // countLocked updates, for each target, the usage that a new row already accounts for.
 func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
-	for _, t := range row.Targets {
+	for _, t := range slices.Concat(row.Targets, row.Further) {
 		s.usageLocked(target{t.Region, row.Model}).count(now)
 	}
 }
@@ -92,37 +92,36 @@ func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 // the request before starting it. A resumed request goes only to regions with the same model
 // fingerprint.
 func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, bool) {
-	same := s.sameAs(req)
+	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
-	var best, least *regions.SpillTarget
-	cached := 0                 // prompt bytes that best probably has
-	var over regions.MilliSlots // load of least, in permille of its budget
-	for i := range row.Targets {
-		t := &row.Targets[i]
-		if !same(t.Region) || !allows(&req, t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
+	var best, least regions.SpillTarget // Region is empty until one is found
+	cached := 0                         // prompt bytes that best probably has
+	var over regions.MilliSlots         // load of least, in permille of its budget
+	for i, t := range scope.targets(&row) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
 			continue
 		}
 		would := s.usageLocked(target{t.Region, req.Model}).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
-			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), &req); best == nil || n > cached {
+			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), &req); best.Region == "" || n > cached {
 				best, cached = t, n
 			}
 			continue
 		}
-		if share := would * 1000 / max(1, budget); least == nil || share < over {
+		if share := would * 1000 / max(1, budget); least.Region == "" || share < over {
 			least, over = t, share
 		}
 	}
-	if best == nil && must {
+	if best.Region == "" && must {
 		best = least
 	}
-	if best == nil {
+	if best.Region == "" {
 		return nil, false
 	}
-	lease := s.claimLocked(now, best, req.Model)
+	lease := s.claimLocked(now, &best, req.Model)
 	lease.recordPromptLocked(now, &req)
 	return lease, true
 }
@@ -130,21 +129,19 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 // holder returns a region's name in the prefix index, which also holds pod IDs.
 func holder(id regions.ID) string { return "region " + string(id) }
 
-// allows reports whether a request may be sent to a region.
-func allows(req *regions.Request, id regions.ID) bool {
-	return !slices.Contains(req.Not, id) && (len(req.Only) == 0 || slices.Contains(req.Only, id))
-}
-
 // HasTarget reports whether the request may be sent to some reachable region, even if
 // that region is full at the moment.
 func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
-	same := s.sameAs(req)
+	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, req.Model)
-	return slices.ContainsFunc(row.Targets, func(t regions.SpillTarget) bool {
-		return same(t.Region) && allows(&req, t.Region) && !s.failedLocked(t.Region, now)
-	})
+	for _, t := range scope.targets(&row) {
+		if same(t.Region) && !s.failedLocked(t.Region, now) {
+			return true
+		}
+	}
+	return false
 }
 
 // sameAs returns a filter for regions that can resume req: those whose latest status shows its

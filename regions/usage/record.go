@@ -62,6 +62,8 @@ type Record struct {
 	SpilledTo   string `json:"spilled_to,omitempty"`
 	SpilledFrom string `json:"spilled_from,omitempty"`
 	Pod         string `json:"pod,omitempty"` // the last pod that was tried
+	// Geography lists the labels of the last region in which the request was tried, separated by commas.
+	Geography string `json:"geography,omitempty"`
 
 	Status     int     `json:"status"`
 	GRPCStatus string  `json:"grpc_status,omitempty"`

@@ -52,6 +52,8 @@ type Voucher struct {
 	// Same is the model fingerprint (version and configuration) that a pod must have to resume a
 	// response. The zero value accepts any.
 	Same regions.Fingerprint `json:"same,omitzero"`
+	// Residency is the request's restriction, which the target checks against its own certificate.
+	Residency regions.Residency `json:"residency,omitempty"`
 	// At is the issue time in Unix milliseconds.
 	At int64 `json:"at"`
 	// Nonce makes the token unique.
@@ -61,7 +63,7 @@ type Voucher struct {
 // Guest returns the attributes that the token gives to a request spilled over
 // from another region.
 func (v *Voucher) Guest() regions.Guest {
-	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Class: v.Class, Same: v.Same}
+	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Class: v.Class, Same: v.Same, Residency: v.Residency}
 }
 
 // nonceSize is the length of a nonce in bytes, enough to make collisions
@@ -72,7 +74,7 @@ const nonceSize = 12
 func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
 	v := Voucher{
 		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Class: req.Class, Same: req.Same,
-		At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
+		Residency: req.Residency, At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
 	}
 	_, _ = rand.Read(v.Nonce) // never fails
 	payload, err := json.Marshal(v)

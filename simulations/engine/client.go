@@ -103,13 +103,13 @@ func (q *request) after(d time.Duration, do func()) {
 func (q *request) lookup() (Answer, time.Duration, bool) {
 	switch q.w.drill.Clients.SDK.By {
 	case "redirect":
-		return q.w.queryRedirector(q.client, q.model)
+		return q.w.queryRedirector(q.client, nameOf(q.load.spec))
 	case "route":
 		now := q.w.clock.Now()
 		if r := q.host.route; r != nil && now < r.ends {
 			return r.Answer, 0, true
 		}
-		a, took, ok := q.w.queryRedirector(q.client, q.model)
+		a, took, ok := q.w.queryRedirector(q.client, nameOf(q.load.spec))
 		if r := q.host.route; !ok && r != nil {
 			return r.Answer, took, true // fall back to the expired route
 		} else if ok {
@@ -117,7 +117,7 @@ func (q *request) lookup() (Answer, time.Duration, bool) {
 		}
 		return a, took, ok
 	default:
-		return q.w.resolve(q.client, q.model)
+		return q.w.resolve(q.client, nameOf(q.load.spec))
 	}
 }
 
@@ -265,11 +265,13 @@ func (q *request) arrive() {
 		return
 	}
 	q.server = q.region
+	q.noteRegion(q.region)
 	who := q.w.population.identity(int(q.client.cell), q.client.prefix)
 	a := r.nextAgent()
 	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
+		Residency: regions.Residency(q.load.spec.Geography),
 	}, q.remaining(), q)
 	if !s.over {
 		q.exchange = s
@@ -364,6 +366,7 @@ func (q *request) notify(n requestEvent) {
 		n.harm.Request = q.id
 		q.w.observer.Harmed(*n.harm)
 	case n.moved:
+		q.noteRegion(n.region)
 		q.server, q.forwarded = n.region, n.region != q.region
 	}
 }

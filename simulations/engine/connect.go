@@ -73,7 +73,7 @@ func (q *request) endRelay() {
 // fetchRoute asks the directors for the route, and returns the time until the proxy has their response.
 func (q *request) fetchRoute() time.Duration {
 	w, p := q.w, q.relay.connectProxy
-	a, took, ok := w.queryRedirector(q.client, q.model)
+	a, took, ok := w.queryRedirector(q.client, nameOf(q.load.spec))
 	p.routeDue = w.clock.Now() + took + max(a.TTL, time.Second)
 	if ok {
 		route := make([]regions.ID, len(a.Regions))

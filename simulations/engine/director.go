@@ -77,7 +77,9 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
-	d.controller = mind.New(mind.Settings{Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold}, control)
+	d.controller = mind.New(mind.Settings{
+		Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold, Hosts: boundHosts(d.w.drill),
+	}, control)
 	if d.changed {
 		d.step()
 	}
@@ -310,17 +312,20 @@ func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
 	if d.table == nil {
 		return Answer{}, false
 	}
-	drawn, ok := director.Draw(d.table, q.Model, d.geo.correct(q.Client))
+	drawn, ok := director.Draw(d.table.At(q.Host), q.Model, d.geo.correct(q.Client))
 	if !ok {
 		return Answer{}, false
 	}
 	d.controller.Decided(q.Model, drawn.Client.Cell, 1)
-	return Answer{Regions: d.ranked(q.Model, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
+	if q.Host != "" {
+		d.controller.Decided((&director.Host{Label: q.Host}).Key(), drawn.Client.Cell, 1)
+	}
+	return Answer{Regions: d.ranked(serviceName{q.Model, q.Host}, &drawn), Halved: drawn.Beside != "", TTL: drawn.TTL, Scope: drawn.Scope()}, true
 }
 
 // rankedKey identifies the clients that get the same answer.
 type rankedKey struct {
-	model  regions.ModelName
+	name   serviceName
 	cell   regions.CellID
 	first  regions.ID
 	beside regions.ID
@@ -328,12 +333,12 @@ type rankedKey struct {
 
 // ranked returns a decision's regions, best first. Like the real name server, it caches the
 // result until the plan changes.
-func (d *directorNode) ranked(m regions.ModelName, drawn *director.Drawn) []int {
-	key := rankedKey{m, drawn.Client.Cell, drawn.Region, drawn.Beside}
+func (d *directorNode) ranked(name serviceName, drawn *director.Drawn) []int {
+	key := rankedKey{name, drawn.Client.Cell, drawn.Region, drawn.Beside}
 	if out, ok := d.answers[key]; ok {
 		return out
 	}
-	decision, _ := director.Decide(d.table, m, drawn.Client)
+	decision, _ := director.Decide(d.table.At(name.host), name.model, drawn.Client)
 	out := make([]int, len(decision.Candidates))
 	for i := range decision.Candidates {
 		out[i] = d.w.byName[decision.Candidates[i].Region].index

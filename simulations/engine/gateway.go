@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -102,7 +103,7 @@ func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 	}
 	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must, Counted: o.agent.budgetedAt}
 	row, _ := o.Row(now, req.Model)
-	for _, t := range row.Targets {
+	for _, t := range slices.Concat(row.Targets, row.Further) {
 		if t.Region == out.To {
 			out.Budget = t.Budget
 		}

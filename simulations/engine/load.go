@@ -18,7 +18,7 @@ import (
 type load struct {
 	w             *World
 	spec          *simulations.Load
-	name          int     // identifies the model's DNS name: the index of the first load with this model
+	name          int     // identifies the DNS name: the index of the first load that uses it
 	rate          float64 // mean requests per second
 	maxFactor     float64 // upper bound on the result of the factor method
 	rng           *rand.Rand
@@ -39,7 +39,7 @@ type surge struct {
 func (w *World) newLoad(f *Files, i int) (*load, error) {
 	spec := &w.drill.Load[i]
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), maxFactor: workload.MaxFactor(w.drill, spec)}
-	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return x.Model == spec.Model })
+	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return nameOf(&x) == nameOf(spec) })
 	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
 	var err error
 	if spec.Shape == "trace" {

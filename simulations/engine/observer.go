@@ -24,6 +24,8 @@ type Observer struct {
 	Planned func(Planning)
 	// Entered is called when a request, spilled or not, reaches a gateway.
 	Entered func(at Process, m regions.ModelName)
+	// Reached is called when a client's request arrives in a region, from the client or by spillover.
+	Reached func(request uint64, l *simulations.Load, r *simulations.Region)
 	// Harmed is called when a client's request reaches a pod that fails it or is stalled.
 	Harmed func(Harm)
 	// Repeated is called when a gateway's budget allows a retry.

@@ -14,6 +14,8 @@ import (
 // Question is a DNS query for a model's name.
 type Question struct {
 	Model regions.ModelName
+	// Host is the name's label if the name is bound to a geography. Only Rhumb applies it.
+	Host string
 	// Client is the ECS subnet if the resolver sent one, and otherwise the sender's network.
 	Client regions.Client
 }

@@ -27,7 +27,7 @@ type cache struct {
 
 // entryKey identifies a cached answer by name and, for ECS resolvers, by scope.
 type entryKey struct {
-	model regions.ModelName
+	name  serviceName
 	scope netip.Prefix // the zero value covers all clients
 }
 
@@ -48,22 +48,22 @@ func newCache(spec *simulations.Resolver, kind, cell int, n uint32) *cache {
 // site.
 const stubRTT = 10 * time.Millisecond
 
-// resolve looks up a model's name through the client's resolver. It returns the answer, the
+// resolve looks up a name through the client's resolver. It returns the answer, the
 // time taken and whether the lookup succeeded.
-func (w *World) resolve(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
+func (w *World) resolve(c *client, name serviceName) (Answer, time.Duration, bool) {
 	r := w.population.caches[c.cache]
 	if r.down {
 		return Answer{}, simulations.StubTimeout, false
 	}
 	now := w.clock.Now()
-	e := r.find(w, c, model)
+	e := r.find(w, c, name)
 	if e != nil && now < e.ends {
 		if r.spec.Refreshes(e.ends-now, e.ends-e.got) {
-			_, _, _ = w.fetch(r, c, model)
+			_, _, _ = w.fetch(r, c, name)
 		}
 		return e.Answer, stubRTT, true
 	}
-	a, took, ok := w.fetch(r, c, model)
+	a, took, ok := w.fetch(r, c, name)
 	if !ok && e != nil && now < e.ends+r.spec.Stale {
 		return e.Answer, stubRTT + took, true
 	}
@@ -71,13 +71,13 @@ func (w *World) resolve(c *client, model regions.ModelName) (Answer, time.Durati
 }
 
 // find returns the cached answer with the narrowest matching scope, or nil.
-func (r *cache) find(w *World, c *client, model regions.ModelName) *entry {
+func (r *cache) find(w *World, c *client, name serviceName) *entry {
 	if !r.spec.ECS {
-		return r.entries[entryKey{model: model}]
+		return r.entries[entryKey{name: name}]
 	}
 	who := w.population.identity(int(c.cell), c.prefix)
 	for _, scope := range []netip.Prefix{who.Unit, who.Scope, {}} {
-		if e := r.entries[entryKey{model, scope}]; e != nil {
+		if e := r.entries[entryKey{name, scope}]; e != nil {
 			return e
 		}
 	}
@@ -85,8 +85,8 @@ func (r *cache) find(w *World, c *client, model regions.ModelName) *entry {
 }
 
 // fetch queries the name servers, usually fastest first, and caches the answer.
-func (w *World) fetch(r *cache, c *client, model regions.ModelName) (Answer, time.Duration, bool) {
-	q := Question{Model: model, Client: w.population.identity(r.cell, r.prefix)}
+func (w *World) fetch(r *cache, c *client, name serviceName) (Answer, time.Duration, bool) {
+	q := Question{Model: name.model, Host: name.host, Client: w.population.identity(r.cell, r.prefix)}
 	q.Client.Turn = director.Turn(w.clock.Time())
 	if r.spec.ECS {
 		q.Client = w.population.identity(int(c.cell), c.prefix)
@@ -121,7 +121,7 @@ func (w *World) promptFirst(cell int) []int {
 
 // store caches an answer, applying the resolver's TTL limits.
 func (r *cache) store(now time.Duration, q Question, a Answer) {
-	key := entryKey{model: q.Model}
+	key := entryKey{name: serviceName{q.Model, q.Host}}
 	if r.spec.ECS {
 		key.scope = a.Scope
 	}
@@ -130,8 +130,8 @@ func (r *cache) store(now time.Duration, q Question, a Answer) {
 
 // queryRedirector asks the nearest available director for a region over a keep-alive
 // connection.
-func (w *World) queryRedirector(c *client, model regions.ModelName) (Answer, time.Duration, bool) {
-	q := Question{Model: model, Client: w.population.identity(int(c.cell), c.prefix)}
+func (w *World) queryRedirector(c *client, name serviceName) (Answer, time.Duration, bool) {
+	q := Question{Model: name.model, Host: name.host, Client: w.population.identity(int(c.cell), c.prefix)}
 	var took time.Duration
 	for i, ns := range w.promptFirst(int(c.cell)) {
 		if i == simulations.LastServer {

@@ -50,7 +50,7 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 	h := &a.views[ns]
 	alive := h.life != 0 && a.world.Life(ns) == h.life
 	switch {
-	case !ok && alive && h.models[q.Model]:
+	case !ok && alive && h.models[q.Model] && (q.Host == "" || hasRegion(h.table.At(q.Host), q.Model)):
 		a.fail(Answered, "director %d returned no answer for model %s to client %s", ns, q.Model, q.Client.Unit)
 	case ok && len(got.Regions) == 0:
 		a.fail(Answered, "director %d returned an empty answer for model %s to client %s", ns, q.Model, q.Client.Unit)
@@ -66,7 +66,7 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 	}
 	to := a.drill.World.Regions[got.Regions[0]].Name
 	since, drained := h.drains[to]
-	s := h.table.Services[q.Model]
+	s := h.table.At(q.Host).Services[q.Model]
 	if !drained || s == nil {
 		return
 	}
@@ -75,4 +75,10 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 		a.fail(Drained, "director %d routed client %s for model %s to region %s, known to be drained since %s, although %s is healthy",
 			ns, q.Client.Unit, q.Model, to, since, h.table.Regions[fit].ID)
 	}
+}
+
+// hasRegion reports whether t knows a region for a model.
+func hasRegion(t *director.Table, m regions.ModelName) bool {
+	s := t.Services[m]
+	return s != nil && slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier != director.Absent })
 }

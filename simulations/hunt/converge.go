@@ -25,7 +25,7 @@ func (w *watcher) hasHeadroom(share float64) bool {
 	for i := range w.drill.Load {
 		l := &w.drill.Load[i]
 		arrivalRate, err := engine.Rate(w.drill, l)
-		if l.Shape != "constant" || err != nil {
+		if l.Shape != "constant" || l.Geography != "" || err != nil {
 			return false
 		}
 		left := 0.0

@@ -56,6 +56,9 @@ func Draw(seed uint64) (*simulations.Drill, error) {
 	if err := g.load(); err != nil {
 		return nil, err
 	}
+	if seed%bindEvery == 1 {
+		g.bind()
+	}
 	if err := d.Check(); err != nil {
 		return nil, fmt.Errorf("generate drill from seed %d: %w", seed, err)
 	}

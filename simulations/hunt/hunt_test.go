@@ -78,6 +78,34 @@ func (n *silentPolicy) Answer(ns int, q engine.Question) (engine.Answer, bool) {
 	return n.Rhumb.Answer(ns, q)
 }
 
+// unboundPolicy is a buggy director that ignores the geography of a name.
+type unboundPolicy struct{ engine.Rhumb }
+
+func (p *unboundPolicy) Answer(ns int, q engine.Question) (engine.Answer, bool) {
+	q.Host = ""
+	return p.Rhumb.Answer(ns, q)
+}
+
+func TestPromptOutsideItsGeographyIsFound(t *testing.T) {
+	d, err := simulations.Parse("bound.yaml", []byte(`
+for: 10s
+warm: 0s
+world: {regions: [{name: eu, at: aws/eu-west-1, geographies: [eu]}, {name: us, at: aws/us-east-1}]}
+load: [{fill: 1, geography: eu}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, bug := range map[bool]injectedBug{false: {}, true: {policy: &unboundPolicy{}}} {
+		result, all, err := run(t.Context(), d, bug)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := slices.ContainsFunc(all, func(v Violation) bool { return v.Invariant == Resident }); found != want || result.Requests == 0 {
+			t.Errorf("with a bug: %v; got %v in %d requests", want, all, result.Requests)
+		}
+	}
+}
+
 // TestPlantedBugs checks that injected bugs are found and minimized.
 func TestPlantedBugs(t *testing.T) {
 	for _, c := range []struct {

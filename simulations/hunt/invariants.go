@@ -40,13 +40,15 @@ const (
 	// Spared requires a region whose pods fail or stall to stop costing requests within 20 s, while other
 	// regions are healthy and have room.
 	Spared Invariant = "spared"
+	// Resident forbids a request that is bound to a geography from reaching any region outside it.
+	Resident Invariant = "resident"
 	// Same requires two runs of a drill to be byte-identical.
 	Same Invariant = "same"
 )
 
 // Invariants returns all invariants.
 func Invariants() []Invariant {
-	return []Invariant{Answered, Conserved, Drained, Spilled, Planned, Calm, Converged, Repeated, Spared, Same}
+	return []Invariant{Answered, Conserved, Drained, Spilled, Planned, Calm, Converged, Repeated, Spared, Resident, Same}
 }
 
 // Violation is an invariant that did not hold.
@@ -94,7 +96,7 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 			w.harm.ended(id, r)
 			w.requests.ended(id, r)
 		},
-		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed,
+		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed, Reached: w.reached,
 		Entered: w.spills.entered, Repeated: w.spills.repeated, Spilled: w.spills.spilled,
 	}
 	if p.tamper != nil {

@@ -111,10 +111,11 @@ func fewerRegions(d *simulations.Drill) []*simulations.Drill {
 		}))
 	}
 	for i := range d.Load {
-		if len(d.Load) == 1 {
-			break
+		if d.Load[i].Geography != "" {
+			out = append(out, changed(d, func(c *simulations.Drill) { c.Load = slices.Delete(c.Load, i, i+1) }))
+		} else if slices.ContainsFunc(d.Load, func(l simulations.Load) bool { return l.Model != d.Load[i].Model }) {
+			out = append(out, changed(d, func(c *simulations.Drill) { removeModel(c, c.Load[i].Model) }))
 		}
-		out = append(out, changed(d, func(c *simulations.Drill) { removeModel(c, c.Load[i].Model) }))
 	}
 	return out
 }

@@ -62,6 +62,9 @@ func validate(d *simulations.Drill, o Options, net string) error {
 		}
 	}
 	for i := range d.Load {
+		if d.Load[i].Geography != "" {
+			refuse(fmt.Sprintf("load[%d].geography", i), "geographies are modeled only in virtual time")
+		}
 		if s := &d.Load[i].Shared; s.Prompts > 0 || s.Turns > 1 {
 			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods have no prompt cache")
 		}

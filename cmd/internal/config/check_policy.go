@@ -21,6 +21,13 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 			c.fail(index(at+".only", i), err.Error(), "use the region name from its certificate")
 		}
 	}
+	if err := regions.CheckGeographies(n.Geographies); err != nil {
+		c.failWith(at+".geographies", err, "")
+	}
+	if len(n.Only) > 0 && len(n.Geographies) == 0 {
+		c.warn(at+".only", "does not restrict spillover, so other regions may serve this name's requests",
+			"for data residency, label the regions' certificates and set geographies, or bind the API keys")
+	}
 	if n.Answers != 0 || c.doc.Has(at+".answers") {
 		between(c, at+".answers", n.Answers, 1, node.MostPlaces)
 	}

@@ -35,6 +35,10 @@ type Grant struct {
 	Models []string `mapstructure:"models"`
 	// Regions that may serve the caller. Empty allows all.
 	Regions []string `mapstructure:"regions"`
+	// Geographies of the regions that may serve the caller. Empty allows all.
+	Geographies []string `mapstructure:"geographies"`
+	// Hosted providers that may serve the caller. Empty allows none.
+	Providers []string `mapstructure:"providers"`
 	// Requests per second for each caller at each agent. 0 means no limit.
 	Rate float64 `mapstructure:"rate"`
 	// Burst size for `rate`. Defaults to one second's worth.

@@ -33,7 +33,7 @@ func (c *Config) applyAccess(o *agent.Options) {
 func (i *Issuer) options() issuer.Issuer {
 	o := issuer.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, Audiences: i.Audiences, KeysURL: i.JWKSURL, SubjectClaim: i.SubjectClaim}
 	for _, g := range i.Grants {
-		key := keyring.Key{Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
+		key := keyring.Key{Geographies: g.Geographies, Providers: g.Providers, Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
 		key.Class, _ = regions.ParseClass(g.Priority) // normal if empty; the checker rejects other values
 		for _, m := range g.Models {
 			key.Models = append(key.Models, regions.ModelName(m))

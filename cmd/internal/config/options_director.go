@@ -101,7 +101,7 @@ func (ns NameServer) host() string {
 func (z Zone) apply(o *node.Options) {
 	o.Zone, o.TTL = z.options(), z.TTL
 	for _, n := range z.Names {
-		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers}
+		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies}
 		for _, id := range n.Only {
 			h.Only = append(h.Only, regions.ID(id))
 		}

@@ -150,6 +150,8 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 	var listed bool
 	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model); t.routeErr == nil {
 		t.terms = p.termsFor(r, t)
+		req.Residency = req.Residency.And(t.route.residency).And(t.route.boundModels[req.Model])
+		t.residency = req.Residency.And(t.terms.residency) // regions apply the key's restriction themselves
 	}
 	if req.Frontend == regions.GRPC && req.Streams && t.terms.route.Profile.Name == "" {
 		req.Replayable = false // only a profile shows that the stream is stateless

@@ -32,11 +32,12 @@ var errSuspect = errors.New("a connection to it failed")
 
 // region is what is known about one region.
 type region struct {
-	id       regions.ID
-	proxy    *Proxy
-	endpoint atomic.Pointer[regions.Endpoint]
-	checks   *http.Client
-	heard    atomic.Int64 // when a byte was last read, or the first running request began; see clock
+	id          regions.ID
+	proxy       *Proxy
+	endpoint    atomic.Pointer[regions.Endpoint]
+	geographies atomic.Pointer[[]string] // nil until a route has listed the region
+	checks      *http.Client
+	heard       atomic.Int64 // when a byte was last read, or the first running request began; see clock
 
 	mu       sync.Mutex
 	conns    map[*regionConn]struct{}
@@ -58,6 +59,12 @@ func (p *Proxy) newRegion(id regions.ID) *region {
 	r := &region{id: id, proxy: p, conns: map[*regionConn]struct{}{}, wake: make(chan struct{}, 1)}
 	r.checks = p.newClient(r.dial)
 	return r
+}
+
+// within reports whether a restriction allows the region.
+func (r *region) within(residency regions.Residency) bool {
+	labels := r.geographies.Load()
+	return residency == "" || labels != nil && residency.Allows(*labels)
 }
 
 // isDown reports whether requests should avoid the region.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -37,6 +38,7 @@ type rig struct {
 	network   *network
 	director  *listener
 	endpoints []map[string]any
+	route     map[string]any // further fields of the director's response
 	url       string
 	client    *http.Client
 	keys      map[string]string
@@ -141,7 +143,9 @@ func (g *rig) connect() {
 	g.Helper()
 	<-time.After(3 * time.Second) // for the agents to identify their pods
 	g.director = g.serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(map[string]any{"ttl": 5, "endpoints": g.endpoints})
+		route := map[string]any{"ttl": 5, "endpoints": g.endpoints}
+		maps.Copy(route, g.route)
+		_ = json.NewEncoder(w).Encode(route)
 	}))
 	p := New(Options{URL: &url.URL{Scheme: "http", Host: g.director.addr.String()}, Dial: g.network.dial, Resolve: literalsOnly})
 	g.Cleanup(p.Close)

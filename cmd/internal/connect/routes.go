@@ -24,15 +24,23 @@ const (
 )
 
 // route lists the regions that serve a model, best first. It is immutable.
-type route struct{ ranked []regions.ID }
+type route struct {
+	ranked []regions.ID
+	// residency is the restriction of the route's name. The default route also has those of single models.
+	residency   regions.Residency
+	boundModels map[regions.ModelName]regions.Residency
+}
 
 // routeResponse is the part of a director's response at /v1/route that is used.
 type routeResponse struct {
-	TTL       int64 `json:"ttl"`
-	Endpoints []struct {
-		Region    regions.ID   `json:"region"`
-		URL       string       `json:"url"`
-		Addresses []netip.Addr `json:"addresses"`
+	TTL         int64                                   `json:"ttl"`
+	Geography   regions.Residency                       `json:"geography"`
+	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models"`
+	Endpoints   []struct {
+		Region      regions.ID   `json:"region"`
+		URL         string       `json:"url"`
+		Addresses   []netip.Addr `json:"addresses"`
+		Geographies []string     `json:"geographies"`
 	} `json:"endpoints"`
 }
 
@@ -102,7 +110,7 @@ const barredText = "every region is drained; retry later"
 // adopt records the endpoints of a ranking and returns its route. It skips regions that cannot be used, because the
 // others still serve.
 func (p *Proxy) adopt(ranking *routeResponse) (*route, error) {
-	r := new(route)
+	r := &route{residency: ranking.Geography, boundModels: ranking.BoundModels}
 	var skipped error
 	for _, e := range ranking.Endpoints {
 		endpoint, err := regions.ParseEndpoint(e.URL, e.Addresses...)
@@ -116,6 +124,7 @@ func (p *Proxy) adopt(ranking *routeResponse) (*route, error) {
 			skipped = fmt.Errorf("region %.64q: %w", e.Region, err)
 			continue
 		}
+		p.known.get(e.Region).geographies.Store(&e.Geographies)
 		r.ranked = append(r.ranked, e.Region)
 	}
 	if len(r.ranked) == 0 {

@@ -29,8 +29,9 @@ var credentialHeaders = [...]string{"Authorization", "X-Api-Key"}
 // terms is what must be known before a request is sent: a prompt must not travel to a region that its key may not
 // use, and a request to Triton must ask for token counts from the start. The zero value restricts nothing.
 type terms struct {
-	only  []regions.ID
-	route proxy.Route
+	only      []regions.ID
+	residency regions.Residency
+	route     proxy.Route
 }
 
 // termsKey is the hash of a credential and a model.
@@ -73,10 +74,11 @@ func (p *Proxy) fetchTerms(ctx context.Context, t *trip, credential http.Header)
 	w := &recording{header: http.Header{}}
 	p.proxy.Relay(w, r, regions.Request{Aside: true, Replayable: true}, t)
 	var response struct {
-		Regions  []regions.ID `json:"regions"`
-		Profile  string       `json:"profile"`
-		NoReplay bool         `json:"no_replay"`
-		NoResume bool         `json:"no_resume"`
+		Regions   []regions.ID      `json:"regions"`
+		Geography regions.Residency `json:"geography"`
+		Profile   string            `json:"profile"`
+		NoReplay  bool              `json:"no_replay"`
+		NoResume  bool              `json:"no_resume"`
 	}
 	switch {
 	case w.status == http.StatusNotFound: // a region of an earlier release
@@ -90,7 +92,7 @@ func (p *Proxy) fetchTerms(ctx context.Context, t *trip, credential http.Header)
 		return terms{}, err
 	}
 	profile, _ := resume.NewProfile(response.Profile) // a newer release's profile counts as none
-	return terms{response.Regions, proxy.Route{Profile: profile, NoReplay: response.NoReplay, NoResume: response.NoResume}}, nil
+	return terms{response.Regions, response.Geography, proxy.Route{Profile: profile, NoReplay: response.NoReplay, NoResume: response.NoResume}}, nil
 }
 
 // recording is a ResponseWriter that keeps a small response.

@@ -14,12 +14,13 @@ import (
 
 // trip supplies the regions for one request. It implements [proxy.Fleet].
 type trip struct {
-	proxy    *Proxy
-	model    regions.ModelName
-	route    *route // nil if routeErr is set
-	routeErr error
-	terms    terms
-	hurried  bool // do not wait for a region to return
+	proxy     *Proxy
+	model     regions.ModelName
+	route     *route // nil if routeErr is set
+	routeErr  error
+	terms     terms
+	residency regions.Residency // of the request, the route and the key
+	hurried   bool              // do not wait for a region to return
 }
 
 // Route implements proxy.Fleet.
@@ -41,9 +42,17 @@ func (t *trip) Regions() []regions.ID {
 	return append(up, down...)
 }
 
-// candidates returns the regions of the route, or those among only if that is not empty. These come last if they have
-// left the route: a drained region still serves.
+// candidates returns the regions of [trip.ranked] that are in the request's geographies.
 func (t *trip) candidates(only []regions.ID) []regions.ID {
+	if t.residency == "" {
+		return t.ranked(only)
+	}
+	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency) })
+}
+
+// ranked returns the regions of the route, or those among only if that is not empty. These come last if they have
+// left the route: a drained region still serves.
+func (t *trip) ranked(only []regions.ID) []regions.ID {
 	if len(only) == 0 {
 		return t.route.ranked
 	}
@@ -95,6 +104,9 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 
 // explain returns the error for a request that none of candidates can take.
 func (t *trip) explain(candidates, only []regions.ID) error {
+	if len(candidates) == 0 && t.residency != "" {
+		return fmt.Errorf("the route for model %q has no allowed region in the geography %s", t.model, t.residency)
+	}
 	if len(candidates) == 0 {
 		return fmt.Errorf("this API key is served in %v only, and the route for model %q has %v", only, t.model, t.route.ranked)
 	}

@@ -126,8 +126,9 @@ func parseModel(text string) (m Model, err error) {
 func parseRegion(text string) (r Region, err error) {
 	r.Name, err = parseFields(text, map[string]any{
 		"location": &r.Location, "lat": &r.Lat, "lon": &r.Lon, "address": &r.Addresses, "host": &r.Host, "model": &r.Models,
+		"geography": &r.Geographies,
 	})
-	r.Host = hostName(r.Host)
+	r.Host, r.Geographies = hostName(r.Host), slices.Compact(slices.Sorted(slices.Values(r.Geographies)))
 	return r, err
 }
 

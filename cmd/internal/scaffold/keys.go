@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -113,7 +114,8 @@ func newSecret() []byte {
 // regionRequest returns the request for a region's certificate, which grants its one endpoint.
 func (s *Spec) regionRequest(r *Region) (fleet.Request, error) {
 	endpoint, err := regions.ParseEndpoint(s.URL(r), r.Addresses...)
-	return fleet.Request{Role: fleet.RoleRegion, Name: r.Name, Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpoint}}}, err
+	grant := fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, Geographies: r.Geographies}
+	return fleet.Request{Role: fleet.RoleRegion, Name: r.Name, Grant: grant}, err
 }
 
 // ensureFleet creates the fleet's CA and the members' certificates.
@@ -146,7 +148,7 @@ func (k *keyStore) ensureMembers(s *Spec) error {
 		if err != nil {
 			return err
 		}
-		if err := k.checkGrant(r.Name, r.Grant.Endpoints[0]); err != nil {
+		if err := k.checkGrant(r.Name, &r.Grant); err != nil {
 			return err
 		}
 		wanted = append(wanted, r)
@@ -162,16 +164,30 @@ func (k *keyStore) ensureMembers(s *Spec) error {
 	return nil
 }
 
-// checkGrant returns an error if a region has a certificate that does not allow its endpoint. The check of
-// the configuration reports all other problems with the certificate.
-func (k *keyStore) checkGrant(region string, e regions.Endpoint) error {
+// checkGrant returns an error if a region has a certificate that does not allow its endpoint, or has other
+// geographies. The check of the configuration reports all other problems with the certificate.
+func (k *keyStore) checkGrant(region string, want *fleet.Grant) error {
 	cert, key := k.path(region+".pem"), k.path(region+".key")
 	if roots, err := fleet.LoadRoots(k.path("fleet.pem")); err == nil {
-		if id, err := fleet.LoadIdentity(cert, key, roots, k.now); err == nil && id.Cert.Grant.AllowsEndpoint(e) != nil {
-			return fmt.Errorf("region %q: its certificate is for another address or host; to get a new one, move %s and %s away and run this command again", region, cert, key)
+		if id, err := fleet.LoadIdentity(cert, key, roots, k.now); err == nil {
+			if problem := grantMismatch(&id.Cert.Grant, want); problem != "" {
+				return fmt.Errorf("region %q: its certificate %s; to get a new one, move %s and %s away and run this command again", region, problem, cert, key)
+			}
 		}
 	}
 	return nil
+}
+
+// grantMismatch says why a certificate cannot stand for the wanted one, or returns "".
+func grantMismatch(have, want *fleet.Grant) string {
+	switch {
+	case have.AllowsEndpoint(want.Endpoints[0]) != nil:
+		return "is for another address or host"
+	case !slices.Equal(have.Geographies, slices.Compact(slices.Sorted(slices.Values(want.Geographies)))):
+		return fmt.Sprintf("has the geographies %v, but --region gives %v", have.Geographies, want.Geographies)
+	default:
+		return ""
+	}
 }
 
 // issue creates a member's certificate unless it exists. Only then is the CA's key read, so that it can

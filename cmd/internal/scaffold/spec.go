@@ -64,6 +64,8 @@ type Region struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	Host      string       `json:"host,omitempty"`
 	Models    []string     `json:"models,omitempty"` // empty means all
+	// Geographies are the labels in the region's certificate.
+	Geographies []string `json:"geographies,omitempty"`
 }
 
 // Director is one director.
@@ -164,7 +166,7 @@ func (s *Spec) validateRegion(r *Region) error {
 			return fmt.Errorf("the fleet has no model %q; add it with --model", name)
 		}
 	}
-	return nil
+	return regions.CheckGeographies(r.Geographies)
 }
 
 func (s *Spec) validateDirector(d *Director) error {

@@ -64,6 +64,10 @@ type Key struct {
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
 	// means all.
 	Regions []regions.ID
+	// Geographies restricts the key to regions that have one of these labels. Empty means all.
+	Geographies []string
+	// Providers names the hosted providers that may serve the key when the fleet cannot. Empty means none.
+	Providers []string
 	// Rate is the sustained limit in requests per second; 0 means unlimited. Burst is the bucket
 	// size; 0 means one second's worth.
 	Rate  float64
@@ -93,6 +97,14 @@ func (k *Key) Bound() []regions.ID {
 		return nil
 	}
 	return k.Regions
+}
+
+// Residency returns the key's restriction to geographies, if any.
+func (k *Key) Residency() regions.Residency {
+	if k == nil {
+		return ""
+	}
+	return regions.InAnyOf(k.Geographies)
 }
 
 // Ring is an immutable set of keys.
@@ -135,6 +147,10 @@ func (k *Key) Validate() (setting string, err error) {
 		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")
 	case slices.ContainsFunc(k.Regions, func(r regions.ID) bool { return r.Validate() != nil }):
 		return "regions", fmt.Errorf("%v contains an invalid region name; use the names in the regions' certificates", k.Regions)
+	case slices.ContainsFunc(k.Providers, func(name string) bool { return !idPattern.MatchString(name) }):
+		return "providers", fmt.Errorf("%q contains an invalid name; use the names in agent.providers", k.Providers)
+	case len(k.Providers) > 0 && len(k.Regions) > 0:
+		return "providers", errors.New("a key that is bound to regions cannot use a provider; bind it to geographies instead")
 	case math.IsNaN(k.Rate) || k.Rate < 0 || k.Rate > maxRate:
 		return "rate", fmt.Errorf("rate %v is out of range; write 0 (no limit) to %d requests per second", k.Rate, int(maxRate))
 	case k.Burst < 0 || k.Burst > maxRate:
@@ -143,6 +159,9 @@ func (k *Key) Validate() (setting string, err error) {
 		return "priority", fmt.Errorf("priority %d is out of range; use low, normal or high", k.Class)
 	case k.Burst > 0 && k.Rate == 0:
 		return "burst", errors.New("a burst without a rate has no effect; give it a rate")
+	}
+	if err := regions.CheckGeographies(k.Geographies); err != nil {
+		return "geographies", err
 	}
 	if setting, err := k.Limits.Validate(); err != nil {
 		return "limits." + setting, err

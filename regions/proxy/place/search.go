@@ -111,6 +111,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return s.refuse(refusal)
 	case req.Same != (regions.Fingerprint{}) && refusal != pool.Full && now.Sub(s.begun) >= s.Rest:
 		return s.refuse(refusal)
+	case len(req.Only) > 0 || req.Residency != "":
+		return admit.Pass // requests further back may have regions to spill over to
 	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Version == 0 && req.Frontend == regions.HTTP && s.allServe():
 		return admit.Wait
 	default:

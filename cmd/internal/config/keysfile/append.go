@@ -26,6 +26,8 @@ func Entry(k keyring.Key) string {
 	fmt.Fprintf(&b, "- id: %q\n  hash: %q\n", k.ID, hex.EncodeToString(k.Hash[:]))
 	list(&b, "models", k.Models)
 	list(&b, "regions", k.Regions)
+	list(&b, "geographies", k.Geographies)
+	list(&b, "providers", k.Providers)
 	if k.Rate > 0 {
 		fmt.Fprintf(&b, "  rate: %s\n", strconv.FormatFloat(k.Rate, 'f', -1, 64))
 	}

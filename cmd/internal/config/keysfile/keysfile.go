@@ -27,8 +27,12 @@ type entry struct {
 	Models []string `mapstructure:"models"`
 	// Regions restricts the key to these regions. Empty allows all.
 	Regions []string `mapstructure:"regions"`
-	Rate    float64  `mapstructure:"rate"` // requests per second; 0 is no limit
-	Burst   int      `mapstructure:"burst"`
+	// Geographies restricts the key to regions that have one of these labels. Empty allows all.
+	Geographies []string `mapstructure:"geographies"`
+	// Providers names the hosted providers that may serve the key. Empty allows none.
+	Providers []string `mapstructure:"providers"`
+	Rate      float64  `mapstructure:"rate"` // requests per second; 0 is no limit
+	Burst     int      `mapstructure:"burst"`
 	// Priority is the highest priority class that the key's requests may use: high, normal (the default) or
 	// low.
 	Priority string `mapstructure:"priority"`
@@ -87,7 +91,7 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 			continue
 		}
 		first[e.ID] = i
-		k := keyring.Key{ID: e.ID, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
+		k := keyring.Key{ID: e.ID, Geographies: e.Geographies, Providers: e.Providers, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
 		hash, err := hex.DecodeString(e.Hash)
 		if err != nil || len(hash) != keyring.HashSize {
 			fail("hash", fmt.Sprintf("is not a hash of %d hexadecimal digits", 2*keyring.HashSize), "copy the entry that `rhumb keygen key` prints")

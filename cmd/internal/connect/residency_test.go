@@ -1,0 +1,49 @@
+package connect
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+)
+
+func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
+	for _, c := range []struct {
+		name, path, terms string
+		route             map[string]any
+		want              string // the header that the region must get
+	}{
+		{name: "request", path: "/v1/completions?rhumb_geography=eu", want: "eu"},
+		{name: "request for an unknown path", path: "/score?rhumb_geography=eu", want: "eu"},
+		{name: "key", path: "/v1/completions", terms: "eu"},
+		{name: "name", path: "/v1/completions", route: map[string]any{"geography": "eu"}, want: "eu"},
+		{name: "model on the default route", path: "/v1/completions", route: map[string]any{"bound_models": map[string]string{"llama": "eu"}}, want: "eu"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withRig(t, func(g *rig) {
+				region := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					geography := r.Header.Get("Rhumb-Geography")
+					if r.URL.Path == termsPath {
+						geography = c.terms
+					}
+					fmt.Fprintf(w, `{"geography":%q}`, geography)
+				})
+				outside, inside := g.serve(region), g.serve(region)
+				g.list("outside", outside)
+				g.list("inside", inside)
+				g.endpoints[1]["geographies"], g.route = []string{"eu"}, c.route
+				g.connect()
+				const body = `{"model":"llama","prompt":"private"}`
+				if r := g.post("any", c.path, body); r.body != fmt.Sprintf(`{"geography":%q}`, c.want) {
+					g.Errorf("got %d %q", r.status, r.body)
+				}
+				inside.kill()
+				if r := g.post("any", c.path, body); r.status < http.StatusInternalServerError {
+					g.Errorf("with its geography gone, got %d %q", r.status, r.body)
+				}
+				if outside.got("private") {
+					g.Error("the prompt left its geography")
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,57 @@
+package redirect
+
+import (
+	"errors"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// ErrResidency means that no region in the request's geographies has the model.
+var ErrResidency = errors.New("no region in the request's geography has the model")
+
+// residencyReason is the Rhumb-Reason and error code for ErrResidency.
+const residencyReason = "residency"
+
+// badResidencyError reports a malformed restriction in a request.
+type badResidencyError struct{ error }
+
+// decide returns the Decider's decision, narrowed to the geographies that the request asks for.
+func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.Addr) (director.Decision, error) {
+	asked, err := regions.RequestedResidency(r.Header[regions.GeographyHeader], r.URL.RawQuery)
+	if err != nil {
+		return director.Decision{}, badResidencyError{err}
+	}
+	d, err := h.opts.Decider.Decide(h.label(r.Host), model, client)
+	if err != nil || asked == "" {
+		return d, err
+	}
+	d.Residency = d.Residency.And(asked)
+	d.Candidates = slices.DeleteFunc(slices.Clone(d.Candidates), func(c director.Candidate) bool { return !asked.Allows(c.Geographies) })
+	if len(d.Candidates) == 0 {
+		return d, ErrResidency
+	}
+	d.Candidates = slices.DeleteFunc(d.Candidates, func(c director.Candidate) bool { return c.State == director.Draining })
+	if len(d.Candidates) == 0 {
+		return d, ErrBarred
+	}
+	d.AllLost = d.AllLost || d.Candidates[0].State == director.Lost
+	return d, nil
+}
+
+// withResidency returns uri with a restriction as a query parameter.
+func withResidency(uri string, residency regions.Residency) string {
+	if residency == "" {
+		return uri
+	}
+	separator := "?"
+	if strings.Contains(uri, "?") {
+		separator = "&"
+	}
+	return uri + separator + regions.GeographyParam + "=" + url.QueryEscape(string(residency))
+}

@@ -1,0 +1,38 @@
+package redirect
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestRedirectsKeepToGeographies(t *testing.T) {
+	in := func(id regions.ID, state director.State, labels ...string) director.Candidate {
+		return director.Candidate{Region: id, State: state, Geographies: labels, Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id), Port: 80}}}
+	}
+	addr := serve(t, options(&fakeDecider{choice: director.Decision{Residency: "eu", Candidates: []director.Candidate{
+		in("paris", director.Ready, "eu"), in("berlin", director.Ready, "de", "eu"), in("rome", director.Draining, "eu", "it"),
+	}}}))
+	const path = "/v2/models/llama/generate"
+	for header, want := range map[string]struct {
+		status           int
+		location, reason string
+	}{
+		"":                           {307, "http://paris:80" + path + "?rhumb_geography=eu", ""},
+		"Rhumb-Geography: de\r\n":    {307, "http://berlin:80" + path + "?rhumb_geography=eu%3Bde", ""},
+		"Rhumb-Geography: it\r\n":    {503, "", ""},
+		"Rhumb-Geography: us\r\n":    {503, "", "residency"},
+		"Rhumb-Geography: de fr\r\n": {400, "", ""},
+	} {
+		res, body := ask(t, addr, post(path, header, "{}"))
+		if res.StatusCode != want.status || res.Header.Get("Location") != want.location || res.Header.Get("Rhumb-Reason") != want.reason {
+			t.Errorf("%q: got %d %v %s", header, res.StatusCode, res.Header, body)
+		}
+	}
+	_, body := ask(t, addr, "GET /v1/route?rhumb_geography=de HTTP/1.1\r\nHost: route.inference.test\r\n\r\n")
+	if strings.Contains(body, "paris") || !strings.Contains(body, `"geographies":["de","eu"]`) || !strings.Contains(body, `"geography":"eu;de"`) {
+		t.Errorf("got the route %s", body)
+	}
+}

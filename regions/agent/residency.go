@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// directorGone is how far a director's list may lag behind the newest before it is dropped. The newest never expires.
+const directorGone = 2 * time.Minute
+
+// boundHosts holds the host names that are bound to geographies. While directors disagree, all their restrictions apply.
+type boundHosts struct {
+	byDirector map[string]hostList // used only by add
+	merged     atomic.Pointer[map[string]regions.Residency]
+}
+
+type hostList struct {
+	hosts map[string]regions.Residency
+	heard time.Time
+}
+
+// add replaces a director's list. Calls must not overlap.
+func (b *boundHosts) add(director string, list hostList) {
+	if b.byDirector == nil {
+		b.byDirector = map[string]hostList{}
+	}
+	b.byDirector[director] = list
+	newest := slices.MaxFunc(slices.Collect(maps.Values(b.byDirector)), func(x, y hostList) int { return x.heard.Compare(y.heard) })
+	maps.DeleteFunc(b.byDirector, func(_ string, l hostList) bool { return newest.heard.Sub(l.heard) > directorGone })
+	merged := map[string]regions.Residency{}
+	for _, name := range slices.Sorted(maps.Keys(b.byDirector)) {
+		for host, residency := range b.byDirector[name].hosts {
+			merged[host] = merged[host].And(residency)
+		}
+	}
+	b.merged.Store(&merged)
+}
+
+// get implements gateway.Options.BoundHosts.
+func (b *boundHosts) get() (hosts map[string]regions.Residency, known bool) {
+	if merged := b.merged.Load(); merged != nil {
+		return *merged, true
+	}
+	return nil, false
+}
+
+// handleBoundHosts applies a record if it is a director's list of bound host names.
+func (a *Agent) handleBoundHosts(r gossip.Received) {
+	if r.Body.GetKey() != wire.BoundHostsKey || r.From.Role != fleet.RoleDirector {
+		return
+	}
+	hosts, err := wire.DecodeBoundHosts(r.Body.GetPayload())
+	if err != nil {
+		a.log.Warn("ignored a director's record", "from", r.Body.GetOrigin(), "error", err)
+		return
+	}
+	a.boundHosts.add(r.Body.GetOrigin(), hostList{hosts, r.Heard})
+}
+
+// geographies returns a region's labels. The caller must not modify them.
+func (a *Agent) geographies(id regions.ID) []string {
+	if a.gossip == nil {
+		return nil
+	}
+	if id == a.opts.Region {
+		return a.gossip.Identity().Cert.Grant.Geographies
+	}
+	if peer := a.gossip.Snapshot().Region(id); peer != nil {
+		return peer.Geographies
+	}
+	return nil
+}

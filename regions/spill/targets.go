@@ -1,0 +1,57 @@
+package spill
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// scope decides which targets of a row one request may use.
+type scope struct {
+	req   *regions.Request
+	fleet regions.Snapshot // empty unless the request is restricted
+}
+
+func (s *Spiller) scopeOf(req *regions.Request) scope {
+	if len(req.Only) == 0 && req.Residency == "" {
+		return scope{req: req}
+	}
+	return scope{req, s.opts.Snapshot()}
+}
+
+// targets yields the request's targets, best first, with their positions in the row. Each target that the request's
+// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow.
+func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget] {
+	return func(yield func(int, regions.SpillTarget) bool) {
+		missing := 0
+		for i, t := range row.Targets {
+			if !c.allows(t.Region) {
+				missing++
+			} else if !slices.Contains(c.req.Not, t.Region) && !yield(i, t) {
+				return
+			}
+		}
+		for i := 0; missing > 0 && i < len(row.Further); i++ {
+			t := row.Further[i]
+			peer := c.fleet.Region(t.Region)
+			if peer == nil || len(peer.Endpoints) == 0 || !c.allows(t.Region) {
+				continue
+			}
+			missing--
+			t.Endpoint = peer.Endpoints[0]
+			if !slices.Contains(c.req.Not, t.Region) && !yield(len(row.Targets)+i, t) {
+				return
+			}
+		}
+	}
+}
+
+// allows reports whether the request's restrictions allow a region. A region that has not reported has no geography.
+func (c scope) allows(id regions.ID) bool {
+	if len(c.req.Only) > 0 && !slices.Contains(c.req.Only, id) {
+		return false
+	}
+	peer := c.fleet.Region(id)
+	return c.req.Residency == "" || peer != nil && c.req.Residency.Allows(peer.Geographies)
+}
