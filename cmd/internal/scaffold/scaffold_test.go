@@ -275,7 +275,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 		"address=203.0.113.1":                       "must start with a name",
 		"eu" + at:                                   "either address=",
 		"eu" + at + at:                              "given twice",
-		"eu" + at + ",adress=203.0.113.1":           "one of the keys address, host",
+		"eu" + at + ",adress=203.0.113.1":           "one of the keys address, geography, host",
 		"eu" + at + ",address=203.0.113":            "not an IP address",
 		"eu" + at + ",address=0.0.0.0":              "agent.endpoints",
 		"eu" + at + ",address=192.0.2.1":            "already used by",
