@@ -61,6 +61,7 @@ func hostWarnings(hosts []Host, t *director.Table, label string, m regions.Model
 // zone, agents with different API keys, failed lookups of endpoint names, and certificates that are due for renewal.
 func (n *Node) adminWarnings() []string {
 	all := slices.Concat(n.cutOffWarnings(), n.zoneWarnings(), keySetWarnings(n.gossip.Snapshot(), n.opts.Now()), n.addresses.Warnings(), n.certificateWarnings())
+	all = append(all, unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now())...)
 	return append([]string{}, all...) // never null in JSON
 }
 
@@ -70,8 +71,7 @@ func (n *Node) zoneWarnings() []string {
 	if !w.synced {
 		return nil
 	}
-	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.static, w.labels),
-		unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now()))
+	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.static, w.labels))
 }
 
 // logUnknownRegions logs each unknown region once, when the director has had time to hear from the whole fleet.
