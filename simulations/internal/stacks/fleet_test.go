@@ -206,7 +206,7 @@ type tappedConn struct {
 
 func (c *tappedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	seen := append(c.tail, p[:n]...) //nolint:gocritic // tail is replaced below
+	seen := append(c.tail, p[:n]...)
 	c.region.marked.Add(int64(bytes.Count(seen, []byte(marker))))
 	c.region.plain.Add(int64(bytes.Count(p[:n], []byte(plainPrompt))))
 	c.tail = bytes.Clone(seen[max(0, len(seen)-len(marker)+1):])
