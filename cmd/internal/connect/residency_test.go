@@ -10,11 +10,13 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 	for _, c := range []struct {
 		name, path, terms string
 		route             map[string]any
+		old               bool   // the outside region is of an earlier release
 		want              string // the header that the region must get
 	}{
 		{name: "request", path: "/v1/completions?rhumb_geography=eu", want: "eu"},
 		{name: "request for an unknown path", path: "/score?rhumb_geography=eu", want: "eu"},
 		{name: "key", path: "/v1/completions", terms: "eu"},
+		{name: "key that the nearest region does not know", path: "/v1/completions", terms: "eu", old: true},
 		{name: "name", path: "/v1/completions", route: map[string]any{"geography": "eu"}, want: "eu"},
 		{name: "model on the default route", path: "/v1/completions", route: map[string]any{"bound_models": map[string]string{"llama": "eu"}}, want: "eu"},
 	} {
@@ -27,7 +29,11 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 					}
 					fmt.Fprintf(w, `{"geography":%q}`, geography)
 				})
-				outside, inside := g.serve(region), g.serve(region)
+				var other http.Handler = region
+				if c.old {
+					other = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+				}
+				outside, inside := g.serve(other), g.serve(region)
 				g.list("outside", outside)
 				g.list("inside", inside)
 				g.endpoints[1]["geographies"], g.route = []string{"eu"}, c.route

@@ -70,7 +70,7 @@ func (p *Proxy) fetchTerms(ctx context.Context, t *trip, credential http.Header)
 	if err != nil {
 		return terms{}, err
 	}
-	r.Header, t.hurried = credential, true
+	r.Header, t.hurried, t.asksTerms = credential, true, true
 	w := &recording{header: http.Header{}}
 	p.proxy.Relay(w, r, regions.Request{Aside: true, Replayable: true}, t)
 	var response struct {

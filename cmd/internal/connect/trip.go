@@ -21,6 +21,7 @@ type trip struct {
 	terms     terms
 	residency regions.Residency // of the request, the route and the key
 	hurried   bool              // do not wait for a region to return
+	asksTerms bool              // the request is the lookup of terms
 }
 
 // Route implements proxy.Fleet.
@@ -44,10 +45,27 @@ func (t *trip) Regions() []regions.ID {
 
 // candidates returns the regions of [trip.ranked] that are in the request's geographies.
 func (t *trip) candidates(only []regions.ID) []regions.ID {
+	if t.asksTerms {
+		return t.labelledFirst(t.ranked(only))
+	}
 	if t.residency == "" {
 		return t.ranked(only)
 	}
 	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency) })
+}
+
+// labelledFirst moves the regions without geographies to the end. They may be of an earlier release, which cannot tell
+// that a key is bound to geographies.
+func (t *trip) labelledFirst(ranked []regions.ID) []regions.ID {
+	var labelled, others []regions.ID
+	for _, id := range ranked {
+		if labels := t.proxy.known.get(id).geographies.Load(); labels != nil && len(*labels) > 0 {
+			labelled = append(labelled, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	return append(labelled, others...)
 }
 
 // ranked returns the regions of the route, or those among only if that is not empty. These come last if they have

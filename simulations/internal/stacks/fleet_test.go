@@ -72,6 +72,7 @@ agent:
 type region struct {
 	name, location, geography string
 	old                       bool // runs the earlier release
+	slots                     int  // 0 means podSlots
 
 	addr          netip.Addr
 	agent         *process.Process
@@ -138,7 +139,9 @@ func startFleet(t *testing.T, regions ...*region) *fleet {
 	t.Cleanup(func() {
 		cluster.KillAll(f.all)
 		if t.Failed() {
-			t.Logf("the director's log:\n%s", f.file("ns1.log"))
+			for _, p := range f.all {
+				t.Logf("%s: %s", p.Name, p.LastWords())
+			}
 		}
 	})
 	f.must(cluster.StartAll(f.all))
@@ -155,12 +158,12 @@ func (f *fleet) addRegion(r *region) {
 	if r.old {
 		bin, keys = *previous, "old-keys.yaml"
 	}
-	f.write(r.name+".yaml", agentConfig, r.name, r.addr, r.location, podSlots, keys)
+	f.write(r.name+".yaml", agentConfig, r.name, r.addr, r.location, cmp.Or(r.slots, podSlots), keys)
 	r.agent = f.cluster.Process(r.name, bin, "agent", "-c", f.cluster.Path(r.name+".yaml"))
 	f.all = append(f.all, r.agent)
 
 	model := tritontest.DefaultModel("llama")
-	model.Slots, model.InterToken = podSlots, 20*time.Millisecond
+	model.Slots, model.InterToken = cmp.Or(r.slots, podSlots), 20*time.Millisecond
 	r.pod = tritontest.New(tritontest.Options{Name: r.name, Addr: r.addr.String() + ":8000", Models: []tritontest.Model{model}, Listen: r.listen})
 	f.must(r.pod.Start(f.Context()))
 	f.Cleanup(r.pod.Close)

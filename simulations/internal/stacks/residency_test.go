@@ -45,13 +45,16 @@ func TestResidency(t *testing.T) {
 	if *rhumb == "" {
 		t.Skip("run make test-stacks")
 	}
-	near, far := &region{name: "paris", location: "aws/eu-west-3", geography: "eu"}, &region{name: "helsinki", location: "Helsinki", geography: "eu"}
+	near, far := &region{name: "paris", location: "aws/eu-west-3", geography: "eu"}, &region{name: "helsinki", location: "{lat: 60.2, lon: 24.9}", geography: "eu"}
 	outside := []*region{
 		{name: "london", location: "aws/eu-west-2", geography: "uk"}, {name: "zurich", location: "aws/eu-central-2", geography: "ch"},
 		{name: "cardiff", location: "{lat: 51.5, lon: -3.2}"}, {name: "geneva", location: "{lat: 46.2, lon: 6.1}"},
 	}
 	if *previous != "" { // its certificate is right, but it would spill requests over to any region
 		outside = append(outside, &region{name: "brussels", location: "{lat: 50.8, lon: 4.4}", geography: "eu", old: true})
+	}
+	for _, r := range append([]*region{far}, outside...) {
+		r.slots = 32 // each source's spillover budget is only a share of the free slots
 	}
 	f := startFleet(t, append([]*region{near, far}, outside...)...)
 	for _, r := range f.regions {
@@ -75,7 +78,7 @@ func TestResidency(t *testing.T) {
 	f.phase("pod failure", 1, senders, near.pod.Crash)
 	f.must(near.pod.Start(t.Context()))
 	f.phase("drain", 1, senders, func() { f.operate("drain", far.name, "--reason", "check", "--force") })
-	f.operate("undrain", far.name, "--force")
+	f.operate("undrain", far.name)
 	f.phase("region loss", 1, senders[2:], func() { f.must(near.agent.Kill()) })
 
 	far.pod.Crash()
@@ -112,6 +115,7 @@ func (f *fleet) phase(name string, clients int, from []sender, fault func()) {
 	var running sync.WaitGroup
 	served, results := map[string]int{}, map[string]int{}
 	ctx, stop := context.WithCancel(f.Context())
+	defer func() { f.Logf("%s: %v", name, results) }()
 	defer running.Wait()
 	defer stop()
 	for range clients {
@@ -124,6 +128,9 @@ func (f *fleet) phase(name string, clients int, from []sender, fault func()) {
 			running.Go(func() {
 				for ; ctx.Err() == nil; client.Pause(ctx, 50*time.Millisecond) {
 					got := f.send(ctx, s, marker)
+					if ctx.Err() != nil {
+						return
+					}
 					mu.Lock()
 					if results[got.String()]++; got.served() {
 						served[s.name]++
@@ -146,9 +153,6 @@ func (f *fleet) phase(name string, clients int, from []sender, fault func()) {
 	clear(served)
 	mu.Unlock()
 	regionstest.Eventually(f, patience, allServed(wanted), name+": every sender is served after the fault")
-	mu.Lock()
-	defer mu.Unlock()
-	f.Logf("%s: %v", name, results)
 }
 
 // result is the outcome of one request.
