@@ -193,7 +193,9 @@ func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod,
 	for k := range m.count {
 		o := tritontest.DefaultOptions()
 		o.Name, o.MetricsAddr = fmt.Sprintf("%s-%d", id, k), ""
-		o.Listen = m.memory.listen
+		if m.memory != nil {
+			o.Listen = m.memory.listen
+		}
 		spec := regions.Pod{ID: regions.PodID(o.Name)}
 		for _, name := range models {
 			model := tritontest.DefaultModel(name)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
@@ -30,6 +31,7 @@ type Pod struct {
 	ledger *core.Ledger
 
 	lifecycleMu sync.Mutex // serializes starting and stopping
+	reserved    []*os.File // hold the chosen ports until the Pod is collected; guarded by lifecycleMu
 	mu          sync.Mutex // guards the fields below
 	proc        *process
 	addrs       map[port]string // configured addresses, replaced by the bound ones on the first Start
@@ -51,9 +53,6 @@ func New(opts Options) *Pod {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	if opts.Listen == nil {
-		opts.Listen = new(net.ListenConfig).Listen
-	}
 	log = log.With("component", "tritontest", "pod", opts.Name)
 	p := &Pod{
 		Faults: core.NewFaults(log),
@@ -62,6 +61,9 @@ func New(opts Options) *Pod {
 		addrs: map[port]string{
 			apiPort: opts.Addr, grpcPort: opts.GRPCAddr, openaiPort: opts.OpenAIAddr, metricsPort: opts.MetricsAddr,
 		},
+	}
+	if opts.Listen == nil {
+		p.opts.Listen = p.listenReserved
 	}
 	names := make([]string, 0, len(opts.Models))
 	for _, m := range opts.Models {
@@ -137,6 +139,16 @@ func (p *Pod) listen(ctx context.Context) (listeners, error) {
 		}
 	}
 	return ls, nil
+}
+
+// listenReserved listens on address. If the kernel chooses the port, the port stays reserved while
+// the pod is down, so that no other socket answers in its place or prevents its restart.
+func (p *Pod) listenReserved(ctx context.Context, network, address string) (net.Listener, error) {
+	address, holder := reserve(address)
+	if holder != nil {
+		p.reserved = append(p.reserved, holder)
+	}
+	return new(net.ListenConfig).Listen(ctx, network, address)
 }
 
 func (p *Pod) addrOf(which port) string {
