@@ -86,9 +86,11 @@ def start_pod(site: Site, region: str, subnet: int, number: int, real: bool, tok
         flags = ("--parallel", str(SLOTS), "--ctx-size", str(256 * SLOTS), "--threads-http", "64", "--cache-prompt")
         # The model's own template adds a system message, which would more than double the prefill on a small processor.
         pod = fleet.start_llama(name, host, MODEL, *flags, "--chat-template", "chatml")
-        tap = fleet.host(subnet, 20 + number)
-        site.taps.setdefault(region, []).append(Tap((tap, POD_PORT), (host, POD_PORT)))
-        return pod | {"openai": f"{tap}:{POD_PORT}"}
+        tap_host = fleet.host(subnet, 20 + number)
+        tap = fleet.cleanups.enter_context(Tap((tap_host, POD_PORT), (host, POD_PORT)))
+        fleet.cleanups.callback(tap.shutdown)
+        site.taps.setdefault(region, []).append(tap)
+        return pod | {"openai": f"{tap_host}:{POD_PORT}"}
     ports = {"http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "openai": f"{host}:{OPENAI_PORT}"}
     fleet.start(
         name,

@@ -79,6 +79,7 @@ class Fleet:
         self.folder = folder
         self.network = network
         self.processes: dict[str, Process] = {}
+        self.cleanups = contextlib.ExitStack()  # run before a later fleet can claim the same network
         self.directors: list[str] = []
         self.log_level = "info"  # of the agents and directors started from now on
         for kind in ("fleet", "gossip", "pepper"):
@@ -270,6 +271,7 @@ def open_fleet(rhumb: Path, name: str) -> Iterator[Fleet]:
             for stop in STOP_SIGNALS:
                 signal.signal(stop, signal.SIG_IGN)
             fleet.kill(*fleet.processes)
+            fleet.cleanups.close()
             shutil.rmtree(logs, ignore_errors=True)
             logs.mkdir(parents=True)
             for log in fleet.folder.glob("*.log"):
