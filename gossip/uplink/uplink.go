@@ -41,8 +41,8 @@ const (
 	keepaliveInterval = time.Second
 	idleTimeout       = 5 * time.Second
 	// minBackoff and maxBackoff bound the reconnect backoff, which doubles on each failure and adds
-	// up to 50% jitter.
-	minBackoff, maxBackoff = time.Second, 15 * time.Second
+	// up to 50% jitter. The maximum is low because an agent without a link does not learn of revoked API keys.
+	minBackoff, maxBackoff = time.Second, 2 * time.Second
 	// restartRetry replaces the backoff for restartWindow after a working link has closed. The director is
 	// probably restarting, and if it has no state it cannot answer until 2.2 s after an agent has linked.
 	// The window covers the replacement of a pod.
@@ -209,7 +209,11 @@ func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 		if time.Now().Before(restartUntil) {
 			wait = restartRetry
 		}
-		timer := time.NewTimer(wait + rand.N(wait/2))
+		delay := wait + rand.N(wait/2)
+		if err != nil {
+			delay -= time.Since(began) // an attempt that timed out has already waited
+		}
+		timer := time.NewTimer(delay)
 		select {
 		case <-ctx.Done():
 		case <-timer.C:

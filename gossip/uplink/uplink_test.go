@@ -130,7 +130,7 @@ func TestStreamOverTime(t *testing.T) {
 			t.Errorf("the director notes %q of an agent that is cut off, want %q", got, want)
 		}
 		cut.Store(false)
-		time.Sleep(2 * maxBackoff) //nolint:forbidigo // virtual time
+		time.Sleep(handshakeTimeout + 2*maxBackoff) //nolint:forbidigo // virtual time
 		if got, want := d.takeEvents(), "+eu/a;"; got != want {
 			t.Errorf("after the cut the director notes %q, want %q", got, want)
 		}
@@ -292,9 +292,29 @@ func TestLinkAfterRestart(t *testing.T) {
 		refused.Store(0)
 		<-time.After(4 * maxBackoff)
 		if n := refused.Load(); n > 4 {
-			t.Errorf("%d attempts in a minute to reach a director that is long gone", n)
+			t.Errorf("%d attempts in %v to reach a director that is long gone", n, 4*maxBackoff)
 		}
 		cancel()
 		wg.Wait()
+	})
+}
+
+// However long a partition lasts, the agent links soon enough to learn of a revoked key within 5 s.
+func TestLinkAfterLongPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dialTimeout, longestGap = 2 * time.Second, 3 * time.Second
+		a := authority(t)
+		eu := newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		last := time.Now()
+		eu.Keep(ctx, "ns1:7946", func(context.Context, string) (net.Conn, error) {
+			if gap := time.Since(last); gap > longestGap {
+				t.Fatalf("%v between two attempts", gap)
+			}
+			last = time.Now()
+			<-time.After(dialTimeout)
+			return nil, errors.New("i/o timeout")
+		})
 	})
 }
