@@ -16,3 +16,13 @@ func (n *Node) Seed(seed uint64) {
 		return r.IntN(limit)
 	}
 }
+
+// SetChanges replaces the member's changes, so that a large fleet can share one set in memory.
+func (n *Node) SetChanges(set *ChangeSet) {
+	_, _ = n.changeStore.update(func(*ChangeSet) (*ChangeSet, error) { return set, nil })
+}
+
+// PushUnverified sends a batch to all members, as a compromised member could.
+func (n *Node) PushUnverified(b *ChangeBatch) {
+	n.sendChangeMessage("push", changeMessage{Batch: b}, n.members.audience(n.opts.Name, Audience{}))
+}

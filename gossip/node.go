@@ -72,6 +72,9 @@ type Node struct {
 	usage      usageExchange
 	large      atomic.Bool // a record was too large for a packet
 
+	changeStore changeStore
+	changeSync  *changeSync
+
 	// syncedAt and completeAt are the times at which Synced and Complete become
 	// true. Both are nil before the first status arrives.
 	syncedAt, completeAt atomic.Pointer[time.Time]
@@ -96,7 +99,7 @@ type Node struct {
 func New(o Options) (*Node, error) {
 	n := &Node{
 		opts: o, intN: rand.IntN, now: o.Now, log: o.Logger, metrics: newMetrics(), epochs: o.Epochs,
-		store: newStore(),
+		store: newStore(), changeSync: newChangeSync(),
 		inbox: make(chan inbound, maxInbox), states: make(chan inbound, maxStates),
 		records: make(chan Received, maxRecords), changes: make(chan struct{}, 1), resyncs: make(chan netip.AddrPort, maxResyncs),
 		killed: make(chan struct{}), renewed: make(chan *fleet.Identity, 1),
@@ -154,6 +157,10 @@ func (n *Node) open() error {
 		}
 	}
 	n.restore(n.opts.Memory)
+	n.loadChanges()
+	if n.opts.ChangesFile == "" {
+		n.changeSync.catchUp()
+	}
 	if n.transport = n.opts.Transport; n.transport == nil {
 		s, err := sockets.Bind(sockets.Options{Bind: n.opts.Bind, Advertise: n.opts.Advertise, Impair: n.opts.Impair, Allowed: n.opts.Allowed, Secure: n.tlsHandler(), Count: n.metrics.countBytes})
 		if err != nil {
@@ -231,6 +238,8 @@ func (n *Node) Run(ctx context.Context) error {
 	wg.Go(func() { n.keyLoop(work, c.Keyring) })
 	wg.Go(func() { n.linkLoop(work) })
 	wg.Go(func() { n.usageLoop(work) })
+	wg.Go(func() { n.changeSyncLoop(work) })
+	wg.Go(func() { n.saveChangesLoop(work) })
 	select {
 	case <-ctx.Done():
 		n.reportUsage() // the last requests may have ended since the previous report

@@ -94,6 +94,8 @@ type Options struct {
 	Epochs EpochStore
 	// Memory is the state persisted before a restart; see [Node.Memory].
 	Memory Memory
+	// ChangesFile, if set, keeps the operators' changes to keys and routes across restarts; see [Node.ChangeSet].
+	ChangesFile string
 	// Forget is how long a status is retained after its last update.
 	Forget time.Duration
 
@@ -191,7 +193,7 @@ func (o *Options) Check(now time.Time) error {
 
 // Fixed returns the names of the settings that differ between o and other and
 // that require a restart to change. Callbacks and stateful fields (Seeds,
-// Epochs, Memory, Transport, Impair, OnRecord, OnChallenges, Ledger, Now, Logger, Registry)
+// Epochs, Memory, ChangesFile, Transport, Impair, OnRecord, OnChallenges, Ledger, Now, Logger, Registry)
 // are not compared.
 func (o *Options) Fixed(other *Options) []string {
 	var names []string

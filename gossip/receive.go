@@ -120,6 +120,10 @@ func (i *receiver) handleMessage(in inbound) {
 		i.handleViewRequest(content)
 	case typeUsage:
 		i.handleUsage(content)
+	case typeChanges:
+		if !offer(i.changeSync.inbox, content) {
+			i.metrics.dropped.WithLabelValues("records").Inc()
+		}
 	case typeRevoked:
 		i.handleRevocation(content)
 	case typeCertRequest:
@@ -285,6 +289,9 @@ func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.
 	switch {
 	case j.Status != nil:
 		i.syncBy(now.Add(i.syncGrace), now.Add(completeGrace))
+		if digest := j.Status.Access.Changes; digest != 0 && now.Sub(received) < regions.SecondHand {
+			offer(i.changeSync.digests, peerDigest{body.GetOrigin(), digest}) // the next status replaces a dropped one
+		}
 	case j.Digest != nil:
 		i.handleDigest(body, j.Digest, now)
 	case j.Keyring != nil:

@@ -16,6 +16,7 @@ const (
 	typeViewRequest // a wire.Want that requests the member's view
 	typeState       // push/pull state sent over a link
 	typeUsage       // a signed USAGE record with the counts for fleet-wide limits
+	typeChanges     // a step of the exchange of changes to keys and routes
 )
 
 const (

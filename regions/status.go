@@ -57,9 +57,11 @@ type Status struct {
 	// Stopping is set while the agent shuts down. As in a drain it gets no new
 	// clients, but its heartbeats are expected to end.
 	Stopping bool
-	// ConfigHash is a hash of API keys and routes, for detecting configuration
-	// drift between the agents of a region.
+	// ConfigHash is a hash of the API keys and issuers in the agent's files. Agents that report no Access are
+	// compared by it.
 	ConfigHash uint64
+	// Access describes the keys and routes in effect. It is zero if the agent's release takes no changes to them.
+	Access Access `json:",omitzero"`
 	// TicketKey is the public key to which directors encrypt redirect tickets, which carry a
 	// client's API key across an HTTP redirect. It is empty if the agent cannot decrypt tickets.
 	TicketKey []byte `json:",omitempty"`
@@ -72,6 +74,16 @@ type Status struct {
 	Geographies []string `json:",omitempty"`
 	// Restricted is set if the agent serves requests that only certain regions may take; see [SpillRow.Further].
 	Restricted bool `json:",omitempty"`
+}
+
+// Access describes the API keys and model routes that an agent uses.
+type Access struct {
+	Changes  uint64 // digest of the operators' changes that the agent has applied
+	Keys     uint64 // hash of the keys, pepper and issuers in effect
+	Routes   uint64 // hash of the routes in effect
+	Open     bool   // the agent requires no keys
+	Unusable uint32 // changes that the agent cannot read
+	Unsaved  bool   // the agent could not save the changes
 }
 
 // Spill counts an agent's running spillover requests for one model in one other region.

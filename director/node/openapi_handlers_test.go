@@ -18,6 +18,7 @@ import (
 	validator "github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
@@ -177,6 +178,10 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("GET /api/v1/shadow", "", nil, http.StatusNotFound) // on success it has the type of /api/v1/answers
 	c.call("POST /api/v1/demo", "", adminapi.DemoAction{Action: "heal", Region: "eu-west"}, ok)
 	c.call("POST /api/v1/challenges", "", adminapi.ChallengeChange{Name: "_acme-challenge", Value: strings.Repeat("a", 43)}, ok)
+	change := gossip.Change{Kind: gossip.RouteChange, Name: "chat", Record: []byte(`{}`)}
+	change.Follow(nil, "ns1", time.Now())
+	c.call("POST /api/v1/changes", "", must(gossip.SignChanges(alice, change)), ok)
+	c.call("GET /api/v1/changes?kind=route", "", nil, ok)
 	certPEM, _, err := alice.MarshalPEM()
 	if err != nil {
 		t.Fatal(err)

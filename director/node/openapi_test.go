@@ -17,6 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -93,6 +94,10 @@ var operations = []operation{
 		params: []string{"drain*: A region to drain", "weight*: A region and its weight in thousandths, such as us-east=500"}},
 	{pattern: "GET /api/v1/overrides", id: "listOverrides", summary: "List active and superseded overrides", response: override.Standing{}},
 	{pattern: "POST /api/v1/overrides", id: "submitOverride", summary: "Submit an override signed by an operator", request: adminapi.SignedOverride{}, response: override.Override{}},
+	{pattern: "GET /api/v1/changes", id: "listChanges", summary: "List operators' current changes to API keys or model routes", response: operator.Changes{},
+		params: []string{"kind!: key or route", "name: List only this key or route", "page: The value of next in the previous response"}},
+	{pattern: "POST /api/v1/changes", id: "submitChanges", summary: "Submit changes signed by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{}},
+	{pattern: "GET /api/v1/coverage", id: "getCoverage", summary: "List the changes that each agent has applied", response: operator.Coverage{}},
 	{pattern: "GET /api/v1/challenges", id: "listChallenges", summary: "List ACME challenge records", response: []adminapi.Challenge{}},
 	{pattern: "POST /api/v1/challenges", id: "changeChallenge", summary: "Add or remove an ACME challenge record", request: adminapi.ChallengeChange{}, response: []adminapi.Challenge{}},
 	{pattern: "GET /api/v1/members", id: "listMembers", summary: "List the fleet's members", response: []adminapi.Member{}},
@@ -141,7 +146,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../regions/override", "../../regions/usage"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

@@ -191,6 +191,16 @@ func (r *Roots) Equal(other *Roots) bool {
 // Verify parses der and checks that it was issued by a trusted CA, is valid at now and is not
 // revoked. The error wraps ErrRefused.
 func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
+	c, err := r.VerifyIssued(der, now)
+	if err == nil && r.Revoked(c) {
+		return nil, fmt.Errorf("%w: the certificate of %s %q was revoked", ErrRefused, c.Role, c.Name)
+	}
+	return c, err
+}
+
+// VerifyIssued is like [Roots.Verify], but accepts a revoked certificate. Use it only for a signature that is known
+// to precede the revocation.
+func (r *Roots) VerifyIssued(der []byte, now time.Time) (*Cert, error) {
 	x, err := x509.ParseCertificate(der)
 	if err != nil {
 		return nil, fmt.Errorf("%w: not a certificate: %w", ErrRefused, err)
@@ -207,9 +217,6 @@ func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
 		Roots: r.pool, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}); err != nil {
 		return nil, fmt.Errorf("%w: the certificate of %s %q was not issued by this fleet: %w", ErrRefused, c.Role, c.Name, err)
-	}
-	if r.Revoked(c) {
-		return nil, fmt.Errorf("%w: the certificate of %s %q was revoked", ErrRefused, c.Role, c.Name)
 	}
 	return c, nil
 }

@@ -1,5 +1,5 @@
 // Package operator serves the gossip endpoints of the admin API: keys, certificate revocation,
-// membership views and region-to-region RTTs.
+// changes to API keys and routes, membership views and region-to-region RTTs.
 package operator
 
 import (
@@ -47,6 +47,7 @@ type Revoked struct {
 func Mount(m *admin.Mux, n *gossip.Node) {
 	mountViews(m, n, time.Now)
 	mountMembers(m, n)
+	MountChanges(m, n)
 	m.Handle("GET /api/v1/gossip/keys", func(*http.Request) (any, error) { return list(n), nil })
 	m.Handle("POST /api/v1/gossip/keys", func(r *http.Request) (any, error) {
 		var in Change

@@ -58,6 +58,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		m.Models = append(m.Models, encodeModel(&s.Models[i]))
 	}
 	m.Spills = encodeSpills(s.Spills)
+	m.Access = encodeAccess(s.Access)
 	for i, e := range m.Endpoints {
 		if e.GetScheme() == Scheme_SCHEME_UNSPECIFIED {
 			return nil, fmt.Errorf("encode status: endpoint %q: scheme %q, want http or https", s.Endpoints[i].Host, s.Endpoints[i].Scheme)
@@ -108,6 +109,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		s.Models = append(s.Models, decodeModel(model))
 	}
 	s.Spills = decodeSpills(m.GetSpills())
+	s.Access = decodeAccess(m.GetAccess())
 	return s, nil
 }
 

@@ -1,0 +1,177 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// This file holds the operators' changes to API keys and model routes. Unlike records, they never expire and can be
+// too many for a push/pull, so they have their own store, file and exchange (changesync.go).
+
+type (
+	// Change is an operator's new version of an API key or a model route.
+	Change = changeset.Change
+	// ChangeBatch is a list of signed changes.
+	ChangeBatch = changeset.Batch
+	// ChangeSet is an immutable set of the current changes. Its zero value is empty.
+	ChangeSet = changeset.Set
+)
+
+// The values of a [Change]'s Kind.
+const (
+	KeyChange   = changeset.Key
+	RouteChange = changeset.Route
+)
+
+// saveRetry is the time between attempts to save the changes while the disk fails.
+const saveRetry = 5 * time.Second
+
+// changeStore holds a member's set of changes.
+type changeStore struct {
+	mu       sync.Mutex
+	set      *changeset.Set
+	replaced chan struct{} // closed when set is replaced
+
+	saveMu  sync.Mutex
+	file    *changeset.File // nil if nothing may be saved
+	disk    userfile.Disk
+	unsaved atomic.Bool // the last save failed, or there is no file
+}
+
+// SignChanges signs changes for [Node.SubmitChanges]. Only an operator can.
+func SignChanges(by *fleet.Identity, changes ...Change) (ChangeBatch, error) {
+	return changeset.Sign(by, changes)
+}
+
+// ChangeSet returns the changes that this member holds, and a channel that is closed when it holds others.
+func (n *Node) ChangeSet() (set *ChangeSet, outdated <-chan struct{}) {
+	n.changeStore.mu.Lock()
+	defer n.changeStore.mu.Unlock()
+	return n.changeStore.set, n.changeStore.replaced
+}
+
+// ChangesUnsaved reports whether this member holds changes that it could not save.
+func (n *Node) ChangesUnsaved() bool { return n.changeStore.unsaved.Load() }
+
+// Name returns the member's name.
+func (n *Node) Name() string { return n.opts.Name }
+
+// update replaces the set by the result of change, and reports whether that differs.
+func (s *changeStore) update(change func(*changeset.Set) (*changeset.Set, error)) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next, err := change(s.set)
+	if err != nil || next == s.set {
+		return false, err
+	}
+	close(s.replaced)
+	s.set, s.replaced = next, make(chan struct{})
+	return true, nil
+}
+
+// SubmitChanges verifies changes that an operator has sent to this member, stores and saves them, and passes them on.
+// It accepts all or none. Each must follow the changes that this member holds for its record.
+func (n *Node) SubmitChanges(b *ChangeBatch) error {
+	if len(b.Changes) == 0 {
+		return errors.New("the request has no signed change; use rhumb keys or rhumb routes")
+	}
+	if !n.changeSync.isCaughtUp() {
+		return fmt.Errorf("%s has just started and is fetching the fleet's changes; %w", n.opts.Name, changeset.ErrConflict)
+	}
+	held, _ := n.ChangeSet()
+	entries, err := changeset.Verifier{Roots: n.opts.Roots, Now: n.now()}.Verify(b, held)
+	if err != nil {
+		if errors.Is(err, fleet.ErrRefused) {
+			n.metrics.refused.WithLabelValues(string(certReason(err))).Inc()
+		}
+		return err
+	}
+	changed, err := n.changeStore.update(func(s *changeset.Set) (*changeset.Set, error) { return s.Submit(entries, n.now()) })
+	if !changed {
+		return err
+	}
+	n.logChanges(entries)
+	n.pushChanges(entries)
+	n.saveChanges()
+	return nil
+}
+
+func (n *Node) logChanges(entries []*changeset.Entry) {
+	if len(entries) > maxPushed {
+		n.log.Info("received operators' changes", "count", len(entries))
+		return
+	}
+	for _, e := range entries {
+		n.log.Info("received operator's change", "kind", e.Kind, "name", e.Name, "removed", e.Remove, "owner", e.By)
+	}
+}
+
+// loadChanges restores the saved changes. An unusable file is no error, because peers can supply them.
+func (n *Node) loadChanges() {
+	s := &n.changeStore
+	s.set, s.replaced = new(changeset.Set), make(chan struct{})
+	if n.opts.ChangesFile == "" {
+		return
+	}
+	file := &changeset.File{Path: n.opts.ChangesFile, Fleet: n.opts.Roots.IDs()}
+	type loaded struct {
+		set     *changeset.Set
+		warning string
+	}
+	result, err := userfile.OnDisk(&s.disk, func() (l loaded, err error) {
+		l.set, l.warning, err = file.Load()
+		return l, err
+	})
+	if err != nil {
+		n.log.Warn("changes to keys and routes will not be saved until a restart, because their file could not be read", "file", file.Path, "err", err)
+		return
+	}
+	if result.warning != "" {
+		n.log.Warn("failed to restore all changes to keys and routes; fetching them from the fleet", "file", file.Path, "err", result.warning)
+	}
+	s.set, s.file = result.set, file
+}
+
+// saveChanges brings the file up to date.
+func (n *Node) saveChanges() {
+	s := &n.changeStore
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	set, _ := n.ChangeSet()
+	if s.file == nil || set.Len() == 0 {
+		s.unsaved.Store(set.Len() > 0)
+		return
+	}
+	err := s.disk.Do(func() error { return s.file.Save(set) })
+	if failedBefore := s.unsaved.Swap(err != nil); err != nil && !failedBefore {
+		n.log.Warn("failed to save the changes to keys and routes; retrying", "file", s.file.Path, "err", err)
+	}
+}
+
+// saveChangesLoop saves each new set until ctx is canceled. It runs apart from the exchange, so that a slow disk does not
+// delay a revocation.
+func (n *Node) saveChangesLoop(ctx context.Context) {
+	for {
+		_, outdated := n.ChangeSet()
+		n.saveChanges()
+		var retry <-chan time.Time
+		if n.ChangesUnsaved() {
+			retry = time.After(saveRetry)
+		}
+		select {
+		case <-ctx.Done():
+			n.saveChanges()
+			return
+		case <-outdated:
+		case <-retry:
+		}
+	}
+}

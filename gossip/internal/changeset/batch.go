@@ -1,0 +1,221 @@
+package changeset
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+	"unique"
+
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+)
+
+const domain fleet.Domain = "rhumb change v1"
+
+// maxBody is the maximum size in bytes of an encoded change. It fits a request to the admin API, and a key that lists
+// a thousand models.
+const maxBody = 40 << 10
+
+// Batch is a list of signed changes, as they are submitted, exchanged and stored.
+type Batch struct {
+	// Certs are the operators' certificates, in DER form.
+	Certs   [][]byte `json:"certs"`
+	Changes []Signed `json:"changes"`
+}
+
+// Signed is a change with its operator's signature.
+type Signed struct {
+	// Body is the change as JSON.
+	Body []byte `json:"body"`
+	Sig  []byte `json:"sig"`
+	// Cert is an index in the batch's certificates.
+	Cert int `json:"cert"`
+}
+
+// Entry is a decoded change that keeps its signed form. It is immutable.
+type Entry struct {
+	Change
+	id        uint64
+	body, sig []byte
+	cert      unique.Handle[string] // DER; most entries share one of a few
+}
+
+// Sign signs changes in the name of an operator.
+func Sign(by *fleet.Identity, changes []Change) (Batch, error) {
+	if by.Cert.Role != fleet.RoleOperator {
+		return Batch{}, notOperator(by.Cert)
+	}
+	b := Batch{Certs: [][]byte{by.Cert.DER}}
+	for _, c := range changes {
+		c.By = by.Cert.Name
+		body, err := json.Marshal(c)
+		if err == nil {
+			_, err = decodeBody(body)
+		}
+		if err != nil {
+			return Batch{}, err
+		}
+		b.Changes = append(b.Changes, Signed{Body: body, Sig: by.Sign(domain, body)})
+	}
+	return b, nil
+}
+
+func notOperator(c *fleet.Cert) error {
+	return fmt.Errorf("%w: the certificate belongs to %s %q; changes need an operator's (rhumb keygen operator NAME)", fleet.ErrRefused, c.Role, c.Name)
+}
+
+func decodeBody(body []byte) (c Change, err error) {
+	if len(body) > maxBody {
+		return c, fmt.Errorf("the change has %d bytes, at most %d are allowed; list fewer models", len(body), maxBody)
+	}
+	if err := json.Unmarshal(body, &c); err != nil {
+		return c, fmt.Errorf("decode change: %w", err)
+	}
+	return c, c.validate()
+}
+
+// Pack returns the signed form of entries.
+func Pack(entries []*Entry) Batch {
+	var b Batch
+	index := map[unique.Handle[string]]int{}
+	for _, e := range entries {
+		i, listed := index[e.cert]
+		if !listed {
+			i = len(b.Certs)
+			index[e.cert], b.Certs = i, append(b.Certs, []byte(e.cert.Value()))
+		}
+		b.Changes = append(b.Changes, Signed{Body: e.body, Sig: e.sig, Cert: i})
+	}
+	return b
+}
+
+// decode returns the batch's entries without verifying them.
+func (b *Batch) decode() ([]*Entry, error) {
+	certs := make([]unique.Handle[string], len(b.Certs))
+	for i, der := range b.Certs {
+		certs[i] = unique.Make(string(der))
+	}
+	entries := make([]*Entry, len(b.Changes))
+	for i, s := range b.Changes {
+		if s.Cert < 0 || s.Cert >= len(certs) {
+			return nil, fmt.Errorf("%w: a change has no certificate", fleet.ErrRefused)
+		}
+		c, err := decodeBody(s.Body)
+		if err != nil {
+			return nil, err
+		}
+		sum := sha256.Sum256(s.Body)
+		entries[i] = &Entry{Change: c, id: binary.BigEndian.Uint64(sum[:]), body: s.Body, sig: s.Sig, cert: certs[s.Cert]}
+	}
+	return entries, nil
+}
+
+// Verifier decides which changes of a batch are authentic.
+type Verifier struct {
+	Roots *fleet.Roots
+	Now   time.Time
+	// History also accepts changes whose signer's certificate has since expired or been revoked. A key must outlive its
+	// creator's certificate, but whoever has stolen that certificate's key can put any date on a change. So this is
+	// only for batches from a director, which accepted each change while its certificate was valid.
+	History bool
+}
+
+// Verify returns the authentic changes of b that are not in held, and the first reason for leaving out any other.
+func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error) {
+	entries, err := b.decode()
+	if err != nil {
+		return nil, err
+	}
+	signers := map[unique.Handle[string]]*fleet.Cert{}
+	for _, e := range entries {
+		if held.has(e) {
+			continue
+		}
+		signer, checked := signers[e.cert]
+		if !checked {
+			if signer, err = v.operator(e); refusal == nil {
+				refusal = err
+			}
+			signers[e.cert] = signer
+		}
+		if signer == nil {
+			continue
+		}
+		// No honest member passes on a bad signature, so the rest of the batch is not worth the time.
+		if err := signer.Verify(domain, e.body, e.sig, e.At); err != nil {
+			return authentic, err
+		}
+		if e.By != signer.Name {
+			return authentic, fmt.Errorf("%w: operator %q signed a change in the name of %q", fleet.ErrRefused, signer.Name, e.By)
+		}
+		authentic = append(authentic, e)
+	}
+	return authentic, refusal
+}
+
+// operator returns the verified certificate of an entry's signer.
+func (v Verifier) operator(e *Entry) (*fleet.Cert, error) {
+	der := []byte(e.cert.Value())
+	cert, err := v.Roots.VerifyIssued(der, e.At)
+	switch {
+	case err != nil:
+		return nil, err
+	case cert.Role != fleet.RoleOperator:
+		return nil, notOperator(cert)
+	case v.History:
+		return cert, nil
+	}
+	if _, err := v.Roots.Verify(der, v.Now); err != nil {
+		return nil, FormerOperatorError{err}
+	}
+	return cert, nil
+}
+
+// FormerOperatorError is the error for a change whose signer's certificate has expired or was revoked.
+type FormerOperatorError struct{ error }
+
+// Unwrap returns the certificate's error.
+func (e FormerOperatorError) Unwrap() error { return e.error }
+
+// ErrConflict is wrapped by the error for a submitted change that was not made in view of the current one.
+var ErrConflict = errors.New("try again")
+
+// Limits on a set. maxRecords includes revoked keys. Only submissions are checked, so that members never differ by them.
+const (
+	maxRecords = 250_000
+	maxRoutes  = 256 // as many as a status can list
+	// maxAhead is how far an operator's clock may be ahead of the member's.
+	maxAhead = time.Minute
+)
+
+// Submit returns s with an operator's new changes, or an error unless all of them supersede what s holds.
+func (s *Set) Submit(entries []*Entry, now time.Time) (*Set, error) {
+	for _, e := range entries {
+		if ahead := e.At.Sub(now); ahead > maxAhead {
+			return nil, fmt.Errorf("%w: the change is dated %s ahead of this machine's clock; synchronize the clocks", fleet.ErrRefused, ahead.Round(time.Second))
+		}
+		for _, current := range s.Current(e.Kind, e.Name) {
+			if !e.supersedes(&current.Change) {
+				return nil, fmt.Errorf("%s changed the %s %q at %s; %w", current.By, e.Kind, e.Name, current.At.Format(time.RFC3339), ErrConflict)
+			}
+		}
+	}
+	next := s.Add(entries)
+	if next.records > maxRecords && next.records > s.records {
+		// A full set still takes revocations, with as much room again.
+		if next.records > 2*maxRecords || slices.ContainsFunc(entries, func(e *Entry) bool { return !e.Remove }) {
+			return nil, fmt.Errorf("the fleet has %d keys and routes, including removed ones; reuse the ID of a revoked key", s.records)
+		}
+	}
+	if next.routes > maxRoutes && next.routes > s.routes {
+		return nil, fmt.Errorf("a fleet can have at most %d routes; remove one", maxRoutes)
+	}
+	return next, nil
+}
+
+// sameEffect reports whether two changes to one record lead to the same settings.
+func sameEffect(a, b *Entry) bool { return bytes.Equal(a.Record, b.Record) }
