@@ -141,6 +141,9 @@ spec:
               value: "$(POD_IP):7946"
             - name: RHUMB_AGENT_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # Changes to keys and routes survive a container's restart here. A new pod fetches them.
+            - name: RHUMB_HOME
+              value: /tmp
             - name: GOMEMLIMIT
               value: "1800MiB"
           ports:

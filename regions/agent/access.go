@@ -17,10 +17,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
-// access is the configured access policy. It is immutable.
+// access is the access policy in effect: the configured one, with the operators' changes. It is immutable.
 type access struct {
 	policy gateway.Policy
-	digest uint64 // of the API keys and issuers; never 0
+	report regions.Access
+
+	configuredRoutes []modelroute.Route
+	digest           uint64 // of the configured API keys and issuers; never 0
+	issuersDigest    uint64
 }
 
 // checkAccess validates the issuers, origins and model routes.
@@ -44,16 +48,40 @@ func (o *Options) checkAccess() error {
 	return errors.Join(errs...)
 }
 
-// applyAccess starts using the issuers of o, and returns the policy for the gateway.
-func (a *Agent) applyAccess(o *Options) gateway.Policy {
+// newAccess starts using the issuers of o, and returns its policy with the operators' changes.
+func (a *Agent) newAccess(o *Options) *access {
 	a.tokens.Set(o.Issuers, o.IssuerCache)
-	p := o.policy()
-	p.Tokens, p.Origins, p.Routes, p.ShareResponses = a.tokens, o.Origins, o.Routes, o.ShareResponses
-	a.access.Store(&access{policy: p, digest: o.accessDigest()})
-	return p
+	x := &access{
+		policy: o.policy(), configuredRoutes: o.Routes,
+		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(),
+	}
+	x.policy.Tokens, x.policy.Origins, x.policy.ShareResponses = a.tokens, o.Origins, o.ShareResponses
+	if a.gossip != nil {
+		set, _ := a.gossip.ChangeSet()
+		a.fleetAccess.advance(set, a.log)
+	}
+	x.policy.Keys = o.Keys.With(a.fleetAccess.keys)
+	a.fleetAccess.complete(x)
+	a.fleetAccess.logOverridden(o.Keys, o.Routes, a.log)
+	return x
 }
 
-// routes returns the configured routes, and one for each synonym that none of them claims.
+// setAccess puts x into effect. The gateway gets it first, so that no status reports a revocation too early.
+func (a *Agent) setAccess(x *access) {
+	a.podsMu.Lock()
+	defer a.podsMu.Unlock()
+	a.setPolicyLocked(x)
+	a.access.Store(x)
+}
+
+// accessReport returns the status's description of the keys and routes in x.
+func (a *Agent) accessReport(x *access) regions.Access {
+	report := x.report
+	report.Unsaved = a.gossip != nil && a.gossip.ChangesUnsaved()
+	return report
+}
+
+// routes returns the policy's routes, and one for each synonym that none of them claims.
 func (x *access) routes(synonyms map[regions.ModelName]regions.ModelName) []modelroute.Route {
 	routes := slices.Clone(x.policy.Routes)
 	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
@@ -64,9 +92,8 @@ func (x *access) routes(synonyms map[regions.ModelName]regions.ModelName) []mode
 	return routes
 }
 
-// setPolicyLocked gives the gateway the current access policy and synonyms.
-func (a *Agent) setPolicyLocked() {
-	x := a.access.Load()
+// setPolicyLocked gives the gateway an access policy and the current synonyms.
+func (a *Agent) setPolicyLocked(x *access) {
 	p := x.policy
 	p.Routes = x.routes(a.catalog.Load().Synonyms)
 	a.gateway.SetPolicy(p)

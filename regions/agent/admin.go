@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -124,6 +125,9 @@ func (a *Agent) adminMux() *admin.Mux {
 	})
 	m.Handle("GET /api/v1/usage", a.adminUsage)
 	a.mountRecent(m.Handle)
+	if a.gossip != nil {
+		operator.MountChanges(m, a.gossip)
+	}
 	m.Handle("GET /api/v1/drain", func(*http.Request) (any, error) { return a.drainedBy(), nil })
 	m.Handle("POST /api/v1/drain", func(r *http.Request) (any, error) {
 		var in struct {

@@ -72,6 +72,9 @@ type Agent struct {
 	extraPaths atomic.Pointer[[]string]
 	queueWaits atomic.Pointer[map[regions.ModelName]time.Duration]
 
+	accessMu    sync.Mutex   // serializes changes of access; taken before podsMu
+	fleetAccess *fleetAccess // guarded by accessMu
+
 	drain         atomic.Pointer[drain]
 	drainOverride atomic.Pointer[drain] // drain set by a fleet-wide override; nil if none
 	shutdown      atomic.Pointer[shutdownTimeouts]

@@ -96,7 +96,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	slices.Sort(c.names)
 	a.catalog.Store(c)
 	if !maps.Equal(c.Synonyms, last.Synonyms) {
-		a.setPolicyLocked()
+		a.setPolicyLocked(a.access.Load())
 	}
 	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)

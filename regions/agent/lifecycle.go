@@ -35,6 +35,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		about = append(about, "endpoint", a.opts.Endpoints[0].URL())
 		g.Go(func() error { return a.gossip.Run(parts) })
 		g.Go(func() error { return a.share(parts) })
+		g.Go(func() error { return a.followChanges(parts) })
 		g.Go(func() error { return a.serveClientStats(parts) })
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
@@ -49,6 +50,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.records.run(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
+			a.awaitChanges(parts)
 			return a.serve(l)
 		})
 	}

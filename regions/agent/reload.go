@@ -60,10 +60,9 @@ func (a *Agent) Reload(o Options) error {
 
 // reloadAccess applies new keys, issuers, origins and routes.
 func (a *Agent) reloadAccess(o *Options) {
-	a.applyAccess(o)
-	a.podsMu.Lock()
-	defer a.podsMu.Unlock()
-	a.setPolicyLocked()
+	a.accessMu.Lock()
+	defer a.accessMu.Unlock()
+	a.setAccess(a.newAccess(o))
 }
 
 // reloadModels applies new models and sources.

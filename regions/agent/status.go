@@ -34,6 +34,7 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,
 		TicketKey: a.tickets.publicKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
 		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
+		Access: a.accessReport(access),
 	}
 }
 

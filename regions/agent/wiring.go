@@ -179,7 +179,9 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Region = o.Region
 	gw.Ledger = a.counts.Ledger
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})
-	gw.Policy = a.applyAccess(o)
+	a.fleetAccess = newFleetAccess()
+	a.access.Store(a.newAccess(o))
+	gw.Policy = a.access.Load().policy
 	gw.DefaultKey = o.DefaultKey
 	gw.Version = o.Version
 	gw.Now = o.Now

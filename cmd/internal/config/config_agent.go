@@ -41,8 +41,8 @@ type Agent struct {
 	Limits Limits `mapstructure:"limits"`
 	// Client authentication.
 	Auth Auth `mapstructure:"auth" reload:"live"`
-	// Optional file that preserves the keys' daily token counts across restarts. An agent in a fleet
-	// does not need it, because it gets them from the other members.
+	// Optional file that preserves the keys' daily token counts across restarts; an agent in a fleet also gets them
+	// from the other members. Changes to keys and routes are kept in FILE.changes, or else in the state directory.
 	StateFile string `mapstructure:"state_file" file:"output"`
 	// Credentials and TLS for pods.
 	Upstream Upstream `mapstructure:"upstream"`

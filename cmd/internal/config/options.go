@@ -3,11 +3,14 @@ package config
 import (
 	"crypto/tls"
 	"fmt"
+	"hash/crc32"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
@@ -62,6 +65,21 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 		}
 	}
 	return o, nil
+}
+
+// changesFile returns the file in which a member keeps the changes to keys and routes: beside its state file or, without
+// one, in the state directory. There, the CA file's path keeps the members of different fleets apart. It returns "" if
+// there is no state directory either.
+func (c *Config) changesFile(stateFile, member string) string {
+	if stateFile != "" {
+		return stateFile + ".changes"
+	}
+	dir, err := home.Dir()
+	if err != nil {
+		return ""
+	}
+	ca, _ := filepath.Abs(c.Fleet.CAFile) // the file has just been read
+	return filepath.Join(dir, "changes", fmt.Sprintf("%s-%08x", strings.ReplaceAll(member, "/", "_"), crc32.ChecksumIEEE([]byte(ca))))
 }
 
 // bindAddress parses a listen address. An empty host means all interfaces.

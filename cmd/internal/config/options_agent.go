@@ -35,6 +35,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, err
 	}
 	o.Gossip.Name = a.Region + "/" + a.Name
+	o.Gossip.ChangesFile = c.changesFile(a.StateFile, o.Gossip.Name)
 	waits := map[regions.ModelName]time.Duration{}
 	for i, m := range a.Models {
 		affinity, err := regions.ParseAffinity(m.Affinity)

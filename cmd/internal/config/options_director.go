@@ -37,6 +37,7 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 		return o, err
 	}
 	o.Gossip.Name = id.Cert.Name
+	o.Gossip.ChangesFile = c.changesFile(d.StateFile, o.Gossip.Name)
 	if o.Admin, err = c.adminOptions(); err != nil {
 		return o, err
 	}

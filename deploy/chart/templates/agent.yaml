@@ -98,6 +98,9 @@ spec:
             - name: RHUMB_AGENT_USAGE_FILE
               value: /var/lib/rhumb/usage-$(RHUMB_AGENT_NAME).jsonl
             {{- end }}
+            # Changes to keys and routes survive a container's restart here. A new pod fetches them.
+            - name: RHUMB_HOME
+              value: /tmp
             - name: GOMEMLIMIT
               value: {{ quote $agent.goMemLimit }}
             {{- if .Values.trustedCAs }}

@@ -53,6 +53,45 @@ func (r *Ring) Digest() uint64 {
 	return d.Sum64()
 }
 
+// With returns a Ring in which the given keys, which must be valid, replace those of the same ID. A nil key removes
+// one. A nil Ring stays nil.
+func (r *Ring) With(changed map[string]*Key) *Ring {
+	if r == nil || len(changed) == 0 {
+		return r
+	}
+	next := &Ring{pepper: r.pepper, keys: maps.Clone(r.keys)}
+	next.sumOnce.Do(func() { next.sum = r.keysSum() })
+	for id, k := range changed {
+		if old := next.keys[id]; old != nil {
+			next.sum -= old.Digest()
+			delete(next.keys, id)
+		}
+		if k != nil {
+			next.sum += k.Digest()
+			next.keys[id] = k
+		}
+	}
+	return next
+}
+
+func (r *Ring) keysSum() uint64 {
+	r.sumOnce.Do(func() {
+		for _, k := range r.keys {
+			r.sum += k.Digest()
+		}
+	})
+	return r.sum
+}
+
+// Checksum serves the same purpose as [Ring.Digest], but [Ring.With] updates it without visiting every key.
+func (r *Ring) Checksum() uint64 {
+	if r == nil {
+		return 0
+	}
+	secret := r.Secret("digest")
+	return xxhash.Sum64(secret[:]) + r.keysSum()
+}
+
 // Digest returns a hash of the key's settings. It skips unset fields, so that a release that adds a
 // field computes the same hash for the same keys file.
 func (k *Key) Digest() uint64 {

@@ -59,6 +59,9 @@ type Key struct {
 	ID string
 	// Hash is the keyed hash of the secret.
 	Hash [HashSize]byte
+	// Unpeppered means that Hash is keyed with no pepper, so that an operator can make the key without that secret. The
+	// key's own secret is too long to be guessed from its hash.
+	Unpeppered bool
 	// Models lists the models that the key may use. Empty means all.
 	Models []regions.ModelName
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
@@ -112,6 +115,9 @@ type Ring struct {
 	pepper []byte
 	keys   map[string]*Key
 	macs   sync.Pool // of hash.Hash, keyed with pepper
+
+	sumOnce sync.Once
+	sum     uint64 // of the keys' digests; see keysSum
 }
 
 // New returns a Ring of keys hashed with pepper, which must be HashSize bytes long. The error
@@ -174,22 +180,27 @@ func (k *Key) Validate() (setting string, err error) {
 func (r *Ring) Check(token string) (*Key, bool) {
 	id, secret, shaped := split(token)
 	k := r.keys[id]
-	want := [HashSize]byte{}
+	want, macs, pepper := [HashSize]byte{}, &r.macs, r.pepper
 	if k != nil {
 		want = k.Hash
 	}
-	got := r.hash(secret)
+	if k != nil && k.Unpeppered {
+		macs, pepper = &unpepperedMACs, nil
+	}
+	got := pooledHash(macs, pepper, secret)
 	ok := hmac.Equal(got[:], want[:])
 	return k, ok && shaped && k != nil
 }
 
-// hash is like [Hash], but reuses the keyed state, which halves the work.
-func (r *Ring) hash(secret string) [HashSize]byte {
-	mac, ok := r.macs.Get().(hash.Hash)
+var unpepperedMACs sync.Pool // of hash.Hash
+
+// pooledHash is like [Hash], but reuses the keyed state, which halves the work.
+func pooledHash(macs *sync.Pool, pepper []byte, secret string) [HashSize]byte {
+	mac, ok := macs.Get().(hash.Hash)
 	if !ok {
-		mac = hmac.New(sha256.New, r.pepper)
+		mac = hmac.New(sha256.New, pepper)
 	}
-	defer r.macs.Put(mac)
+	defer macs.Put(mac)
 	mac.Reset()
 	return sum(mac, secret)
 }
@@ -222,6 +233,9 @@ func Make(pepper []byte, k Key) (token string, made Key, err error) {
 	random := make([]byte, secretSize)
 	_, _ = rand.Read(random) // never fails
 	secret := base64.RawURLEncoding.EncodeToString(random)
+	if k.Unpeppered {
+		pepper = nil
+	}
 	k.Hash = Hash(pepper, secret)
 	if _, err := k.Validate(); err != nil {
 		return "", Key{}, fmt.Errorf("key %q: %w", k.ID, err)

@@ -1,0 +1,212 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+)
+
+// fleetAccess holds the keys and routes that operators have changed through the fleet. They take precedence over the
+// configured ones.
+type fleetAccess struct {
+	applied *gossip.ChangeSet
+	// keys has nil for a key that is refused even if the keys file lists it: a revoked one, or one with a setting that this
+	// release cannot enforce.
+	keys     map[string]*keyring.Key
+	routes   map[regions.ModelName]modelroute.Route
+	unusable map[[2]string]bool // by kind and name
+}
+
+func newFleetAccess() *fleetAccess {
+	return &fleetAccess{
+		applied: new(gossip.ChangeSet), keys: map[string]*keyring.Key{},
+		routes: map[regions.ModelName]modelroute.Route{}, unusable: map[[2]string]bool{},
+	}
+}
+
+// advance applies a newer set, and returns the keys that it has changed.
+func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed map[string]*keyring.Key) {
+	changed = map[string]*keyring.Key{}
+	var firstErr error
+	for current := range set.Since(f.applied) {
+		c := &current[0].Change
+		var err error
+		switch c.Kind {
+		case gossip.KeyChange:
+			changed[c.Name], err = keyOf(c)
+		case gossip.RouteChange:
+			err = f.applyRoute(c)
+		}
+		if name := [2]string{c.Kind, c.Name}; err != nil {
+			f.unusable[name], firstErr = true, cmp.Or(firstErr, err)
+		} else {
+			delete(f.unusable, name)
+		}
+	}
+	if firstErr != nil {
+		log.Warn("failed to apply a change; such a key is refused, and such a route stays as it was", "error", firstErr, "unusable", len(f.unusable))
+	}
+	maps.Copy(f.keys, changed)
+	f.applied = set
+	return changed
+}
+
+// keyOf returns the key that a change describes, or nil if it must be refused.
+func keyOf(c *gossip.Change) (*keyring.Key, error) {
+	if c.Remove {
+		return nil, nil //nolint:nilnil // nil means revoked
+	}
+	k := new(keyring.Key)
+	if err := c.ReadRecord(k); err != nil {
+		return nil, err
+	}
+	k.ID = c.Name
+	if _, err := k.Validate(); err != nil {
+		return nil, fmt.Errorf("key %q: %w", c.Name, err)
+	}
+	return k, nil
+}
+
+func (f *fleetAccess) applyRoute(c *gossip.Change) error {
+	name := regions.ModelName(c.Name)
+	if c.Remove {
+		delete(f.routes, name)
+		return nil
+	}
+	var r modelroute.Route
+	if err := c.ReadRecord(&r); err != nil {
+		return err
+	}
+	r.Name = name
+	err := r.Validate()
+	if err == nil && r.Host != "" {
+		err = regions.ID(r.Host).Validate() // directors would reject the status
+	}
+	if err != nil {
+		return fmt.Errorf("route %q: %w", name, err)
+	}
+	f.routes[name] = r
+	return nil
+}
+
+// over returns the configured routes with the fleet's in their place or after them. A route keeps its configured DNS
+// label unless the fleet's has one.
+func (f *fleetAccess) over(configured []modelroute.Route) []modelroute.Route {
+	routes := slices.Clone(configured)
+	for _, name := range slices.Sorted(maps.Keys(f.routes)) {
+		r := f.routes[name]
+		if i := slices.IndexFunc(configured, func(c modelroute.Route) bool { return c.Name == name }); i >= 0 {
+			r.Host = cmp.Or(r.Host, configured[i].Host)
+			routes[i] = r
+		} else {
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}
+
+// logOverridden logs the configured keys and routes that have no effect, so that editing them is not ignored silently.
+func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []modelroute.Route, log *slog.Logger) {
+	var names []string
+	for id, k := range f.keys {
+		if keys != nil && keys.Named(id) != nil && (k == nil || k.Digest() != keys.Named(id).Digest()) {
+			names = append(names, "key "+id)
+		}
+	}
+	for _, r := range routes {
+		if _, overridden := f.routes[r.Name]; overridden {
+			names = append(names, "route "+string(r.Name))
+		}
+	}
+	if len(names) > 0 {
+		const shown = 10
+		slices.Sort(names)
+		log.Warn("operators' changes override these configured keys and routes", "count", len(names), "names", names[:min(len(names), shown)])
+	}
+}
+
+// routesDigest hashes routes, in any order. It leaves out settings that have no effect.
+func routesDigest(routes []modelroute.Route) (sum uint64) {
+	for _, r := range routes {
+		if r.Fallback == "" {
+			r.FallbackWait = 0
+		}
+		var c gossip.Change
+		_ = c.SetRecord(r) // plain values always marshal
+		sum += xxhash.Sum64(c.Record)
+	}
+	return sum | 1
+}
+
+// followChanges applies operators' changes until ctx is canceled.
+func (a *Agent) followChanges(ctx context.Context) error {
+	for {
+		_, outdated := a.gossip.ChangeSet()
+		a.applyChanges()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-outdated:
+		}
+	}
+}
+
+// applyChanges gives the gateway the keys and routes of the latest set of changes.
+func (a *Agent) applyChanges() {
+	a.accessMu.Lock()
+	defer a.accessMu.Unlock()
+	set, _ := a.gossip.ChangeSet()
+	if set == a.fleetAccess.applied {
+		return
+	}
+	x := *a.access.Load()
+	x.policy.Keys = x.policy.Keys.With(a.fleetAccess.advance(set, a.log))
+	a.fleetAccess.complete(&x)
+	a.setAccess(&x)
+	a.requestPublish()
+}
+
+// complete sets the routes and the report of x, whose keys are up to date.
+func (f *fleetAccess) complete(x *access) {
+	x.policy.Routes = f.over(x.configuredRoutes)
+	x.report = regions.Access{
+		Changes: f.applied.Digest(), Keys: (x.policy.Keys.Checksum() + x.issuersDigest) | 1, Routes: routesDigest(x.policy.Routes),
+		Open: x.policy.Keys == nil, Unusable: uint32(len(f.unusable)),
+	}
+}
+
+// caughtUp reports whether the agent has had its chance to fetch the changes that it missed before it started.
+func (a *Agent) caughtUp() bool {
+	if a.gossip == nil {
+		return true
+	}
+	select {
+	case <-a.gossip.CaughtUp():
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitChanges delays a gateway that requires keys until the agent has caught up. It could otherwise accept a key that
+// was revoked while it was down, or refuse a new one. Connections wait in the listener's queue meanwhile.
+func (a *Agent) awaitChanges(ctx context.Context) {
+	if a.gossip == nil || a.opts.Keys == nil {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-a.gossip.CaughtUp():
+		a.applyChanges()
+	}
+}

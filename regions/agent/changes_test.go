@@ -1,0 +1,97 @@
+package agent
+
+import (
+	"net/http"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+)
+
+// change submits an operator's change to the director. A nil record removes.
+func (m *members) change(kind, name string, record any) {
+	m.t.Helper()
+	alice, err := m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "alice"}, time.Now())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	c := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
+	if record != nil {
+		_ = c.SetRecord(record)
+	}
+	set, _ := m.director.ChangeSet()
+	var current []gossip.Change
+	for _, e := range set.Current(kind, name) {
+		current = append(current, e.Change)
+	}
+	c.Follow(current, "ns1", time.Now())
+	batch, err := gossip.SignChanges(alice, c)
+	if err == nil {
+		err = m.director.SubmitChanges(&batch)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func TestChangesOverrideFiles(t *testing.T) {
+	dir := t.TempDir()
+	inVirtualTime(t, func(m *members) {
+		m.count = 1
+		m.change(gossip.KeyChange, "leaked", nil) // before the agent starts
+		o, pods := m.options("eu-west", "v1", "v2")
+		o.Keys, o.Routes = ringOf(m.t, "leaked", "team", "future"), []modelroute.Route{alias("chat", "v1", "")}
+		o.Gossip.ChangesFile = filepath.Join(dir, "changes")
+		s := m.start(o, pods)
+		expect := func(what, key string, status int, model string) {
+			m.t.Helper()
+			res, text, err := s.do(http.MethodPost, s.url("/v2/models/chat/generate"), unaryPrompt("", 1), "X-Api-Key", tokenOf(key))
+			if err != nil || res.StatusCode != status || res.Header.Get("Rhumb-Model") != model {
+				m.t.Fatalf("%s: got %v, %s, %v; want %d from %q", what, res, text, err, status, model)
+			}
+		}
+		change := func(kind, name string, record any) regions.Access {
+			m.change(kind, name, record)
+			<-time.After(2 * time.Second)
+			return m.director.Snapshot().Reports[0].Status.Access
+		}
+		expect("the first request after the start", "leaked", 401, "")
+		expect("a key and a route from files", "team", 200, "v1")
+
+		first := change(gossip.KeyChange, "new", keyring.Key{Hash: keyring.Hash(nil, "secret"), Unpeppered: true})
+		expect("a key made without the pepper", "new", 200, "v1")
+		if got := change(gossip.RouteChange, "chat", alias("chat", "v2", "")); got.Routes == first.Routes || got.Keys != first.Keys {
+			m.t.Errorf("after a change of route the agent reports %+v, and before %+v", got, first)
+		}
+		expect("the operator's route", "team", 200, "v2")
+
+		future := struct {
+			Hash             [keyring.HashSize]byte
+			LaterRestriction bool
+		}{o.Keys.Named("future").Hash, true}
+		change(gossip.KeyChange, "future", future)
+		expect("a restriction that this release lacks", "future", 401, "")
+		unusable := alias("chat", "v1", "")
+		unusable.Host = "no label"
+		before := change(gossip.RouteChange, "chat", unusable)
+		expect("an unusable route", "team", 200, "v2")
+
+		if err := s.Reload(o); err != nil {
+			m.t.Fatal(err)
+		}
+		expect("a revoked key after a reload", "leaked", 401, "")
+		expect("the operator's route after a reload", "new", 200, "v2")
+		if got := s.Status().Access; got != before || got.Unusable != 2 {
+			m.t.Errorf("after a reload the agent reports %+v, and before %+v", got, before)
+		}
+		if got := change(gossip.RouteChange, "chat", nil); got.Routes != first.Routes {
+			m.t.Errorf("with the configured route again, the agent reports %+v, and at first %+v", got, first)
+		}
+		expect("the configured route", "team", 200, "v1")
+	})
+}
