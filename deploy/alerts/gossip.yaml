@@ -70,3 +70,11 @@ groups:
           summary: "{{ $labels.instance }} is dropping messages from gossip queue {{ $labels.queue }}"
           do: "Check the instance for CPU saturation and for unreachable peers."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbgossipdropped
+      - alert: RhumbAccessDiffers
+        expr: max by (problem) (rhumb_director_access_problems) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "API keys or model routes are not the same everywhere ({{ $labels.problem }})"
+          do: "Run rhumb status for the remedy, and rhumb changes for each agent's state."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbaccessdiffers

@@ -1,11 +1,15 @@
 package node
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestKeySetWarnings(t *testing.T) {
@@ -22,4 +26,39 @@ func TestKeySetWarnings(t *testing.T) {
 	if want := "(set 00000001 at eu/a, us/a; set 00000002 at ap/a)"; len(got) != 1 || !strings.Contains(got[0], want) {
 		t.Errorf("got %q, want a warning with %q", got, want)
 	}
+}
+
+func TestAccessProblems(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	d := m.director(m.options())
+	eu, us := m.agent("eu-west", dublin, serves("llama", 8, 0)), m.agent("us-east", virginia, serves("llama", 8, 0))
+	same := regions.Access{Changes: 1, Keys: 1, Routes: 1}
+	eu.publish(t, func(s *regions.Status) { s.Access = same })
+	expect := func(problem accessProblem, want string, access regions.Access) {
+		t.Helper()
+		us.publish(t, func(s *regions.Status) { s.Access = access })
+		regionstest.Eventually(t, waitLimit, func() bool {
+			found := d.accessProblems()[problem]
+			return len(found) == 1 && strings.Contains(found[0], want) && slices.Contains(d.accessWarnings(), found[0])
+		}, "a warning with "+want)
+	}
+	expect(routesDiffer, "different model routes", regions.Access{Changes: 1, Keys: 1, Routes: 2})
+	expect(keysDiffer, "different key sets", regions.Access{Changes: 1, Keys: 2, Routes: 1})
+	if found := d.accessWarnings(); len(found) != 1 {
+		t.Errorf("got %q, want only the keys to differ", found)
+	}
+
+	alice := must(m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "alice"}, time.Now()))
+	revocation := gossip.Change{Kind: gossip.KeyChange, Name: "k", Remove: true}
+	limit := gossip.Change{Kind: gossip.KeyChange, Name: "k", Record: []byte(`{}`)}
+	revocation.Follow(nil, "ns1", time.Now())
+	limit.Follow(nil, "ns2", time.Now())
+	if err := d.gossip.SubmitChanges(new(must(gossip.SignChanges(alice, revocation, limit)))); err != nil {
+		t.Fatal(err)
+	}
+	expect(changesConflict, "the key k was changed concurrently: the removal by alice", same)
+	expect(agentsUncovered, "not covered", regions.Access{})
+	expect(agentsUncovered, "cannot read", regions.Access{Changes: 1, Unusable: 1})
+	expect(changesUnsaved, "us-east/", regions.Access{Changes: 1, Unsaved: true})
 }

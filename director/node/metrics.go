@@ -134,3 +134,22 @@ func seriesKey(t *director.Table) string {
 	}
 	return b.String()
 }
+
+var accessProblemsDesc = prometheus.NewDesc("rhumb_director_access_problems",
+	"Warnings about API keys and model routes, by problem: keys or routes (live agents differ), uncovered (agents that cannot apply operators' changes), unsaved (members that cannot save them), conflict (concurrent changes).", []string{"problem"}, nil)
+
+// accessMetrics exports the number of problems of each kind.
+type accessMetrics struct {
+	problems func() map[accessProblem][]string
+}
+
+// Describe implements [prometheus.Collector].
+func (accessMetrics) Describe(out chan<- *prometheus.Desc) { out <- accessProblemsDesc }
+
+// Collect implements [prometheus.Collector].
+func (m accessMetrics) Collect(out chan<- prometheus.Metric) {
+	found := m.problems()
+	for _, p := range accessProblemKinds {
+		out <- prometheus.MustNewConstMetric(accessProblemsDesc, prometheus.GaugeValue, float64(len(found[p])), string(p))
+	}
+}

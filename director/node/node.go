@@ -118,6 +118,7 @@ func (n *Node) assemble() error {
 		return err
 	}
 	n.gossip = node
+	o.Registry.MustRegister(accessMetrics{n.accessProblems})
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.usage = fleetusage.New(fleetusage.Options{Agents: n.usageAgents, Regions: n.usageRegions, Dial: node.Dial, Now: o.Now})

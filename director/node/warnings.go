@@ -60,7 +60,7 @@ func hostWarnings(hosts []Host, t *director.Table, label string, m regions.Model
 // adminWarnings returns the problems that do not appear in any region's health state: being cut off, mistakes in the
 // zone, agents with different API keys, failed lookups of endpoint names, and certificates that are due for renewal.
 func (n *Node) adminWarnings() []string {
-	all := slices.Concat(n.cutOffWarnings(), n.zoneWarnings(), keySetWarnings(n.gossip.Snapshot(), n.opts.Now()), n.addresses.Warnings(), n.certificateWarnings())
+	all := slices.Concat(n.cutOffWarnings(), n.zoneWarnings(), n.accessWarnings(), n.addresses.Warnings(), n.certificateWarnings())
 	all = append(all, unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now())...)
 	return append([]string{}, all...) // never null in JSON
 }

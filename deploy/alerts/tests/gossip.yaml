@@ -115,3 +115,14 @@ tests:
         expr: *firing
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbGossipDropped", severity="ticket", instance="ns1", queue="inbox"}'}
+
+  - name: routes keep differing, and keys differ only during a deployment
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_director_access_problems{job="d", instance="ns1", problem="routes"}', values: '1x10'}
+      - {series: 'rhumb_director_access_problems{job="d", instance="ns1", problem="keys"}', values: '0x3 1x3 0x3'}
+    promql_expr_test:
+      - eval_time: 7m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbAccessDiffers", severity="ticket", problem="routes"}'}
