@@ -88,6 +88,7 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	mustRun(t, "llama", "check", "fleet", "--model", "llama", "--dns-port", "5300", "--port", "9443", "--wait", waitTimeout.String())
 	mustRun(t, "eu", "status")
 	mustRun(t, "eu", "weight", "eu", "90", "--force", "--reason", "the context has the operator")
+	changeKeysAndRoutes(t, "https://"+at+":9443")
 
 	keyIDs := func() (ids string) {
 		var all []operator.Certificate

@@ -25,54 +25,80 @@ const expirySyntax = "a duration like 90d or 12h, a date like 2030-01-31, a time
 const copyNote = "Copy the file to every region; agents reload it automatically."
 
 func newKeys() *cobra.Command {
-	var file string
-	group := newGroup("keys", "Create, list, revoke and expire API keys", newKeysCreate(&file), &cobra.Command{
-		Use: "list", Short: "List the API keys in a keys file", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			keys, err := keysfile.Load(file)
+	var t keyTarget
+	group := newGroup("keys", "Create, list, limit, revoke and expire API keys",
+		newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
+	group.Long = `Manage API keys. After rhumb init or join, or with --admin or --as, each change is
+signed and sent to all regions. Otherwise, and with --keys, it edits a keys file.`
+	group.PersistentFlags().StringVar(&t.file, "keys", "keys.yaml", "keys `file`; if the default does not exist, and for create, the fleet or the file in the state directory")
+	t.daemon = addAdminFlags(group)
+	for _, sub := range group.Commands() {
+		if sub.Name() == "list" {
+			t.addIdentityFlags(sub) // they locate the deployed keys file
+		} else {
+			t.addSigning(sub)
+		}
+	}
+	return group
+}
+
+func newKeysList(t *keyTarget) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List API keys", Args: cobra.NoArgs,
+		Long: `List API keys. For a fleet, these are the keys that operators have changed, and
+those in the keys.yaml beside the operator's certificate, if there is one.`,
+		RunE: t.either(listFleetKeys, func(cmd *cobra.Command, _ []string) error {
+			keys, err := keysfile.Load(t.file)
 			if err != nil {
 				return badInput{err}
 			}
 			now := time.Now()
 			return show(cmd, keyList(mapSlice(keys, func(k keyring.Key) keyInfo { return describeKey(&k, now) })))
-		},
-	}, &cobra.Command{
-		Use: "revoke ID", Short: "Remove an API key from a keys file", Args: cobra.ExactArgs(1),
-		Long: `Remove an API key from a keys file. Agents refuse the key within seconds of
-receiving the file. Responses that are already running finish.
+		}),
+	}
+}
+
+func newKeysRevoke(t *keyTarget) *cobra.Command {
+	return &cobra.Command{
+		Use: "revoke ID", Short: "Revoke an API key", Args: cobra.ExactArgs(1),
+		Long: `Make agents refuse an API key. Responses that are already running finish. In a
+fleet, this also applies to a key that the agents' keys file lists.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := keysfile.Remove(file, args[0]); err != nil {
+		RunE: t.either(revokeFleetKey, func(cmd *cobra.Command, args []string) error {
+			if err := keysfile.Remove(t.file, args[0]); err != nil {
 				return badInput{err}
 			}
-			return show(cmd, keyChange{ID: args[0], File: file, Revoked: true})
-		},
-	}, &cobra.Command{
+			return show(cmd, keyChange{ID: args[0], File: t.file, Revoked: true, result: fmt.Sprintf("removed %s from %s", args[0], t.file)})
+		}),
+	}
+}
+
+func newKeysExpire(t *keyTarget) *cobra.Command {
+	return &cobra.Command{
 		Use: "expire ID WHEN", Short: "Set or remove the expiry time of an API key", Args: cobra.ExactArgs(2),
 		Long: `Set the time from which agents refuse an API key. WHEN is a duration like 90d or
 12h, a date like 2030-01-31 (the start of that day in UTC), a time like
 2030-01-31T18:00:00Z, or never.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: t.either(func(c *changer, args []string) error {
+			return updateFleetKey(c, args[0], func(k *keyring.Key) (err error) {
+				k.Expires, err = parseExpiry(args[1], time.Now())
+				return err
+			}, func(k *keyring.Key) string {
+				return fmt.Sprintf("set the expiry of %s to %s", k.ID, formatExpiry(k.Expires))
+			})
+		}, func(cmd *cobra.Command, args []string) error {
 			expires, err := parseExpiry(args[1], time.Now())
 			if err == nil {
-				err = keysfile.SetExpiry(file, args[0], expires)
+				err = keysfile.SetExpiry(t.file, args[0], expires)
 			}
 			if err != nil {
 				return badInput{err}
 			}
-			return show(cmd, keyChange{ID: args[0], File: file, Expires: expires})
-		},
-	})
-	group.PersistentFlags().StringVar(&file, "keys", "keys.yaml", "keys `file`; if the default does not exist, and for create, the one in the state directory")
-	for _, sub := range group.Commands() {
-		sub.PreRun = func(cmd *cobra.Command, _ []string) {
-			if own := homeKeysFile(); !cmd.Flags().Changed("keys") && isAbsent(file) && !isAbsent(own) {
-				file = own
-			}
-		}
+			result := fmt.Sprintf("set the expiry of %s in %s to %s", args[0], t.file, formatExpiry(expires))
+			return show(cmd, keyChange{ID: args[0], File: t.file, Expires: expires, result: result})
+		}),
 	}
-	return group
 }
 
 // parseExpiry returns the expiry time that text describes, or the zero time for "never".
@@ -92,7 +118,7 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 // keyInfo is one key in the output of rhumb keys list. It omits the hash.
 type keyInfo struct {
 	ID          string              `json:"id"`
-	State       string              `json:"state"` // active or expired
+	State       string              `json:"state"` // active or expired; in a fleet also revoked or unreadable
 	Expires     time.Time           `json:"expires,omitzero"`
 	Models      []regions.ModelName `json:"models,omitempty"`
 	Regions     []regions.ID        `json:"regions,omitempty"`
@@ -100,6 +126,7 @@ type keyInfo struct {
 	Providers   []string            `json:"providers,omitempty"`
 	Priority    string              `json:"priority"`
 	Limits      map[string]float64  `json:"limits,omitempty"` // by their names in the keys file
+	Source      string              `json:"source,omitempty"` // in a fleet: file, or the operator who last changed the key
 }
 
 func describeKey(k *keyring.Key, now time.Time) keyInfo {
@@ -131,18 +158,31 @@ type keyList []keyInfo
 // String formats a table with one row per key.
 func (all keyList) String() string {
 	if len(all) == 0 {
-		return "the file has no keys"
+		return "there are no keys"
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tSTATE\tEXPIRES\tMODELS\tREGIONS\tPRIORITY\tLIMITS")
+	endRow := func(source string) {
+		if all[0].Source != "" {
+			fmt.Fprint(w, "\t"+source)
+		}
+		fmt.Fprintln(w)
+	}
+	fmt.Fprint(w, "ID\tSTATE\tEXPIRES\tMODELS\tREGIONS\tPRIORITY\tLIMITS")
+	endRow("SOURCE")
 	for _, k := range all {
+		if k.Priority == "" { // the key has no readable settings
+			fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-", k.ID, k.State)
+			endRow(k.Source)
+			continue
+		}
 		var limits []string
 		for _, name := range slices.Sorted(maps.Keys(k.Limits)) {
 			limits = append(limits, name+"="+strconv.FormatFloat(k.Limits[name], 'f', -1, 64))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.ID, k.State, formatExpiry(k.Expires),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", k.ID, k.State, formatExpiry(k.Expires),
 			joinOr(k.Models, "all"), k.allowedRegions(), k.Priority, joinOr(limits, "none"))
+		endRow(k.Source)
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
@@ -166,22 +206,25 @@ func formatExpiry(t time.Time) string {
 	return t.Format(time.RFC3339)
 }
 
-// keyChange is the output of rhumb keys revoke and rhumb keys expire.
+// keyChange is the output of rhumb keys revoke, expire and limit.
 type keyChange struct {
-	ID      string    `json:"id"`
-	File    string    `json:"keys_file"`
-	Revoked bool      `json:"revoked"`
-	Expires time.Time `json:"expires,omitzero"`
+	ID       string    `json:"id"`
+	File     string    `json:"keys_file,omitempty"` // set unless Delivery is
+	Revoked  bool      `json:"revoked"`
+	Expires  time.Time `json:"expires,omitzero"`
+	Delivery *delivery `json:"fleet,omitempty"`
+
+	result string
 }
 
 // String describes the result and the next step.
 func (c keyChange) String() string {
-	note := "\n" + copyNote
-	if c.File == homeKeysFile() {
-		note = "" // rhumb serve reads this file
+	switch {
+	case c.Delivery != nil:
+		return c.result + "\n" + c.Delivery.keyNotes()
+	case c.File == homeKeysFile(): // rhumb serve reads this file
+		return c.result
+	default:
+		return c.result + "\n" + copyNote
 	}
-	if c.Revoked {
-		return fmt.Sprintf("removed %s from %s%s", c.ID, c.File, note)
-	}
-	return fmt.Sprintf("set the expiry of %s in %s to %s%s", c.ID, c.File, formatExpiry(c.Expires), note)
 }

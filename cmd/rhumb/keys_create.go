@@ -58,54 +58,59 @@ func (f *keyFlags) parse(id string, now time.Time) (k keyring.Key, err error) {
 // pepperBeside returns the path of the pepper that belongs to a keys file.
 func pepperBeside(keysFile string) string { return filepath.Join(filepath.Dir(keysFile), pepperName) }
 
-// newKeysCreate returns rhumb keys create. chosen is the value of --keys.
-func newKeysCreate(chosen *string) *cobra.Command {
+func newKeysCreate(t *keyTarget) *cobra.Command {
 	var f keyFlags
 	cmd := &cobra.Command{
 		Use: "create ID", Short: "Create an API key and print its token", Args: cobra.ExactArgs(1),
 		Long: `Create an API key. Its token is printed once, alone on standard output, and is
 never stored. ID identifies the key in usage reports, logs and metrics.
 
-Without --keys, the key goes to the state directory, where rhumb serve finds it.
-The first key also creates the secret that hashes tokens, in the file "pepper"
-beside the keys file.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+Without --keys or a fleet, the key goes to the state directory, where rhumb serve
+finds it. A file's first key also creates the secret that hashes tokens, in the
+file "pepper" beside it.`,
+		RunE: t.either(func(c *changer, args []string) error {
 			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
-			file := *chosen
-			if !cmd.Flags().Changed("keys") {
-				dir, err := home.Dir()
-				if err != nil {
-					return badInput{err}
-				}
-				file = filepath.Join(dir, keysName)
-				if stored, _ := home.LoadContext(); stored.Source == "init" || stored.Source == "join" {
-					cmd.PrintErrln("warning: this key is for rhumb serve; for the fleet, pass --keys fleet/keys/keys.yaml where rhumb init ran")
-				}
-			}
-			// A new pepper would not match the keys that the file already has.
-			if pepper := pepperBeside(file); isAbsent(pepper) && isAbsent(file) {
-				if err := saveSecret(pepper, keyring.HashSize); err != nil && isAbsent(pepper) { // another process may have been first
-					return err
-				}
-			} else if isAbsent(pepper) {
-				return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", file, k.ID)}
-			}
-			key, err := makeKey(k, pepperBeside(file), file)
+			return createFleetKey(c, k)
+		}, func(cmd *cobra.Command, args []string) error {
+			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
-			if wantsJSON(cmd) {
-				return show(cmd, key)
-			}
-			cmd.PrintErrf("Added %s to %s. The token cannot be shown again.\n", key.ID, key.File)
-			return show(cmd, lines{key.Token})
-		},
+			return createFileKey(cmd, k, t.file)
+		}),
 	}
 	f.add(cmd.Flags())
 	return cmd
+}
+
+func createFileKey(cmd *cobra.Command, k keyring.Key, file string) error {
+	if !cmd.Flags().Changed("keys") {
+		dir, err := home.Dir()
+		if err != nil {
+			return badInput{err}
+		}
+		file = filepath.Join(dir, keysName)
+	}
+	// A new pepper would not match the keys that the file already has.
+	if pepper := pepperBeside(file); isAbsent(pepper) && isAbsent(file) {
+		if err := saveSecret(pepper, keyring.HashSize); err != nil && isAbsent(pepper) { // another process may have been first
+			return err
+		}
+	} else if isAbsent(pepper) {
+		return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", file, k.ID)}
+	}
+	key, err := makeKey(k, pepperBeside(file), file)
+	if err != nil {
+		return badInput{err}
+	}
+	if wantsJSON(cmd) {
+		return show(cmd, key)
+	}
+	cmd.PrintErrf("Added %s to %s. The token cannot be shown again.\n", key.ID, key.File)
+	return show(cmd, lines{key.Token})
 }
 
 func keygenKey() *cobra.Command {
@@ -144,8 +149,10 @@ automatically. ID identifies the key in logs and metrics.`,
 type apiKey struct {
 	ID    string `json:"id"`
 	Token string `json:"token"`
-	Entry string `json:"entry"`               // for the keys file
+	Entry string `json:"entry,omitempty"`     // for the keys file
 	File  string `json:"keys_file,omitempty"` // set if the entry was appended
+	// Delivery is set, in place of Entry, if the key was sent to a fleet.
+	Delivery *delivery `json:"fleet,omitempty"`
 }
 
 // makeKey generates a key and appends it to keysFile, if that is set.

@@ -30,6 +30,9 @@ func TestKeysCommands(t *testing.T) {
 		{"keys list -o json", exitOK, `"id":"new","state":"expired"`},
 		{"keys expire new 90d", exitOK, "set the expiry of new"},
 		{"keys list -o json", exitOK, `"id":"new","state":"active"`},
+		{"keys limit new --rate 0 --model llama", exitOK, "llama all normal none"},
+		{"keys limit new --burst 3", exitUsage, "a burst without a rate"},
+		{"keys limit new", exitUsage, "no setting to change"},
 		{"keys expire new soon", exitUsage, "write a duration like 90d"},
 		{"keys revoke serch", exitUsage, "did you mean search?"},
 		{"keys revoke search", exitUsage, "edit it by hand"}, // ads refers to its list of models

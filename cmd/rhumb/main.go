@@ -89,6 +89,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
 	root.AddCommand(newUsage(), newRequests(), newConnect())
+	root.AddCommand(newRoutes(), newChanges())
 	groupCommands(root)
 	addExamples(root)
 	unifyFlags(root)

@@ -163,7 +163,7 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	}
 	await("", 200, "no key is needed at first")
 	token := createKey(t, "alice")
-	if _, _, errs := rhumb(t, "keys", "create", "bob"); !strings.Contains(errs, "for the fleet, pass --keys") {
+	if _, _, errs := rhumb(t, "keys", "create", "bob"); !strings.Contains(errs, "for the fleet, pass --admin") {
 		t.Errorf("no warning that the fleet will not see the key: %s", errs)
 	}
 	await("", 401, "a key is needed")

@@ -2,6 +2,7 @@ package keysfile
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -53,6 +54,23 @@ func SetExpiry(path, id string, expires time.Time) error {
 		keys[i].Expires = expires
 		return keys
 	})
+}
+
+// Update atomically changes the settings of a key in a keys file.
+func Update(path, id string, change func(*keyring.Key) error) error {
+	var invalid error
+	err := edit(path, id, func(list *yaml.Node, keys []keyring.Key, i int) []keyring.Key {
+		k := keys[i]
+		var doc yaml.Node
+		if invalid = change(&k); invalid == nil {
+			invalid = yaml.Unmarshal([]byte(Entry(k)), &doc)
+		}
+		if invalid == nil {
+			list.Content[i].Content, keys[i] = doc.Content[0].Content[0].Content, k
+		}
+		return keys
+	})
+	return cmp.Or(invalid, err)
 }
 
 // edit changes one entry of a keys file and keeps its comments. change edits the YAML list, and returns the

@@ -1,0 +1,253 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
+)
+
+const (
+	changesPath  = "/api/v1/changes"
+	coveragePath = "/api/v1/coverage"
+
+	// conflictWait is how long a command retries while a member is starting, or while other operators change the same record.
+	conflictWait = 10 * time.Second
+	// maxSubmission is the size in bytes of the changes in one request. With signatures and in base64, they stay below the
+	// admin API's limit.
+	maxSubmission = 32 << 10
+)
+
+// changeFlags are the flags of a command that reads or changes the fleet's keys or routes.
+type changeFlags struct {
+	issuer
+	wait time.Duration
+}
+
+// addSigning adds the flags of a command that submits changes.
+func (f *changeFlags) addSigning(cmd *cobra.Command) {
+	f.addIdentityFlags(cmd)
+	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Second, "maximum `time` to wait until all reachable agents have applied the change")
+}
+
+// inFleet adapts a function that needs the fleet's changes to cobra's RunE.
+func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*cobra.Command, []string) error {
+	return withClient(f.daemon, func(cmd *cobra.Command, client *adminclient.Client, args []string) error {
+		c := &changer{changeFlags: f, cmd: cmd, client: client}
+		if signs := cmd.Flag("wait") != nil; signs {
+			if err := c.loadSigner(); err != nil {
+				return badInput{err}
+			}
+		}
+		return do(c, args)
+	})
+}
+
+// changer reads and changes the fleet's keys and routes through one member's admin API.
+type changer struct {
+	*changeFlags
+	cmd    *cobra.Command
+	client *adminclient.Client
+	signer *fleet.Identity // nil in a command that only reads
+}
+
+func (c *changer) loadSigner() (err error) {
+	if c.as == "" {
+		return fmt.Errorf("%s: a change needs an operator's certificate, which joining a fleet does not grant; "+
+			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME", c.cmd.CommandPath())
+	}
+	if c.signer, err = c.identity(); err != nil {
+		return fmt.Errorf("--as %s: %w", c.as, err)
+	}
+	return nil
+}
+
+func (c *changer) get(query url.Values) (list operator.Changes, err error) {
+	err = retryConflicts(c.cmd.Context(), conflictWait, func() error { return c.client.Get(c.cmd.Context(), changesPath+"?"+query.Encode(), &list) })
+	return list, err
+}
+
+// records holds the current changes of each record by name, the prevailing one first.
+type records map[string][]gossip.Change
+
+// list returns all records of a kind, and the name of the member that holds them.
+func (c *changer) list(kind string) (all records, member string, err error) {
+	all = records{}
+	for page := 0; ; {
+		list, err := c.get(url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
+		if err != nil {
+			return nil, "", err
+		}
+		for _, change := range list.Changes {
+			all[change.Name] = append(all[change.Name], change)
+		}
+		if list.Next <= page {
+			return all, list.Member, nil
+		}
+		page = list.Next
+	}
+}
+
+// change replaces one record and waits for the agents. decide gets the prevailing change, or nil if there is none, and
+// returns the new record, or nil to remove it. It is called again if another operator was faster.
+func (c *changer) change(kind, name string, decide func(current *gossip.Change) (record any, err error)) (*delivery, error) {
+	var accepted operator.Coverage
+	err := retryConflicts(c.cmd.Context(), conflictWait, func() error {
+		list, err := c.get(url.Values{"kind": {kind}, "name": {name}})
+		if err != nil {
+			return err
+		}
+		var current *gossip.Change
+		if len(list.Changes) > 0 {
+			current = &list.Changes[0]
+		}
+		record, err := decide(current)
+		next := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
+		if err == nil && record != nil {
+			err = next.SetRecord(record)
+		}
+		if err != nil {
+			return badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
+		}
+		next.Follow(list.Changes, list.Member, time.Now())
+		accepted, err = c.submit(next)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.await(accepted), nil
+}
+
+func (c *changer) submit(changes ...gossip.Change) (accepted operator.Coverage, err error) {
+	batch, err := gossip.SignChanges(c.signer, changes...)
+	if err != nil {
+		return accepted, badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
+	}
+	err = c.client.Post(c.cmd.Context(), changesPath, batch, &accepted)
+	return accepted, err
+}
+
+// submitAll submits any number of changes, and waits for the agents.
+func (c *changer) submitAll(changes []gossip.Change) (*delivery, error) {
+	var accepted operator.Coverage
+	err := c.client.Get(c.cmd.Context(), coveragePath, &accepted)
+	if err != nil {
+		return nil, err
+	}
+	for done := 0; done < len(changes); {
+		end := done + fitting(changes[done:])
+		if accepted, err = c.submit(changes[done:end]...); err != nil {
+			return nil, fmt.Errorf("after %d of %d changes: %w", done, len(changes), err)
+		}
+		done = end
+	}
+	return c.await(accepted), nil
+}
+
+// fitting returns how many of the first changes go into one request, which is at least one.
+func fitting(changes []gossip.Change) int {
+	const signature = 160 // with the operator's name
+	size := 0
+	for i := range changes {
+		text, _ := json.Marshal(&changes[i]) // signing reports an error
+		if size += len(text) + signature; size > maxSubmission && i > 0 {
+			return i
+		}
+	}
+	return len(changes)
+}
+
+// await polls until every reachable agent has applied the changes that a member has just accepted, or --wait is over.
+// It returns no error, because the changes stand whatever happens to that member.
+func (c *changer) await(accepted operator.Coverage) *delivery {
+	const poll = 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(c.cmd.Context(), c.wait)
+	defer cancel()
+	d := newDelivery(accepted)
+	for len(d.pending()) > 0 {
+		select {
+		case <-ctx.Done():
+			d.overdue = c.wait > 0
+			return d
+		case <-time.After(poll):
+		}
+		var latest operator.Coverage
+		if c.client.Get(ctx, coveragePath, &latest) == nil {
+			d.update(latest)
+		}
+	}
+	return d
+}
+
+func newChanges() *cobra.Command {
+	var f changeFlags
+	cmd := &cobra.Command{
+		Use: "changes", Short: "Show which agents have applied the changes to keys and routes", Args: cobra.NoArgs,
+		Long: `Show whether each agent has applied everything that rhumb keys and rhumb routes
+have changed. Agents with equal hashes have the same keys or routes in effect.`,
+		Example: "  rhumb changes",
+	}
+	f.daemon = addAdminFlags(cmd)
+	cmd.RunE = f.inFleet(func(c *changer, _ []string) error {
+		var now operator.Coverage
+		if err := c.client.Get(cmd.Context(), coveragePath, &now); err != nil {
+			return err
+		}
+		return show(cmd, agentDeliveries(newDelivery(now).Agents))
+	})
+	resign := &cobra.Command{
+		Use: "resign", Short: "Sign all current keys and routes again, in your own name", Args: cobra.NoArgs,
+		Long: `Sign all current keys, revocations and routes again. Do this before you stop
+trusting the CA that issued their signers' certificates. If all directors have lost
+their state, point --admin at an agent to restore the changes of former operators.`,
+		Example: "  rhumb changes resign --as alice",
+		RunE:    f.inFleet(resignChanges),
+	}
+	f.addSigning(resign)
+	cmd.AddCommand(resign)
+	return cmd
+}
+
+func resignChanges(c *changer, _ []string) error {
+	var changes []gossip.Change
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange} {
+		all, member, err := c.list(kind)
+		if err != nil {
+			return err
+		}
+		for _, current := range all {
+			again := current[0]
+			again.Follow(current, member, time.Now())
+			changes = append(changes, again)
+		}
+	}
+	d, err := c.submitAll(changes)
+	if err != nil {
+		return err
+	}
+	return c.report(fmt.Sprintf("signed %d keys and routes again", len(changes)), d)
+}
+
+// fleetChange is the output of a command that changed the fleet.
+type fleetChange struct {
+	Result   string    `json:"result"`
+	Delivery *delivery `json:"fleet"`
+}
+
+// String describes the change and where it applies.
+func (c fleetChange) String() string { return c.Result + "\n" + c.Delivery.String() }
+
+func (c *changer) report(result string, d *delivery) error {
+	return errors.Join(show(c.cmd, fleetChange{result, d}), d.err())
+}

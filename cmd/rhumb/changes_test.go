@@ -1,0 +1,116 @@
+package main
+
+import (
+	"crypto/tls"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// changeKeysAndRoutes runs the commands on a joined machine whose gateway serves llama. Each returns only once its
+// change is in effect, so nothing here waits.
+func changeKeysAndRoutes(t *testing.T, gateway string) {
+	t.Helper()
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	expect := func(token, model string, want int) {
+		t.Helper()
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, gateway+"/v2/models/"+model, http.NoBody)
+		req.Header.Set("X-Api-Key", token)
+		res, err := client.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _ = res.Body.Close(); res.StatusCode != want {
+			t.Errorf("%s: status %d, want %d", model, res.StatusCode, want)
+		}
+	}
+	run := func(args string, wantCode int, want string) {
+		t.Helper()
+		code, stdout, stderr := rhumb(t, strings.Fields(args)...)
+		if got := strings.Join(strings.Fields(stdout+stderr), " "); code != wantCode || !strings.Contains(got, want) {
+			t.Fatalf("rhumb %s: exit %d: %s\nwant exit %d: %s", args, code, got, wantCode, want)
+		}
+	}
+	token := createKey(t, "team", "--model", "chat")
+	expect(token, "llama", http.StatusForbidden)
+	run("keys create team", exitUsage, "already has a key")
+	run("keys create default", exitUsage, "already has a key")
+	run("routes set chat lama", exitFailed, "did you mean llama?")
+	run("routes set chat llama mistral=1", exitUsage, "needs a whole number as its weight")
+	run("routes set chat llama=1 next=0", exitOK, "chat goes to llama=1 next=0 applied in eu")
+	run("routes set other chat", exitUsage, "is an alias")
+	run("routes list", exitOK, "chat llama=1 next=0 operator")
+	expect(token, "chat", http.StatusOK)
+	run("keys limit team --model all --tokens-per-day 5M", exitOK, "all all normal tokens_per_day=5000000 applied in eu")
+	expect(token, "llama", http.StatusOK)
+	run("keys revoke team", exitOK, "revoked team applied in eu")
+	expect(token, "llama", http.StatusUnauthorized)
+	run("keys limit team --rate 1", exitUsage, "revoked the key")
+	run("keys revoke taem", exitUsage, "no agent had a key")
+	run("keys import fleet/keys/keys.yaml", exitOK, "imported 1 keys")
+	run("routes remove chat", exitOK, "applied in eu")
+	run("changes resign", exitOK, "signed 4 keys and routes again")
+	run("keys list", exitOK, "default active never all all normal none operator operator taem revoked")
+	run("changes", exitOK, "eu/agent-1 applied")
+}
+
+// A machine that has only joined must not write a key that the fleet never sees.
+func TestKeysNeedAnOperatorOnAJoinedMachine(t *testing.T) {
+	t.Setenv(home.Variable, t.TempDir())
+	if err := (home.Context{Source: "join", Admin: []string{"127.0.0.1:1"}}).Save(); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"keys create alice", "keys revoke alice", "routes set chat llama"} {
+		code, stdout, stderr := rhumb(t, strings.Fields(command)...)
+		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !isAbsent(homeKeysFile()) {
+			t.Errorf("rhumb %s: exit %d: %s%s", command, code, stdout, stderr)
+		}
+	}
+}
+
+func TestDelivery(t *testing.T) {
+	agent := func(name, changes string, live bool) operator.AgentCoverage {
+		region, _, _ := strings.Cut(name, "/")
+		return operator.AgentCoverage{Agent: name, Region: region, Changes: changes, Live: live}
+	}
+	away, old := agent("ap/a", "before", false), agent("sa/a", "", true)
+	d := newDelivery(operator.Coverage{Changes: "mine", Agents: []operator.AgentCoverage{away, agent("eu/a", "mine", true)}})
+	// Another operator's change follows before all agents have reported.
+	d.update(operator.Coverage{Changes: "later", Agents: []operator.AgentCoverage{
+		away, agent("eu/a", "latest", true), agent("eu/b", "later", true), old, agent("us/a", "mine", true), agent("us/b", "before", true),
+	}})
+	for _, want := range []string{"applied in eu, us/a\n", "pending in us/b\n", "on returning: ap\n", "not covered: sa;"} {
+		if !strings.Contains(d.String(), want) || d.Complete {
+			t.Errorf("want %q in an incomplete delivery:\n%s", want, d)
+		}
+	}
+}
+
+// A flag that rhumb keys limit accepted and ignored would leave a key less restricted than the operator believes.
+func TestLimitAppliesEveryKeyFlag(t *testing.T) {
+	all := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(keyFlags).add(all)
+	all.VisitAll(func(flag *pflag.Flag) {
+		var f keyFlags
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		f.add(flags)
+		value := map[string]string{"expires": "1d", "priority": "low"}[flag.Name]
+		if value == "" {
+			value = "1"
+		}
+		k := keyring.Key{ID: "k", Hash: [keyring.HashSize]byte{1}, Rate: 5}
+		before := k.Digest()
+		if err := flags.Set(flag.Name, value); err != nil {
+			t.Fatal(err)
+		}
+		if err := f.update(flags, &k); err != nil || k.Digest() == before {
+			t.Errorf("--%s has no effect: %v", flag.Name, err)
+		}
+	})
+}
