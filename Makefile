@@ -232,6 +232,14 @@ test-tutorials: build ## run the tutorials' commands on llama-server, and read t
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
 
+.PHONY: test-changes
+test-changes: build ## time key revocations and a rollout on live processes, and one change among 100,000 keys and 200 members
+	$(ENGINES)/setup demo
+	type -P ip >/dev/null || .ci/install iproute2
+	.tools/engines/latest/bin/python $(ENGINES)/changes.py --routed
+	.tools/engines/latest/bin/python $(ENGINES)/changes.py --many-keys
+	go test -count=1 -timeout 20m -v -run TestChangeInLargeFleet ./gossip -args -large-fleet
+
 .PHONY: test-connect
 test-connect: ## lose a region under real SDKs behind rhumb connect, and measure its cost; ARGS="--step triton"
 	$(ENGINES)/setup connect
