@@ -57,6 +57,7 @@ drill-addresses: build ## move, kill and freeze a region's load balancers under 
 
 .PHONY: test-stacks
 test-stacks: build ## check data residency on live processes; PREVIOUS=BINARY adds a region of an earlier release
+	.ci/install gdnsd
 	go test -count=1 -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -previous "$(abspath $(PREVIOUS))"
 
 .PHONY: drill-triton

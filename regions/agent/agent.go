@@ -85,6 +85,8 @@ type Agent struct {
 	killed        chan struct{}
 	kill          sync.Once
 
+	health atomic.Pointer[regionHealth] // as of the latest status
+
 	facts atomic.Pointer[scale.Facts] // inputs of the autoscaling metric; nil until first collected
 
 	inventory     *inventory.Inventory
@@ -112,6 +114,7 @@ func New(o Options) (*Agent, error) {
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
+	a.health.Store(&regionHealth{})
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.publishedEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)

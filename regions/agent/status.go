@@ -67,13 +67,17 @@ func (a *Agent) publish(ctx context.Context) error {
 		a.facts.Store(a.scaleFacts(now, models))
 		if !a.opts.Standalone {
 			a.applyDrainOverride(now)
-			if err := a.gossip.PublishStatus(a.status(models)); err != nil {
+		}
+		status := a.status(models)
+		if !a.opts.Standalone {
+			if err := a.gossip.PublishStatus(status); err != nil {
 				a.log.Error("failed to publish status", "error", err)
 			}
 			a.spill.Divide(now)
 			a.spill.Replan(now)
 			a.forgetPeers(now)
 		}
+		a.health.Store(a.health.Load().next(now, status.Models))
 		a.watchdog.Advance()
 		if changed {
 			a.coalesce(ctx)

@@ -172,6 +172,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[regions.Seat]standing{}}
 	gw := gateway.DefaultOptions(a.newRouter())
 	gw.Ready = a.ready
+	gw.Health = a.checkHealth
 	gw.Models = a.models
 	gw.Affinity = a.affinity
 	gw.CacheAware = a.cacheAware

@@ -69,6 +69,9 @@ type Options struct {
 	// Ready reports whether the region accepts requests, for /v2/health/ready. If
 	// it is nil, the region is always ready.
 	Ready func() bool
+	// Health returns the region's state for a model, or for all models if the name is empty, and whether a global balancer
+	// should send it clients that are bound to within. state is empty for an unknown model. If it is nil, all are unknown.
+	Health func(model regions.ModelName, within regions.Residency) (state string, passes bool)
 	// Models returns the region's models in the order in which /v1/models lists
 	// them. Only these names become metric labels. The function must be cheap. If
 	// it is nil, the region has no models.
@@ -128,6 +131,9 @@ func DefaultOptions(to Forwarder) Options { return Options{Forward: to} }
 func (o Options) withDefaults() Options {
 	if o.Ready == nil {
 		o.Ready = func() bool { return true }
+	}
+	if o.Health == nil {
+		o.Health = func(regions.ModelName, regions.Residency) (string, bool) { return "", false }
 	}
 	if o.Geographies == nil {
 		o.Geographies = func(regions.ID) []string { return nil }
@@ -293,6 +299,10 @@ func (g *Gateway) handle(v *requestState, r *http.Request) {
 	}
 	if path == termsPath && r.Method == http.MethodGet {
 		g.serveTerms(d, v, r)
+		return
+	}
+	if model, ok := regionHealthModel(r.Method, path); ok {
+		g.serveRegionHealth(v, r, model)
 		return
 	}
 	// Resolve the route for logs and metrics, but report its error only after authentication.

@@ -36,7 +36,8 @@ const statusPath = "/rhumb/status"
 // health checks and status probes, because failing them would restart the agent or divert the
 // region's traffic.
 func isHealthCheck(uri string) bool {
-	return uri == healthPath || strings.HasPrefix(uri, healthPrefix) || strings.HasPrefix(uri, statusPath+"?")
+	return uri == healthPath || strings.HasPrefix(uri, healthPrefix) || strings.HasPrefix(uri, regionHealthPath) ||
+		strings.HasPrefix(uri, statusPath+"?")
 }
 
 // overloaded returns the 503 for memory pressure. It closes the connection so that a retry can

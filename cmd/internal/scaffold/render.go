@@ -215,7 +215,7 @@ func (m member) NameServer() string {
 	return netip.AddrPortFrom(d.Addresses[0], 53).String()
 }
 
-// record is a set of glue records.
+// record is a set of address records.
 type record struct {
 	Host, Type string
 	Addresses  []netip.Addr
@@ -224,16 +224,17 @@ type record struct {
 // Glue returns the address records of the name servers.
 func (m member) Glue() (all []record) {
 	for _, d := range m.Directors {
-		for _, r := range []record{
-			{d.Name, "A", slices.DeleteFunc(slices.Clone(d.Addresses), netip.Addr.Is6)},
-			{d.Name, "AAAA", slices.DeleteFunc(slices.Clone(d.Addresses), netip.Addr.Is4)},
-		} {
-			if len(r.Addresses) > 0 {
-				all = append(all, r)
-			}
-		}
+		all = append(all, addressRecords(d.Name, d.Addresses)...)
 	}
 	return all
+}
+
+// addressRecords returns a host's A and AAAA records, if it has such addresses.
+func addressRecords(host string, addresses []netip.Addr) []record {
+	return slices.DeleteFunc([]record{
+		{host, "A", slices.DeleteFunc(slices.Clone(addresses), netip.Addr.Is6)},
+		{host, "AAAA", slices.DeleteFunc(slices.Clone(addresses), netip.Addr.Is4)},
+	}, func(r record) bool { return len(r.Addresses) == 0 })
 }
 
 // renderer collects rendered files by path, and keeps the first error.
@@ -268,6 +269,7 @@ func render(s *Spec, keys *keyStore) (map[string][]byte, error) {
 	zone := member{Spec: s}
 	r.add(dnsDir+"/delegation.zone", zone)
 	r.addAs(dnsDir+"/route53/main.tf", "route53.tf", zone)
+	r.addLatencyRecords(s)
 	r.addAs(dnsDir+"/clouddns/main.tf", "clouddns.tf", zone)
 	hasCA := keys.has(tlsCA + ".crt")
 	if s.usesHelm() {

@@ -372,3 +372,23 @@ func FuzzInput(f *testing.F) {
 		}
 	})
 }
+
+func TestLatencyRecords(t *testing.T) {
+	d := newDirectory(t)
+	d.run(Change{Regions: []string{
+		"a-gcp,location=gcp/europe-west2,address=2001:db8::20,model=llama",
+		"london,location=aws/eu-west-2,address=192.0.2.30,model=llama",
+	}})
+	for region, want := range map[string]string{
+		"us-east": `{"aws_region":"us-east-1","host":"us-east.region.ZONE","addresses":{"A":["192.0.2.10"],"AAAA":["2001:db8::10"]},` +
+			`"checks":{"ZONE":"/rhumb/health","llama.ZONE":"/rhumb/health/llama","mistral.ZONE":"/rhumb/health/org/Mistral-7B"}}`,
+		"no":     `{"aws_region":"eu-north-1","host":"no.example.com","addresses":{},"checks":{"ZONE":"/rhumb/health","llama.ZONE":"/rhumb/health/llama"}}`,
+		"london": `{"aws_region":"eu-west-2",`,
+		"a-gcp":  `{"aws_region":"eu-west-3","host":"a-gcp.region.ZONE","addresses":{"AAAA":["2001:db8::20"]},"check_address":"2001:db8::20",`,
+	} {
+		got := strings.Join(strings.Fields(d.files()["dns/route53-latency/regions/"+region+".json"]), "")
+		if got = strings.ReplaceAll(got, "inference.example.com", "ZONE"); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", region, got, want)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/spill"
+)
+
+// condition is how well this region serves a model. The values are ordered, best first.
+type condition uint8
+
+const (
+	serving condition = iota
+	failing
+	podless
+	draining
+)
+
+func (c condition) String() string {
+	return [...]string{serving: "serving", failing: "failing", podless: "no-pods", draining: "draining"}[c]
+}
+
+func conditionOf(m *regions.ModelStatus, drained bool) condition {
+	switch {
+	case drained:
+		return draining
+	case m.Pods.Taking() == 0:
+		return podless
+	case m.Failing == regions.Whole:
+		return failing
+	default:
+		return serving
+	}
+}
+
+// planDelay is how long it takes until spillover targets reflect what happens in a region now.
+const planDelay = regions.StatusEvery + director.SpillEvery
+
+// regionHealth is what the health URL reports on. It is immutable.
+type regionHealth struct {
+	models       []regions.ModelStatus
+	failingSince map[regions.ModelName]time.Time
+}
+
+// next returns the state after a new status.
+func (h *regionHealth) next(now time.Time, models []regions.ModelStatus) *regionHealth {
+	next := &regionHealth{models, map[regions.ModelName]time.Time{}}
+	for i := range models {
+		if m := &models[i]; m.Failing == regions.Whole {
+			next.failingSince[m.Name] = cmp.Or(h.failingSince[m.Name], now)
+		}
+	}
+	return next
+}
+
+// only returns the state of one model, which has no pods if the region does not list it.
+func (h *regionHealth) only(name regions.ModelName) (_ *regionHealth, listed bool) {
+	one, status := regions.ModelStatus{Name: name}, regions.Status{Models: h.models}
+	if m := status.Model(name); m != nil {
+		one, listed = *m, true
+	}
+	return &regionHealth{[]regions.ModelStatus{one}, h.failingSince}, listed
+}
+
+// judge returns the best condition among the models, and whether a global balancer should send their clients here.
+// fleet is nil for a standalone agent.
+//
+// A region in trouble fails the check only if the plan names a better region, so the best region always passes. The
+// exception is an agent without pods that is cut off from the fleet, because it can serve nothing in any way.
+func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residency, fleet *spill.Spiller) (best condition, passes bool) {
+	if len(h.models) == 0 {
+		return podless, false
+	}
+	best, anyPod := draining, false
+	for i := range h.models {
+		best, anyPod = min(best, conditionOf(&h.models[i], drained)), anyPod || h.models[i].Pods.Taking() > 0
+	}
+	switch {
+	case best == serving:
+		return best, true
+	case fleet == nil, !anyPod && fleet.Alone(now):
+		return best, false
+	}
+	return best, !slices.ContainsFunc(h.models, func(m regions.ModelStatus) bool {
+		req := regions.Request{Model: m.Name, Residency: within}
+		switch {
+		case conditionOf(&m, drained) != best:
+			return false
+		case best == failing: // only directors learn promptly whether the other regions fail too
+			return fleet.Offered(now, h.failingSince[m.Name].Add(planDelay), req)
+		default:
+			return fleet.Replaced(now, req)
+		}
+	})
+}
+
+// checkHealth implements gateway.Options.Health.
+func (a *Agent) checkHealth(name regions.ModelName, within regions.Residency) (state string, passes bool) {
+	h := a.health.Load()
+	if name != "" {
+		var listed bool
+		if h, listed = h.only(name); !listed && (a.spill == nil || !a.spill.Knows(name)) {
+			return "", false
+		}
+	}
+	best, passes := h.judge(a.opts.Now(), a.drains(), within, a.spill)
+	return best.String(), passes
+}

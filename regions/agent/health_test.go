@@ -1,0 +1,118 @@
+package agent
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/spill"
+)
+
+var healthEpoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// healthStatus returns the status of a region with one model for each condition.
+func healthStatus(id regions.ID, drained bool, conditions ...condition) *regions.Status {
+	s := &regions.Status{
+		Agent: regions.AgentID(id + "/a"), Region: id, Draining: drained,
+		Endpoints: []regions.Endpoint{{Scheme: "https", Host: string(id) + ".test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+	}
+	for i, c := range conditions {
+		m := regions.ModelStatus{Name: regions.ModelName(fmt.Sprint("m", i)), PoolID: uint64(i + 1)}
+		if c != podless {
+			m.Slots, m.Pods.Ready = regions.Slots(8), 1
+		}
+		if c == failing {
+			m.Failing = regions.Whole
+		}
+		s.Models = append(s.Models, m)
+	}
+	return s
+}
+
+// planned returns the view of the first region after it has planned with the given statuses.
+func planned(statuses ...*regions.Status) *spill.Spiller {
+	var reports []regions.Report
+	for _, s := range statuses {
+		reports = append(reports, regions.Report{Status: s, Heard: healthEpoch})
+	}
+	fleet := regions.NewSnapshot(reports)
+	view := spill.New(spill.Options{Region: statuses[0].Region, Snapshot: func() regions.Snapshot { return fleet }})
+	view.Replan(healthEpoch)
+	return view
+}
+
+// directed is like planned, but a director has sent the plan at healthEpoch.
+func directed(statuses ...*regions.Status) *spill.Spiller {
+	view := planned(statuses...)
+	for _, m := range statuses[0].Models {
+		if row, ok := view.Row(healthEpoch, m.Name); ok {
+			view.Heard(healthEpoch, row)
+		}
+	}
+	return view
+}
+
+// healthFor returns the state of a region whose status has not changed for some time before healthEpoch.
+func healthFor(d time.Duration, s *regions.Status) *regionHealth {
+	return new(regionHealth).next(healthEpoch.Add(-d), s.Models).next(healthEpoch, s.Models)
+}
+
+func TestHealthURLNeverFailsEverywhere(t *testing.T) {
+	every := func(id regions.ID) (all []*regions.Status) {
+		for n := range 2 * 3 * 3 {
+			all = append(all, healthStatus(id, n%2 == 1, condition(n/2%3), condition(n/6)))
+		}
+		return all
+	}
+	judge := func(name regions.ModelName, own, other *regions.Status) (condition, bool) {
+		h := healthFor(time.Minute, own)
+		if name != "" {
+			h, _ = h.only(name)
+		}
+		return h.judge(healthEpoch, own.Draining, "", directed(own, other))
+	}
+	for _, a := range every("a") {
+		for _, b := range every("b") {
+			for _, name := range []regions.ModelName{"m0", ""} {
+				stateA, passesA := judge(name, a, b)
+				stateB, passesB := judge(name, b, a)
+				mustFail := name != "" && stateA != serving && stateB == serving
+				if !passesA && (!passesB || stateA == serving) || passesA && mustFail {
+					t.Errorf("model %q: a is %s and passes: %v; b is %s and passes: %v", name, stateA, passesA, stateB, passesB)
+				}
+			}
+		}
+	}
+}
+
+func TestHealthURLInSpecialCases(t *testing.T) {
+	drained, empty, broken := healthStatus("a", true, serving), healthStatus("a", false, podless), healthStatus("a", false, failing)
+	other := healthStatus("b", false, serving)
+	other.Geographies = []string{"us"}
+	busy := healthStatus("b", false, serving)
+	busy.Models[0].InFlight = 100
+	for name, c := range map[string]struct {
+		own    *regions.Status
+		since  time.Duration
+		within regions.Residency
+		view   *spill.Spiller
+		passes bool
+	}{
+		"the plan predates the drain":     {own: drained, view: directed(healthStatus("a", false, serving), other), passes: true},
+		"the plan predates the failures":  {own: broken, since: time.Second, view: directed(broken, other), passes: true},
+		"failing, and the other is busy":  {own: broken, since: time.Minute, view: directed(broken, busy)},
+		"failing without directors":       {own: broken, since: time.Minute, view: planned(broken, other), passes: true},
+		"drained without directors":       {own: drained, view: planned(drained, other)},
+		"no replacement in the geography": {own: drained, within: "eu", view: directed(drained, other), passes: true},
+		"a replacement in the geography":  {own: drained, within: "us", view: directed(drained, other)},
+		"cut off with pods":               {own: drained, view: planned(drained), passes: true},
+		"cut off without pods":            {own: empty, view: planned(empty)},
+		"standalone":                      {own: drained},
+	} {
+		if _, passes := healthFor(c.since, c.own).judge(healthEpoch, c.own.Draining, c.within, c.view); passes != c.passes {
+			t.Errorf("%s: passes is %v", name, passes)
+		}
+	}
+}

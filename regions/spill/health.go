@@ -1,0 +1,37 @@
+package spill
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Replaced reports whether the plan moves all of this region's clients for the request's model, and another region that
+// the request may use can serve them. A plan that was made before this region's trouble began does not move them,
+// so regions that fail together do not count on each other.
+func (s *Spiller) Replaced(now time.Time, req regions.Request) bool {
+	row, _ := s.Row(now, req.Model)
+	for range s.scopeOf(&req).targets(&row) {
+		return row.Leave == regions.Whole
+	}
+	return false
+}
+
+// Offered reports whether a director has named a target for the request after the given time.
+func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
+	s.mu.Lock()
+	row := s.rows[req.Model]
+	s.mu.Unlock()
+	for range s.scopeOf(&req).targets(&row.SpillRow) {
+		return row.received.After(after) && now.Sub(row.received) < row.Lifetime
+	}
+	return false
+}
+
+// Alone reports whether the agent hears from no director and no other region.
+func (s *Spiller) Alone(now time.Time) bool {
+	return s.stale(now) && !slices.ContainsFunc(s.opts.Snapshot().Regions(), func(r regions.Region) bool {
+		return r.ID != s.opts.Region && now.Sub(r.Heard) < relayedFor
+	})
+}
