@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -28,6 +29,9 @@ const (
 	maxSubmission = 32 << 10
 )
 
+var errNoChanges = errors.New("the daemon at the admin address takes no changes to keys and routes, because it is in no fleet " +
+	"or its release is older; choose an upgraded director with --admin")
+
 // changeFlags are the flags of a command that reads or changes the fleet's keys or routes.
 type changeFlags struct {
 	issuer
@@ -49,7 +53,11 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 				return badInput{err}
 			}
 		}
-		return do(c, args)
+		err := do(c, args)
+		if status, ok := errors.AsType[*adminclient.StatusError](err); ok && status.Status == http.StatusNotFound {
+			return errNoChanges
+		}
+		return err
 	})
 }
 
