@@ -53,10 +53,12 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	expect(token, "llama", http.StatusUnauthorized)
 	run("keys limit team --rate 1", exitUsage, "revoked the key")
 	run("keys revoke taem", exitUsage, "no agent had a key")
+	run("keys limit default --rate 500", exitOK, "rate=500 applied in eu")
 	run("keys import fleet/keys/keys.yaml", exitOK, "imported 1 keys")
+	run("keys import fleet/keys/keys.yaml", exitOK, "imported 0 keys")
 	run("routes remove chat", exitOK, "applied in eu")
 	run("changes resign", exitOK, "signed 4 keys and routes again")
-	run("keys list", exitOK, "default active never all all normal none operator operator taem revoked")
+	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
 }
 

@@ -84,11 +84,11 @@ func (t *keyTarget) either(inFleet func(*changer, []string) error, inFile func(*
 }
 
 // deployedKeys returns the keys of this machine's copy of the fleet's keys file, which rhumb init puts beside the
-// operator's certificate. Agents do not publish the keys in their files.
+// operator's certificate, or nil if there is none. Agents do not publish the keys in their files.
 func (c *changer) deployedKeys() (map[string]keyring.Key, error) {
 	file := filepath.Join(filepath.Dir(c.as), keysName)
 	if c.as == "" || isAbsent(file) {
-		return map[string]keyring.Key{}, nil
+		return nil, nil //nolint:nilnil // no file is no error
 	}
 	keys, err := keysfile.Load(file)
 	byID := map[string]keyring.Key{}
@@ -121,7 +121,7 @@ func createFleetKey(c *changer, k keyring.Key) error {
 	return errors.Join(show(c.cmd, lines{token}), d.err())
 }
 
-// updateFleetKey changes some settings of a key. A key from the keys file thereby becomes one of the fleet's.
+// updateFleetKey changes some settings of a key. A key from the keys file still ends with its removal from that file.
 func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, result func(*keyring.Key) string) error {
 	var k keyring.Key
 	d, err := c.change(gossip.KeyChange, id, func(current *gossip.Change) (record any, err error) {
@@ -137,19 +137,29 @@ func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, resu
 }
 
 func (c *changer) currentKey(id string, current *gossip.Change) (k keyring.Key, err error) {
-	switch {
-	case current != nil && current.Remove:
+	if current != nil && current.Remove {
 		return k, fmt.Errorf("%s revoked the key %q at %s; create a new one", current.By, id, current.At.Format(time.RFC3339))
-	case current != nil:
-		err = current.ReadRecord(&k)
-		return k, err
 	}
 	deployed, err := c.deployedKeys()
-	k, inFile := deployed[id]
-	if err == nil && !inFile {
-		err = fmt.Errorf("the fleet has no key %q; see rhumb keys list. If it is in the agents' keys file, run rhumb keys import FILE first", id)
+	if err != nil {
+		return k, err
 	}
-	return k, err
+	if current != nil {
+		if err := current.ReadRecord(&k); err != nil || !hasLapsed(&k, deployed) {
+			return k, err
+		}
+	}
+	k, inFile := deployed[id]
+	if !inFile {
+		return k, fmt.Errorf("the fleet has no key %q; see rhumb keys list. If it is in the agents' keys file, run rhumb keys import FILE first", id)
+	}
+	k.FromFile = true
+	return k, nil
+}
+
+// hasLapsed reports whether k amends a key that has left the deployed keys file, if this machine has that file.
+func hasLapsed(k *keyring.Key, deployed map[string]keyring.Key) bool {
+	return k.FromFile && deployed != nil && deployed[k.ID].Hash != k.Hash
 }
 
 // revokeFleetKey accepts any ID, since only the agents know the keys in their files.
@@ -196,8 +206,9 @@ func listFleetKeys(c *changer, _ []string) error {
 				info = describeKey(&k, now)
 			}
 		}
-		info.Source = "operator " + current[0].By
-		infos[id] = info
+		if info.Source = "operator " + current[0].By; !hasLapsed(&k, deployed) {
+			infos[id] = info
+		}
 	}
 	return show(c.cmd, keyList(mapSlice(slices.Sorted(maps.Keys(infos)), func(id string) keyInfo { return infos[id] })))
 }
@@ -206,7 +217,8 @@ func newKeysImport(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "import FILE", Short: "Send the keys of a keys file to the fleet", Args: cobra.ExactArgs(1),
 		Long: `Send the keys of a keys file to all agents, which must have the file's pepper. IDs
-that the fleet has, or has revoked, are skipped.`,
+that the fleet has, or has revoked, are skipped. An imported key stays valid when
+you remove it from the file; revoke it in the fleet.`,
 		Example: "  rhumb keys import keys.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.inFleet(importKeys)(cmd, args)
@@ -225,14 +237,21 @@ func importKeys(c *changer, args []string) error {
 	}
 	var changes []gossip.Change
 	for _, k := range keys {
-		if known[k.ID] != nil {
-			continue
+		current := known[k.ID]
+		if current != nil {
+			var amended keyring.Key
+			if current[0].Remove || current[0].ReadRecord(&amended) != nil || !amended.FromFile {
+				continue
+			}
+			if amended.FromFile = false; amended.Hash == k.Hash {
+				k = amended
+			}
 		}
 		change := gossip.Change{Kind: gossip.KeyChange, Name: k.ID}
 		if err := change.SetRecord(k); err != nil {
 			return err
 		}
-		change.Follow(nil, member, time.Now())
+		change.Follow(current, member, time.Now())
 		changes = append(changes, change)
 	}
 	d, err := c.submitAll(changes)

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
@@ -22,6 +23,7 @@ type access struct {
 	policy gateway.Policy
 	report regions.Access
 
+	configuredKeys   *keyring.Ring
 	configuredRoutes []modelroute.Route
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
@@ -52,7 +54,7 @@ func (o *Options) checkAccess() error {
 func (a *Agent) newAccess(o *Options) *access {
 	a.tokens.Set(o.Issuers, o.IssuerCache)
 	x := &access{
-		policy: o.policy(), configuredRoutes: o.Routes,
+		policy: o.policy(), configuredKeys: o.Keys, configuredRoutes: o.Routes,
 		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(),
 	}
 	x.policy.Tokens, x.policy.Origins, x.policy.ShareResponses = a.tokens, o.Origins, o.ShareResponses
@@ -60,7 +62,7 @@ func (a *Agent) newAccess(o *Options) *access {
 		set, _ := a.gossip.ChangeSet()
 		a.fleetAccess.advance(set, a.log)
 	}
-	x.policy.Keys = o.Keys.With(a.fleetAccess.keys)
+	x.policy.Keys = o.Keys.With(withoutLapsed(a.fleetAccess.keys, o.Keys))
 	a.fleetAccess.complete(x)
 	a.fleetAccess.logOverridden(o.Keys, o.Routes, a.log)
 	return x

@@ -77,6 +77,20 @@ func keyOf(c *gossip.Change) (*keyring.Key, error) {
 	return k, nil
 }
 
+// withoutLapsed returns changed, except that the file's key, or none, replaces settings for a key that has left the file.
+func withoutLapsed(changed map[string]*keyring.Key, file *keyring.Ring) map[string]*keyring.Key {
+	if file == nil {
+		return nil
+	}
+	out := maps.Clone(changed)
+	for id, k := range changed {
+		if listed := file.Named(id); k != nil && k.FromFile && (listed == nil || listed.Hash != k.Hash) {
+			out[id] = listed
+		}
+	}
+	return out
+}
+
 func (f *fleetAccess) applyRoute(c *gossip.Change) error {
 	name := regions.ModelName(c.Name)
 	if c.Remove {
@@ -118,8 +132,8 @@ func (f *fleetAccess) over(configured []modelroute.Route) []modelroute.Route {
 // logOverridden logs the configured keys and routes that have no effect, so that editing them is not ignored silently.
 func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []modelroute.Route, log *slog.Logger) {
 	var names []string
-	for id, k := range f.keys {
-		if keys != nil && keys.Named(id) != nil && (k == nil || k.Digest() != keys.Named(id).Digest()) {
+	for id, k := range withoutLapsed(f.keys, keys) {
+		if keys.Named(id) != nil && (k == nil || k.Digest() != keys.Named(id).Digest()) {
 			names = append(names, "key "+id)
 		}
 	}
@@ -170,7 +184,7 @@ func (a *Agent) applyChanges() {
 		return
 	}
 	x := *a.access.Load()
-	x.policy.Keys = x.policy.Keys.With(a.fleetAccess.advance(set, a.log))
+	x.policy.Keys = x.policy.Keys.With(withoutLapsed(a.fleetAccess.advance(set, a.log), x.configuredKeys))
 	a.fleetAccess.complete(&x)
 	a.setAccess(&x)
 	a.requestPublish()

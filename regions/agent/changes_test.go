@@ -93,5 +93,13 @@ func TestChangesOverrideFiles(t *testing.T) {
 			m.t.Errorf("with the configured route again, the agent reports %+v, and at first %+v", got, first)
 		}
 		expect("the configured route", "team", 200, "v1")
+
+		change(gossip.KeyChange, "team", keyring.Key{Hash: o.Keys.Named("team").Hash, FromFile: true, Models: []regions.ModelName{"other"}})
+		expect("an operator's settings for a key of the file", "team", 403, "")
+		o.Keys = ringOf(m.t, "leaked")
+		if err := s.Reload(o); err != nil {
+			m.t.Fatal(err)
+		}
+		expect("that key after its removal from the file", "team", 401, "")
 	})
 }

@@ -62,6 +62,9 @@ type Key struct {
 	// Unpeppered means that Hash is keyed with no pepper, so that an operator can make the key without that secret. The
 	// key's own secret is too long to be guessed from its hash.
 	Unpeppered bool
+	// FromFile marks an operator's settings for a key of the keys file. They lapse when the file no longer has that ID
+	// and Hash, so that removing or replacing the key there still revokes it.
+	FromFile bool
 	// Models lists the models that the key may use. Empty means all.
 	Models []regions.ModelName
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
