@@ -233,6 +233,10 @@ agent:
     #         burst: 5
     #         limits: {requests_per_minute: 30, concurrent_streams: 2, tokens_per_minute: 20000, tokens_per_day: 500000}
 
+  # Hosted providers for the keys that list them, when the fleet has no room; see docs/providers.md.
+  # providers:
+  #   - {name: acme, url: "https://api.example.com/v1", credential_file: acme.key, models: [{name: llama, as: acme/llama}], tokens_per_day: 20000000}
+
   # Aliases, weighted splits and fallbacks for model names; see docs/access.md.
   # routes:
   #   - {name: gpt-4o, host: gpt, model: llama}

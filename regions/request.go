@@ -66,6 +66,17 @@ type Request struct {
 	Pods []PodID
 	// Tried are pods that already failed this request; they are not chosen again.
 	Tried []PodID
+	// LastResort, if not nil, may take the request when neither a pod nor another region can.
+	LastResort LastResort
+}
+
+// LastResort is a destination outside the fleet. The proxy claims it and then refuses the request, which leaves the
+// sending to its caller. The methods must be quick, and may be called from any goroutine, but not concurrently.
+type LastResort interface {
+	// Ready reports whether Claim would succeed.
+	Ready(now time.Time) bool
+	// Claim reserves room for the request, and reports whether there was any.
+	Claim(now time.Time) bool
 }
 
 // Guest describes a spilled-in request, as asserted by the region that

@@ -151,7 +151,7 @@ func (l requestList) String() string {
 	}
 	return textTable("ID\tENDED\tKEY\tMODEL\tREGION\tSENT TO\tQUEUE\tTTFT\tTOOK\tOUTCOME", l.Requests, func(r usage.Request) []any {
 		return []any{
-			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, cmp.Or(r.SpilledTo, r.Pod),
+			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, cmp.Or(r.Provider, r.SpilledTo, r.Pod),
 			shortDuration(usage.Duration(time.Duration(r.Queue).Truncate(time.Millisecond))), shortDuration(r.TTFT), shortDuration(r.Took), describeOutcome(string(r.Outcome), r.Reason, r.Status),
 		}
 	})

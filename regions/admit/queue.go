@@ -9,6 +9,7 @@ import (
 type queue struct {
 	lanes    lanes
 	length   int    // number of tickets in all lanes
+	resorts  int    // how many of them have a last resort, and so may leave while no slot is free
 	scans    uint64 // number of calls to serve
 	drained  drainRate
 	overflow bool // long enough to spill over, with hysteresis
@@ -22,6 +23,9 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 	l.drained.step(now, l.length > 0)
 	l.lanes.insert(t)
 	l.length++
+	if t.needs.resorts {
+		l.resorts++
+	}
 }
 
 // remove removes a ticket and reports whether it was queued.
@@ -31,6 +35,9 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 	}
 	l.drained.step(now, true)
 	l.length--
+	if t.needs.resorts {
+		l.resorts--
+	}
 	return true
 }
 
@@ -81,7 +88,7 @@ const maxSkipped = 16
 // block those behind it.
 func (l *queue) serve(now time.Time, o *Options) {
 	var kinds [maxSkipped]needs
-	passed, tried := kinds[:0], 0
+	passed, tried, full := kinds[:0], 0, false
 	l.scans++
 	for i := 0; i < len(l.lanes); {
 		lane := l.lanes[i]
@@ -93,12 +100,16 @@ func (l *queue) serve(now time.Time, o *Options) {
 			continue
 		}
 		t := lane.tickets[lane.skipped]
-		if t.needs.tried && tried == maxSkipped || len(passed) == maxSkipped || slices.Contains(passed, t.needs) {
+		if full && !t.needs.resorts || t.needs.tried && tried == maxSkipped || len(passed) == maxSkipped || slices.Contains(passed, t.needs) {
 			lane.skipped++
 			continue
 		}
 		l.updateOverflow(now, o)
-		switch t.try(now, l.view(t.due.Sub(t.enqueued), o)) {
+		line := l.view(t.due.Sub(t.enqueued), o)
+		if t.needs.resorts && now.Sub(t.enqueued) > o.OverflowAbove {
+			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
+		}
+		switch t.try(now, line) {
 		case Done:
 			l.remove(now, t)
 			if len(lane.tickets) > 0 {
@@ -106,16 +117,19 @@ func (l *queue) serve(now time.Time, o *Options) {
 			}
 			l.drained.serve()
 			t.finish(now, nil)
-		case Pass:
+		case Wait:
+			if full = true; l.resorts == 0 {
+				l.passing = false
+				return
+			}
+			fallthrough
+		default:
 			if lane.skipped++; t.needs.tried {
 				tried++
 			} else {
 				passed = append(passed, t.needs)
 			}
-		default:
-			l.passing = false
-			return
 		}
 	}
-	l.passing = l.length > 0
+	l.passing = l.length > 0 && !full
 }

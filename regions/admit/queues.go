@@ -95,7 +95,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		l.updateOverflow(now, &ls.opts)
 		n, line, passing = l.lanes.position(req.Class, req.Key, since), l.view(due.Sub(now), &ls.opts), l.passing
 	}
-	if n == 0 || passing {
+	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
 		line.Ahead = n
 		verdict := try(now, line)
 		if verdict == Done {

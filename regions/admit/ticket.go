@@ -39,14 +39,16 @@ type needs struct {
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
 	same  regions.Fingerprint
 	tried bool // the request excludes some pods, such as those that it has already tried
-	// residency and boundKey restrict spillover. boundKey is the ID of a key that is bound to regions.
+	// residency and boundKey restrict spillover. boundKey is the ID of a key that is bound to regions, or has
+	// a last resort.
 	residency regions.Residency
 	boundKey  string
+	resorts   bool // the request has a last resort
 }
 
 func needsOf(req *regions.Request) needs {
 	n := needs{frontend: req.Frontend, same: req.Same, tried: len(req.Tried) > 0 || req.Pods != nil || req.Version != 0, residency: req.Residency}
-	if len(req.Only) > 0 {
+	if n.resorts = req.LastResort != nil; n.resorts || len(req.Only) > 0 {
 		n.boundKey = req.Key
 	}
 	return n

@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -62,6 +63,7 @@ type Agent struct {
 	// those in the latest status. They can differ briefly after a reload; see currentEndpoints.
 	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
 
+	providers  *provider.Set
 	boundHosts boundHosts
 	restricted atomic.Bool // a key that is bound to regions has been used here
 

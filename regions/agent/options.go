@@ -85,6 +85,8 @@ type Options struct {
 	Origins []string
 	// Routes are the aliases, splits and fallbacks of model names.
 	Routes []modelroute.Route
+	// Providers are the hosted providers that keys may list.
+	Providers []Provider
 	// Balance is the default balancing algorithm, one of [balance.Names].
 	Balance string
 	// Probe configures the health checks of pods.
@@ -221,7 +223,7 @@ func (o *Options) complete() error {
 	if o.Probe.Interval < 0 || o.Probe.Timeout < 0 {
 		errs = append(errs, errors.New("the interval and timeout of health checks must not be negative"))
 	}
-	errs = append(errs, o.Admin.Check(), o.checkAccess())
+	errs = append(errs, o.Admin.Check(), o.checkAccess(), o.checkProviders())
 	for _, path := range o.ExtraPaths {
 		errs = append(errs, gateway.CheckExtraPath(path))
 	}

@@ -24,13 +24,13 @@ func (o *Options) connections() guard.Limits {
 }
 
 // Reload applies new options without interrupting requests, which finish under
-// the settings they started with. It can change endpoints, models, upstream settings,
+// the settings they started with. It can change endpoints, models, upstream settings, providers,
 // extra paths, trusted proxies, API keys, issuers, origins, routes, limits (except Limits.Dial and Head),
 // certificates, gossip keys, the admin token, Linger and Grace. If o is invalid
 // or differs in any other setting, Reload returns an error and changes nothing.
 //
 // Options that hold functions or stateful values are neither compared nor replaced: Sources (unless
-// SourcesKey has changed), SpillTLS, ListenStream, Dial, Now, Logger, Registry, Version, and the
+// SourcesKey has changed), SpillTLS, ListenStream, Dial, Now, Logger, Registry, Version, DefaultKey, and the
 // fields that [gossip.Options.Fixed] ignores. Reload must not be called concurrently.
 func (a *Agent) Reload(o Options) error {
 	if err := errors.Join(o.complete(), a.checkReloadable(&o)); err != nil {
@@ -46,6 +46,7 @@ func (a *Agent) Reload(o Options) error {
 	}
 	a.inventory.SetAccess(inventory.Access(o.Upstream))
 	a.reloadModels(&o)
+	a.providers.Update(o.Providers)
 	a.reloadAccess(&o)
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)

@@ -19,6 +19,9 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 			out[cmp.Or(adapters[name].Base, name)] += n
 		}
 	}
+	for name, n := range a.providers.Running() {
+		out[cmp.Or(adapters[name].Base, name)] += regions.Slots(n)
+	}
 	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{
 		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
 		PodSize: a.pool.PodSize,

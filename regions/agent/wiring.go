@@ -179,6 +179,8 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Generates = a.generates
 	gw.Region = o.Region
 	gw.Ledger = a.counts.Ledger
+	a.providers = a.newProviders(parts)
+	gw.Providers = a.providers
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.fleetAccess = newFleetAccess()
 	a.access.Store(a.newAccess(o))

@@ -16,11 +16,12 @@ import (
 )
 
 // forward passes a request to the Forwarder. If the model cannot take the request and the request's
-// route has a fallback, it then passes the request on for that model.
+// route has a fallback, it then passes the request on for that model. Hosted providers come last.
 func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
 	route, fallback := v.routing.route, mayFallBack(v, req)
+	v.resort = g.providersFor(v, &req, fallback)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
-	if route == nil && v.routing.stored.engine == "" && !g.omitsAdapter(v, r) || v.route.frontend == regions.HTTP && !fallback {
+	if route == nil && v.resort == nil && v.routing.stored.engine == "" && !g.omitsAdapter(v, r) || v.route.frontend == regions.HTTP && !fallback {
 		g.opts.Forward.Forward(d.sealResponseIDs(v, v), r, req)
 		return
 	}
@@ -54,6 +55,10 @@ func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req
 		}
 		g.serveBy(v, modelroute.Target{Model: route.Fallback})
 		req = g.request(v, r)
+	}
+	if v.resort != nil {
+		g.forwardOrResort(d, v, r, req, original, discard)
+		return
 	}
 	g.forwardRewritten(d, v, v, r, req, original, discard)
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/internal/recent"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -115,6 +116,8 @@ type Options struct {
 	// LedgerWait is how long after the gateway is created requests of keys with a daily limit wait for
 	// [quota.Ledger.Synced]. Until then, the ledger lacks what they used before this process started.
 	LedgerWait time.Duration
+	// Providers are the hosted providers that keys may list. It may be nil.
+	Providers *provider.Set
 	// Version is reported in server metadata.
 	Version string
 	// Now is the clock for logs and metrics. The default is time.Now.

@@ -89,6 +89,7 @@ func (g *Gateway) endGrant(v *requestState) {
 	if v.grant != nil {
 		v.grant.End(g.opts.Now())
 	}
+	v.resort.End()
 }
 
 func describeLimit(l quota.Limits, which quota.Reason) string {

@@ -42,7 +42,9 @@ func (g *Gateway) describe(v *requestState, rec *usage.Record) {
 	rec.Key, rec.Client, rec.Route = keyLabel(v.key), v.client.String(), cmp.Or(v.route.name, routeNone)
 	rec.Model, rec.RequestedModel = clip(string(v.route.model)), clip(string(cmp.Or(v.asked, v.route.model)))
 	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(v.spilled.From), v.status
-	rec.Geography = g.servingGeography(rec)
+	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider
+		rec.Provider, rec.Geography = "", g.servingGeography(rec)
+	}
 	if rec.SpilledFrom != "" {
 		rec.Tokens = usage.Tokens{} // the region that accepted the client counts them
 	}
@@ -74,13 +76,16 @@ func (g *Gateway) counted(v *requestState, t usage.Tokens, unbilled int64) {
 	if v.grant != nil && !v.stream.enforces() {
 		v.grant.Use(g.opts.Now(), t.Total()+unbilled)
 	}
+	if claim := v.resort.Claimed(); claim != nil {
+		claim.Use(g.opts.Now(), t.Total()+unbilled)
+	}
 	g.metrics.countTokens(v.key.Label(), g.modelLabel(v), t)
 }
 
 // modelLabel returns the request's model as a metric label. A model that no region is known to have
 // may be made up by the client, and gets the label otherModel.
 func (g *Gateway) modelLabel(v *requestState) string {
-	if v.route.model != "" && v.rec.SpilledTo == "" && !g.hasModel(v.route.model) {
+	if v.route.model != "" && v.rec.SpilledTo == "" && v.rec.Provider == "" && !g.hasModel(v.route.model) {
 		return otherModel
 	}
 	return string(v.route.model)
@@ -145,13 +150,14 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 	)
 	for _, a := range [...]struct{ key, value string }{
 		{"grpc_status", rec.GRPCStatus}, {"reason", rec.Reason}, {"requested_model", clip(string(v.asked))}, {"pod", rec.Pod},
-		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"geography", rec.Geography}, {"trace_id", rec.TraceID},
+		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"provider", rec.Provider},
+		{"geography", rec.Geography}, {"trace_id", rec.TraceID},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))
 		}
 	}
-	if rec.Pod != "" || rec.SpilledTo != "" || rec.Queue > 0 {
+	if rec.Pod != "" || rec.SpilledTo != "" || rec.Provider != "" || rec.Queue > 0 {
 		attrs = append(attrs, slog.Duration("queue", time.Duration(rec.Queue)), slog.Duration("ttft", time.Duration(rec.TTFT)),
 			slog.Int("retries", rec.Retries), slog.Int("resumes", rec.Resumes))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -49,6 +50,7 @@ type requestState struct {
 	reported usage.Tokens        // tokens of a gRPC stream that interim records have covered
 	endSpan  func(*usage.Record) // nil without tracing
 	grant    *quota.Grant        // nil unless the request counts toward fleet-wide limits
+	resort   *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream
 	background *backgroundWriter // nil unless the response runs in the background

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
@@ -73,14 +74,7 @@ func (g *Gateway) spillResidency(v *requestState) regions.Residency {
 	return v.residency.And(regions.Residency(strings.Join(g.opts.Geographies(g.opts.Region), ";")))
 }
 
-// servingGeography returns the labels of the last region in which a request was tried, or "" if it was tried nowhere.
+// servingGeography returns the labels of the last region in which a request was tried.
 func (g *Gateway) servingGeography(rec *usage.Record) string {
-	switch {
-	case rec.SpilledTo != "":
-		return strings.Join(g.opts.Geographies(regions.ID(rec.SpilledTo)), ",")
-	case rec.Pod != "":
-		return strings.Join(g.opts.Geographies(g.opts.Region), ",")
-	default:
-		return ""
-	}
+	return strings.Join(g.opts.Geographies(cmp.Or(regions.ID(rec.SpilledTo), g.opts.Region)), ",")
 }

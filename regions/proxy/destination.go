@@ -16,6 +16,9 @@ func (x *exchange) choose() (place.Place, error) {
 	if x.fleet != nil {
 		return x.chooseRegion(true)
 	}
+	if x.req.LastResort != nil && x.beat.sentHead() {
+		x.req.LastResort = nil // only the fleet may continue what it has begun
+	}
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
 	if x.req.Aside {

@@ -125,7 +125,7 @@ func (x *exchange) fail(err error) {
 			x.end = regions.EndOverdue
 		}
 	}
-	if f.status == http.StatusBadGateway || f.status == http.StatusGatewayTimeout {
+	if (f.status == http.StatusBadGateway || f.status == http.StatusGatewayTimeout) && x.provider() == nil { // a provider logs its own
 		x.proxy.log.Warn("request failed", "model", x.req.Model, "path", x.in.URL.Path, "status", f.status, "err", err)
 	}
 	if x.beat.stop() {

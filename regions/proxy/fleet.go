@@ -12,7 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay].
+// Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay]. One that is also an
+// [http.RoundTripper] is a hosted provider: it sends requests itself, and is asked for token counts as OpenAI is.
 type Fleet interface {
 	// Route returns how the request's model recovers from a loss.
 	Route() Route
@@ -29,6 +30,12 @@ type Fleet interface {
 // credential and headers, and retries and resumes it in other regions. It does not use the proxy's pods or queue.
 func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
 	p.serve(w, r, req, fleet)
+}
+
+// provider returns the transport of the hosted provider that serves the request, or nil.
+func (x *exchange) provider() http.RoundTripper {
+	transport, _ := x.fleet.(http.RoundTripper)
+	return transport
 }
 
 // noRegionError reports that a Fleet has no region for a request.

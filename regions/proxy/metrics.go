@@ -124,6 +124,9 @@ func (s *modelSeries) observeTTFT(ttft time.Duration, isToken bool) {
 
 // countEnd counts a finished request. Only known models get their own label.
 func (x *exchange) countEnd() {
+	if x.search.Resorted() {
+		return // the exchange with the provider counts
+	}
 	m := x.proxy.metrics
 	if !x.known && !x.proxy.opts.Pool.Lists(x.req.Model) {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()

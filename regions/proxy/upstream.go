@@ -89,8 +89,12 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 	if _, ok := req.Header["User-Agent"]; !ok {
 		req.Header["User-Agent"] = nil // or net/http would send its own
 	}
+	transport := a.x.provider()
+	if transport == nil {
+		transport = links.To(to)
+	}
 	// net/http redials by itself when it is sure that nothing was sent.
-	res, err := links.To(to).RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
+	res, err := transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
 		GetConn:              func(string) { a.connected, a.conn = false, nil },
 		GotConn:              func(info httptrace.GotConnInfo) { t.GotConn(info.Conn, info.Reused) },
 		WroteRequest:         func(info httptrace.WroteRequestInfo) { t.WroteRequest(info.Err) },

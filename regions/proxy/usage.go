@@ -52,7 +52,10 @@ func (a *attempt) askUsage() {
 		return
 	}
 	r := answer.UsageRequest{Shape: x.account.Shape}
-	switch rejected, _ := x.proxy.rejecters.Get(a.podModel()); {
+	switch rejected, _ := x.proxy.rejecters.Get(a.usageSource()); {
+	case x.provider() != nil: // its daily cap needs the counts, whatever the setting
+		r.Option = a.begun.Sub(rejected) > rejectionMemory
+		r.AddsNull = r.Option
 	case !x.proxy.opts.AskUsage:
 	case a.dest.Pod == nil:
 		r.Peer, r.Shape.Running = true, meter.RunningPeer
@@ -60,6 +63,11 @@ func (a *attempt) askUsage() {
 		askEngine(&r, x.proxy.opts.Engine(a.dest.PodID()))
 	}
 	a.asksUsage = x.stream.openai.AskUsage(r)
+}
+
+// usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
+func (a *attempt) usageSource() regions.Seat {
+	return regions.Seat{Pod: a.x.holder(a.dest), Model: a.x.req.Model}
 }
 
 // askEngine fills in how the named engine is asked for token counts.
@@ -80,7 +88,7 @@ func askEngine(r *answer.UsageRequest, name string) {
 
 // mayRejectUsage reports whether res may be the pod's rejection of the option that askUsage added.
 func (a *attempt) mayRejectUsage(res *http.Response) bool {
-	return a.asksUsage && a.dest.Pod != nil &&
+	return a.asksUsage && (a.dest.Pod != nil || a.x.provider() != nil) &&
 		(res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity)
 }
 
@@ -94,7 +102,7 @@ func (a *attempt) resendWithoutUsage(to link.Target, req *http.Request) (*http.R
 	to.Fresh = true // servers may close a connection after an error
 	res, err := a.roundTrip(to, &again)
 	if err == nil && res.StatusCode == http.StatusOK {
-		a.x.proxy.rejecters.Add(a.podModel(), a.begun)
+		a.x.proxy.rejecters.Add(a.usageSource(), a.begun)
 		a.x.proxy.log.Info("the pod rejects stream_options, so the token counts of its streams may be estimates", "model", a.x.req.Model, "at", a.dest.String())
 	}
 	return res, err
@@ -189,6 +197,9 @@ func (a *attempt) addToAccount(outcome *regions.Outcome) {
 	}
 	if a.dest.Region != nil {
 		try.To, try.Spilled = string(a.dest.Region.Region()), true
+	}
+	if a.x.provider() != nil {
+		try.To = "provider:" + try.To
 	}
 	account.AddAttempt(try)
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0

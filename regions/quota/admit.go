@@ -101,6 +101,15 @@ func (l *Ledger) Used(now time.Time, id string) Limits {
 	return Limits{RequestsPerMinute: u.requests, ConcurrentStreams: u.open, TokensPerMinute: u.tokens, TokensPerDay: u.today}
 }
 
+// Allows reports whether [Ledger.AdmitSized] would admit a request. It counts nothing.
+func (l *Ledger) Allows(now time.Time, id string, limits Limits, size Size) bool {
+	key := hash(id)
+	l.lock(now)
+	defer l.mu.Unlock()
+	a := l.accounts[shardOf(key)].byKey[key]
+	return a == nil || l.check(now, a, limits, l.sum(a), a.estimate.maximum(size)).Exceeded == ""
+}
+
 func allowance(limit, used int64, reset time.Duration) Allowance {
 	return Allowance{Limit: limit, Remaining: max(0, limit-used), Reset: reset}
 }

@@ -45,7 +45,7 @@ type Model struct {
 	// Refused counts requests recently rejected because they could not be
 	// queued.
 	Refused uint32
-	// SpilledOut is the load that this agent has in flight in other regions.
+	// SpilledOut is the load that this agent has in flight in other regions and at hosted providers.
 	SpilledOut regions.MilliSlots
 	// Diverted is this agent's share of the load that directors send to other
 	// regions because this one has too few pods.

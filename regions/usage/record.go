@@ -62,7 +62,9 @@ type Record struct {
 	SpilledTo   string `json:"spilled_to,omitempty"`
 	SpilledFrom string `json:"spilled_from,omitempty"`
 	Pod         string `json:"pod,omitempty"` // the last pod that was tried
-	// Geography lists the labels of the last region in which the request was tried, separated by commas.
+	// Provider is the hosted provider that was tried last, if no pod or region was tried after it.
+	Provider string `json:"provider,omitempty"`
+	// Geography lists the labels of the last region or provider in which the request was tried, separated by commas.
 	Geography string `json:"geography,omitempty"`
 
 	Status     int     `json:"status"`

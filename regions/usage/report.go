@@ -44,7 +44,7 @@ func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 // Row returns what r adds to the totals. It returns false for a request that no pod was given, and
 // for one that another region counts.
 func (r *Record) Row() (Row, bool) {
-	sent := r.Pod != "" || r.SpilledTo != "" || r.Outcome == Open
+	sent := r.Pod != "" || r.SpilledTo != "" || r.Provider != "" || r.Outcome == Open
 	if !sent || r.Outcome == Refused || r.SpilledFrom != "" {
 		return Row{}, false
 	}

@@ -99,6 +99,14 @@ func (a *Agent) lists(name string) bool {
 	return slices.ContainsFunc(a.Models, func(m Model) bool { return m.Name == name })
 }
 
+// isAlias reports whether name is that of a route which leads only to other models.
+func (a *Agent) isAlias(name string) bool {
+	return slices.ContainsFunc(a.Routes, func(r Route) bool {
+		options := r.options()
+		return r.Name == name && !options.Leads(options.Name)
+	})
+}
+
 // route checks the settings of one route and reports whether they are consistent.
 func (c *checker) route(at string, r *Route, a *Agent) bool {
 	c.oneOf(at+".split_by", cmp.Or(r.SplitBy, "conversation"), "conversation", "request", "key")
@@ -132,12 +140,8 @@ func (c *checker) target(path, model string, a *Agent) {
 	if model == "" || a.lists(model) {
 		return
 	}
-	isAlias := slices.ContainsFunc(a.Routes, func(r Route) bool {
-		options := r.options()
-		return r.Name == model && !options.Leads(options.Name)
-	})
 	switch {
-	case isAlias:
+	case a.isAlias(model):
 		c.fail(path, fmt.Sprintf("%q is an alias, and a route cannot lead to another route", model), "name the engine's model")
 	case len(a.Models) > 0:
 		c.warn(path, fmt.Sprintf("%q is not in agent.models, so only other regions can serve it", model), "correct the name, or add the model there")

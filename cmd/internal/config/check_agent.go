@@ -41,6 +41,7 @@ func (c *checker) agent(a *Agent) {
 	c.auth(&a.Auth)
 	c.issuers(&a.Auth)
 	c.upstream(&a.Upstream)
+	c.providers(a)
 	c.requestRecords(a)
 	for i, path := range a.ExtraPaths {
 		if err := gateway.CheckExtraPath(path); err != nil {

@@ -63,6 +63,7 @@ func (c *checker) contents() {
 		c.keyPair("agent.tls", a.TLS)
 		c.keys(a.Auth)
 		c.upstreamFiles(a.Upstream)
+		c.providerFiles(a.Providers)
 		c.podFiles(a)
 	}
 }
@@ -310,6 +311,7 @@ func (c *checker) keys(a Auth) {
 	case len(keys) == 0 && len(a.Issuers) == 0:
 		c.warn(path, fmt.Sprintf("%s has no keys, so the gateway rejects all clients", a.KeysFile), "add one with rhumb keygen key ID --keys "+a.KeysFile)
 	}
+	c.providersOfKeys(path, keys)
 	if pepper == nil {
 		return
 	}

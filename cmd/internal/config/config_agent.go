@@ -19,6 +19,8 @@ type Agent struct {
 	Models []Model `mapstructure:"models" reload:"live"`
 	// Aliases, weighted splits and fallbacks for model names; see docs/access.md.
 	Routes []Route `mapstructure:"routes" reload:"live"`
+	// Hosted providers that serve the keys that list them when the fleet has no room; see docs/providers.md.
+	Providers []Provider `mapstructure:"providers" reload:"live" file:"input"`
 	// Required. Sources of pods.
 	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
 	// Required. The gateway's listen addresses.

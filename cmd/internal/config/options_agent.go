@@ -64,6 +64,9 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	if o.Upstream, err = a.Upstream.options(); err != nil {
 		return o, err
 	}
+	if o.Providers, err = a.providerOptions(); err != nil {
+		return o, err
+	}
 	if o.Admin, err = c.adminOptions(); err != nil {
 		return o, err
 	}

@@ -21,14 +21,7 @@ var (
 
 func (c *checker) upstream(u *Upstream) {
 	const at = "agent.upstream"
-	c.file(at+".credential_file", &u.CredentialFile, optional)
-	switch {
-	case u.Header == "":
-	case !headerName.MatchString(u.Header) || slices.Contains(protocolHeaders, strings.ToLower(u.Header)):
-		c.fail(at+".header", "is not the name of a header that can carry a key", "write only the name, like X-Api-Key")
-	case u.CredentialFile == "":
-		c.fail(at+".header", "has no effect without credential_file", "name the file that holds the header's value")
-	}
+	c.credential(at, &u.CredentialFile, u.Header)
 	t := &u.TLS
 	if !t.Enabled && (t.CAFile+t.ServerName+t.CertFile+t.KeyFile != "" || len(t.Ports) > 0) {
 		c.fail(at+".tls", "has no effect without enabled: true", "add it, or remove the other settings")
@@ -42,6 +35,18 @@ func (c *checker) upstream(u *Upstream) {
 	t.CertFile, t.KeyFile = pair.CertFile, pair.KeyFile
 	for i, port := range t.Ports {
 		c.oneOf(index(at+".tls.ports", i), port, "http", "grpc", "openai", "metrics")
+	}
+}
+
+// credential checks the settings credential_file and header of a section.
+func (c *checker) credential(at string, file *string, header string) {
+	c.file(at+".credential_file", file, optional)
+	switch {
+	case header == "":
+	case !headerName.MatchString(header) || slices.Contains(protocolHeaders, strings.ToLower(header)):
+		c.fail(at+".header", "is not the name of a header that can carry a key", "write only the name, like X-Api-Key")
+	case *file == "":
+		c.fail(at+".header", "has no effect without credential_file", "name the file that holds the header's value")
 	}
 }
 

@@ -85,7 +85,7 @@ func describeResult(span trace.Span, path string, rec *usage.Record) {
 		"gen_ai.operation.name", operation, "gen_ai.provider.name", provider(route, rec),
 		"gen_ai.request.model", rec.RequestedModel, "gen_ai.response.model", rec.Model,
 		"rhumb.request_id", rec.ID, "rhumb.key", rec.Key, "rhumb.outcome", string(rec.Outcome), "rhumb.pod", rec.Pod,
-		"rhumb.spilled_to", rec.SpilledTo, "rhumb.spilled_from", rec.SpilledFrom,
+		"rhumb.spilled_to", rec.SpilledTo, "rhumb.spilled_from", rec.SpilledFrom, "rhumb.provider", rec.Provider,
 	)
 	if rec.GRPCStatus != "" {
 		describeCall(span, path, rec)

@@ -22,6 +22,7 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	b = appendOptional(b, `,"spilled_to":`, r.SpilledTo)
 	b = appendOptional(b, `,"spilled_from":`, r.SpilledFrom)
 	b = appendOptional(b, `,"pod":`, r.Pod)
+	b = appendOptional(b, `,"provider":`, r.Provider)
 	b = appendOptional(b, `,"geography":`, r.Geography)
 	b = appendInt(b, `,"status":`, r.Status)
 	b = appendOptional(b, `,"grpc_status":`, r.GRPCStatus)

@@ -55,6 +55,9 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	if (waits || s.spills < spillTries) && s.spillTo(now, true, back) {
 		return admit.Done, true
 	}
+	if waits && s.resort(now) {
+		return admit.Done, true
+	}
 	return admit.Pass, waits && s.CanSpill(now)
 }
 

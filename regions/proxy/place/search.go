@@ -58,6 +58,7 @@ type Search struct {
 
 	deadline time.Time // for all waiting; see Queued
 	failover
+	resortState
 
 	// State of the current attempt.
 	begun   time.Time
@@ -103,6 +104,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		// Reject a request that spilled over from another region instead of queueing it. That
 		// region has its own queue, and can also try other peers.
 		return s.refuse(refusal)
+	case (refusal != pool.Full || line.Overflow) && s.resort(now):
+		return admit.Done
 	case s.spillable(now, refusal, line) && s.spill(now, refusal != pool.Full):
 		return admit.Done
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):

@@ -37,7 +37,7 @@ func files(c *config.Config) []file {
 }
 
 // collect appends the files that the settings in struct v name. Nested fields inherit the tag
-// reload:"live".
+// reload:"live". The items of a list are searched only if it has the tag file:"input".
 func collect(v reflect.Value, prefix string, live bool, out *[]file) {
 	for i := range v.NumField() {
 		t, f := v.Type().Field(i), v.Field(i)
@@ -55,6 +55,10 @@ func collect(v reflect.Value, prefix string, live bool, out *[]file) {
 		isFile := strings.HasSuffix(key, "_file") || key == "file" || strings.HasSuffix(key, "_dir")
 		switch {
 		case t.Tag.Get("file") == "output":
+		case t.Tag.Get("file") == "input":
+			for j := range f.Len() {
+				collect(f.Index(j), fmt.Sprintf("%s[%d]", path, j), isLive, out)
+			}
 		case strict.IsMapping(f.Type()):
 			collect(f, path, isLive, out)
 		case isFile && f.Kind() == reflect.String && f.String() != "":

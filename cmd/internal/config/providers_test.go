@@ -1,0 +1,31 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestProviderSettings(t *testing.T) {
+	const keys, valid = "auth: {mode: keys, pepper_file: p, keys_file: k}", "name: a, url: https://a.test/v1, models: [{name: llama}]"
+	for _, c := range []struct{ other, provider, problem string }{
+		{keys, valid + ", credential_file: c, header: Api-Key, geographies: [eu], concurrency: 5, tokens_per_day: 100", ""},
+		{"", valid, "no effect with agent.auth.mode none"},
+		{keys, valid + "}, {" + valid, "providers[1].name: \"a\" is already the name"},
+		{keys, valid + ", header: Api-Key", "providers[0].header"},
+		{keys, valid + ", geographies: [E U]", "providers[0].geographies"},
+		{keys, valid + ", concurrency: -1", "providers[0].concurrency"},
+		{keys, valid + ", tokens_per_day: -1", "providers[0].tokens_per_day"},
+		{keys, "name: a, url: https://a.test/v1", "providers[0].models: is missing"},
+		{keys, "url: https://a.test/v1, models: [{name: llama}]", "providers[0].name"},
+		{keys, "name: a, url: a.test/v1, models: [{name: llama}]", "providers[0].url"},
+		{keys, `name: a, url: "https://u:hunter2@a.test", models: [{name: llama}]`, "providers[0].url"},
+		{keys + "\n  routes: [{name: chat, model: llama}]", "name: a, url: https://a.test, models: [{name: chat}]", "is an alias"},
+	} {
+		settings := "  " + c.other + "\n  providers: [{" + c.provider + "}]\n  models: ["
+		text := strings.Replace(regional, "  models: [", settings, 1) + `    - {type: dns, name: a., openai_port: 8000}`
+		_, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
+		if (err == nil) != (c.problem == "") || err != nil && (!strings.Contains(err.Error(), c.problem) || strings.Contains(err.Error(), "hunter2")) {
+			t.Errorf("%s: got %v, want %q", c.provider, err, c.problem)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// relayer is a Forwarder that can send requests to providers, as the proxy does.
+type relayer interface {
+	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
+}
+
+// providersFor returns the hosted providers that may serve a request, or nil. A request that another region has spilled
+// over is that region's to place, and one that continues a stream needs the weights that began it.
+func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback bool) *provider.Resort {
+	if v.key == nil || len(v.key.Providers) == 0 || g.opts.Providers == nil {
+		return nil
+	}
+	_, relays := g.opts.Forward.(relayer)
+	hosted := v.route.name == routeChat || v.route.name == routeCompletions || v.route.name == routeEmbeddings
+	if !relays || !hosted || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.adapters) > 0 {
+		return nil
+	}
+	need := provider.Need{Providers: v.key.Providers, Models: []regions.ModelName{req.Model}, Residency: req.Residency, Size: g.sizeOf(v)}
+	if fallback {
+		need.Models = append(need.Models, v.routing.route.Fallback)
+	}
+	return g.opts.Providers.For(need)
+}
+
+// forwardOrResort forwards a request to the fleet, and to a provider if the fleet has no room. If the provider fails it,
+// the request returns to the fleet's queue, so that having a provider never costs a request.
+func (g *Gateway) forwardOrResort(d *accessPolicy, v *requestState, r *http.Request, req regions.Request, original *client.Body, discard func()) {
+	mayReplay := !g.recoveryOf(d, v, req.Model).NoReplay
+	for !v.resort.Exhausted() {
+		began, mayHaveRun := g.opts.Now(), false
+		w := &missFilter{ResponseWriter: v, header: http.Header{}, passed: discard, isMiss: func(status int, _ string) bool {
+			mayHaveRun = status == http.StatusBadGateway
+			return v.resort.Claimed() != nil || (lacksRoom(status) || mayHaveRun && mayReplay) && v.resort.Claim(g.opts.Now())
+		}}
+		req.LastResort = v.resort
+		if g.forwardRewritten(d, v, w, r, req, original, func() {}); !w.missed || g.forwardToProvider(v, r, req, original, discard) {
+			return
+		}
+		if mayHaveRun { // the request has used up its retries on pods, and may be what kills them
+			writeError(v, r, &refusal{status: http.StatusBadGateway, reason: "pod-lost", text: "the connection to the pod was lost, and the provider failed too; the request may have run"})
+			return
+		}
+		if req.MaxWait > 0 {
+			req.MaxWait = max(1, req.MaxWait-g.opts.Now().Sub(began))
+		}
+	}
+	req.LastResort = nil
+	g.forwardRewritten(d, v, v, r, req, original, discard)
+}
+
+// lacksRoom reports whether a status from a queue, a pod or another region says that the request did not get a slot.
+func lacksRoom(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == engine.StatusOverloaded
+}
+
+// forwardToProvider sends a request to the provider that it has claimed, and reports whether the client has got a response.
+// If so, the claim lasts until the request's tokens have been counted.
+func (g *Gateway) forwardToProvider(v *requestState, r *http.Request, req regions.Request, original *client.Body, discard func()) bool {
+	claim := v.resort.Claimed()
+	ours, theirs := claim.Model()
+	r = r.WithContext(r.Context())
+	body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error { return renameModel(to, original, theirs) })
+	if err != nil {
+		v.resort.End()
+		return false
+	}
+	defer body.Release()
+	w := &missFilter{ResponseWriter: v, header: http.Header{}, isMiss: providerFailed, passed: func() {
+		discard()
+		if v.route.model = ours; v.routing.route != nil {
+			v.Header().Set(modelHeader, string(ours))
+		}
+	}}
+	defer func() { // also if the response is aborted
+		v.rec.Pod, v.rec.SpilledTo = "", ""
+		v.rec.Provider, v.rec.Geography = claim.Name, strings.Join(claim.Geographies, ",")
+	}()
+	g.opts.Forward.(relayer).Relay(w, r, regions.Request{
+		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
+	}, claim)
+	if w.missed {
+		v.rec.Tokens = usage.Tokens{}
+		v.resort.End()
+	}
+	return !w.missed
+}
+
+// providerFailed reports whether a response is an error that the fleet might do better on.
+func providerFailed(status int, reason string) bool {
+	return status >= http.StatusMultipleChoices && reason != "client-gone" && reason != "deadline" && reason != "total-timeout"
+}
+
+// renameModel copies a JSON request with another model, which it adds if the request names none.
+func renameModel(to io.Writer, from *client.Body, model string) (err error) {
+	var named peek.Object
+	_, _ = from.WriteTo(&named) // Gateway.read has checked it
+	var object io.WriterTo = from
+	if named.Model == "" {
+		if object, err = rewrite.WithMember(from.Content(), "model", model); err != nil {
+			return err
+		}
+	}
+	_, err = object.WriteTo(&rewrite.JSON{To: to, Edits: []rewrite.Edit{{Key: "model", Replace: func(string) string { return model }}}})
+	return err
+}

@@ -1,0 +1,51 @@
+package place
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// resort ends the search if the request's [regions.LastResort] has room. Before it claims that, it returns each spillover
+// target once, whatever its budget: a budget is a share of the slots that were free a moment ago.
+func (s *Search) resort(now time.Time) (done bool) {
+	last := s.Request.LastResort
+	if last == nil {
+		return false
+	}
+	if !last.Ready(now) {
+		if now.Sub(s.lastSpill) >= spillRetryInterval {
+			s.asked = nil // those regions may have room by the time that the wait is over
+		}
+		return false
+	}
+	if s.Places.Spill != nil && s.askNextRegion(now) {
+		return true
+	}
+	if s.resorted = last.Claim(now); s.resorted {
+		s.refusal = pool.NoPod
+	}
+	return s.resorted
+}
+
+func (s *Search) askNextRegion(now time.Time) bool {
+	req := *s.Request
+	req.Not = slices.Concat(req.Not, s.asked)
+	lease, ok := s.Places.Spill.Spill(now, req, true)
+	if ok {
+		s.known, s.found, s.lastSpill = true, Place{Region: lease}, now
+		s.asked = append(s.asked, lease.Region())
+	}
+	return ok
+}
+
+// Resorted reports whether the search has ended by claiming the request's [regions.LastResort].
+func (s *Search) Resorted() bool { return s.resorted }
+
+// resortState is what a search remembers for [Search.resort].
+type resortState struct {
+	asked    []regions.ID
+	resorted bool
+}
