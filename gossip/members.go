@@ -51,11 +51,13 @@ type member struct {
 	Member
 	node           memberlist.Node // a copy, because memberlist mutates its own
 	meta           *wire.Meta
-	leftAt         time.Time  // time of its leave record, or zero
-	verified       bool       // its metadata signature has been verified
-	next           *wire.Meta // newer metadata awaiting its certificate
-	lastContact    time.Time  // last record received directly from it
-	conflictLogged time.Time  // last time a name conflict was logged
+	leftAt         time.Time   // time of its leave record, or zero
+	linkKey        fleet.KeyID // of the certificate with which it opened its link
+	revoked        bool        // its certificate was revoked
+	verified       bool        // its metadata signature has been verified
+	next           *wire.Meta  // newer metadata awaiting its certificate
+	lastContact    time.Time   // last record received directly from it
+	conflictLogged time.Time   // last time a name conflict was logged
 }
 
 // verifyTimeout is how long a new member has to supply its certificate before it is evicted. The
@@ -138,6 +140,9 @@ func (m *members) verifyAll(now time.Time) (ask map[fleet.KeyID]*memberlist.Node
 	defer m.mu.Unlock()
 	ask = map[fleet.KeyID]*memberlist.Node{}
 	for _, e := range m.byName {
+		if e.State == MemberDead && e.revoked { // it is not missed, and cannot be rejoined
+			e.State = MemberLeft
+		}
 		if e.State == MemberLeft || e.Linked {
 			continue
 		}
@@ -163,6 +168,15 @@ func (m *members) verifyAll(now time.Time) (ask map[fleet.KeyID]*memberlist.Node
 		}
 	}
 	return ask
+}
+
+// markRevoked notes which members hold the certificates with the given keys.
+func (m *members) markRevoked(keys []fleet.KeyID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, e := range m.byName {
+		e.revoked = e.revoked || slices.Contains(keys, keyOf(e.meta)) || slices.Contains(keys, e.linkKey)
+	}
 }
 
 // isBarred reports whether an address belongs to an evicted member.
@@ -223,7 +237,7 @@ func (m *members) setLocked(node *memberlist.Node, e *member) {
 	e.Name, e.node, e.Addr, e.next = node.Name, *node, addrOf(node), nil
 	e.node.Addr, e.node.Meta = slices.Clone(node.Addr), nil
 	e.Role, e.Region = "unknown", ""
-	e.meta, e.verified = &wire.Meta{}, false
+	e.meta, e.verified, e.revoked = &wire.Meta{}, false, false
 	if meta, err := wire.DecodeMeta(node.Meta); err == nil {
 		e.meta = meta
 		e.verified, _ = verifyMeta(m.cert(keyOf(meta)), e.Name, e.Addr, meta, m.now())
@@ -257,7 +271,7 @@ func (m *members) addLinked(p uplink.Peer) {
 	if e := m.byName[p.Name]; e != nil && !e.Linked && e.State == MemberAlive {
 		return
 	}
-	e := &member{node: memberlist.Node{Name: p.Name}, meta: &wire.Meta{}, verified: true}
+	e := &member{node: memberlist.Node{Name: p.Name}, meta: &wire.Meta{}, verified: true, linkKey: p.Cert.KeyID}
 	e.Member = Member{Name: p.Name, Role: roleOf(p.Cert), Addr: p.Addr, State: MemberAlive, Since: m.now(), Linked: true}
 	if e.Role == RoleAgent {
 		e.Region = regions.ID(p.Cert.Name)

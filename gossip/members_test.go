@@ -89,3 +89,25 @@ func TestLinkedAgentViewIsConsistent(t *testing.T) {
 		t.Errorf("view with different overrides: %+v", got)
 	}
 }
+
+// A revoked member is not missed, whether it died before or after its revocation.
+func TestRevokedMemberThatIsDeadHasLeft(t *testing.T) {
+	ca := testFleet(t)
+	ns1, ns2, eu := testIdentity(t, ca, fleet.RoleDirector, "ns1"), testIdentity(t, ca, fleet.RoleDirector, "ns2"), testIdentity(t, ca, fleet.RoleRegion, "eu")
+	certs := map[fleet.KeyID]*fleet.Cert{ns1.Cert.KeyID: ns1.Cert, ns2.Cert.KeyID: ns2.Cert}
+	m := newMembers(func() time.Time { return start }, func(id fleet.KeyID) *fleet.Cert { return certs[id] })
+	for _, node := range []*memberlist.Node{nodeOf(t, ns1, "ns1"), nodeOf(t, ns2, "ns2")} {
+		m.NotifyJoin(node)
+		m.NotifyLeave(node)
+	}
+	m.addLinked(uplink.Peer{Name: "eu/a", Cert: eu.Cert})
+	m.markRevoked([]fleet.KeyID{ns1.Cert.KeyID, eu.Cert.KeyID})
+	m.NotifyLeave(&memberlist.Node{Name: "eu/a"})
+	m.verifyAll(start)
+	want := map[string]MemberState{"eu/a": MemberLeft, "ns1": MemberLeft, "ns2": MemberDead}
+	for _, got := range m.all() {
+		if got.State != want[got.Name] {
+			t.Errorf("%s is %s, want %s", got.Name, got.State, want[got.Name])
+		}
+	}
+}

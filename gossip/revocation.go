@@ -66,7 +66,8 @@ func (i *receiver) handleRevocation(list []byte) {
 
 // purgeRevoked deletes records signed with revoked certificates and triggers a membership check.
 func (n *Node) purgeRevoked() {
-	if n.store.purge(n.opts.Roots.Revoked) {
+	if keys := n.store.purge(n.opts.Roots.Revoked); len(keys) > 0 {
+		n.members.markRevoked(keys)
 		n.notifyChanged()
 	}
 	notify(n.members.joined)

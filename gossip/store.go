@@ -279,17 +279,17 @@ func (s *store) cert(id fleet.KeyID) *fleet.Cert {
 	return s.certs[id]
 }
 
-// purge deletes revoked certificates and their records, and reports whether it
-// found any. The records' versions need not be kept to block replays, because a
+// purge deletes revoked certificates and their records, and returns their
+// keys. The records' versions need not be kept to block replays, because a
 // replay now fails certificate verification.
-func (s *store) purge(revoked func(*fleet.Cert) bool) (found bool) {
+func (s *store) purge(revoked func(*fleet.Cert) bool) (found []fleet.KeyID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, c := range s.certs {
 		if !revoked(c) {
 			continue
 		}
-		found = true
+		found = append(found, id)
 		delete(s.certs, id)
 		for k, r := range s.records {
 			if r.keyID == id {

@@ -38,10 +38,10 @@ groups:
           do: "Run rhumb status members to see which members differ and how."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbmembersdisagree
       - alert: RhumbMembersMissing
-        # Fewer members than at the past hour's peak, not counting graceful departures. A restarted
-        # member rejoins within a minute, even at a new address.
+        # Fewer members than at the past hour's peak, not counting graceful departures or revoked
+        # members. A restarted member rejoins within a minute, even at a new address.
         expr: >-
-          sum by (instance, role) (rhumb_gossip_members{state="alive"}) + sum by (instance, role) (rhumb_gossip_members{state="left"})
+          sum by (instance, role) (rhumb_gossip_members{state="alive"}) + sum by (instance, role) (rhumb_gossip_members{state=~"left|refused"})
           < sum by (instance, role) (max_over_time(rhumb_gossip_members{state="alive"}[1h]))
         for: 5m
         labels: {severity: ticket}

@@ -64,13 +64,16 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbMembersDisagree", severity="ticket", instance="ns1"}'}
 
-  - name: a member that crashes is missing, and one that leaves is not
+  - name: a member that crashes is missing, and one that leaves or is retired is not
     interval: 1m
     input_series:
       - {series: 'rhumb_gossip_members{job="d", instance="ns1", role="agent", state="alive"}', values: '3x9 2x30'}
       - {series: 'rhumb_gossip_members{job="d", instance="ns1", role="agent", state="left"}', values: '0x40'}
       - {series: 'rhumb_gossip_members{job="d", instance="ns2", role="agent", state="alive"}', values: '3x9 2x30'}
       - {series: 'rhumb_gossip_members{job="d", instance="ns2", role="agent", state="left"}', values: '0x9 1x30'}
+      - {series: 'rhumb_gossip_members{job="d", instance="ns2", role="director", state="alive"}', values: '3x9 2x30'}
+      - {series: 'rhumb_gossip_members{job="d", instance="ns2", role="director", state="left"}', values: '0x40'}
+      - {series: 'rhumb_gossip_members{job="d", instance="ns2", role="director", state="refused"}', values: '0x9 1x30'}
     promql_expr_test:
       - eval_time: 14m
         expr: *firing
