@@ -12,10 +12,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/smoketest"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func newCheck() *cobra.Command {
@@ -217,58 +215,9 @@ func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adm
 	}
 	all, err := c.Regions(cmd.Context())
 	for _, r := range all {
-		o.Regions = append(o.Regions, delegation.Region{Name: r.ID, URLs: r.Endpoints})
+		if r.State != "draining" || r.Heard != "not" { // a drained region may be shut down
+			o.Regions = append(o.Regions, delegation.Region{Name: r.ID, URLs: r.Endpoints})
+		}
 	}
 	return err
-}
-
-func newCheckRegions() *cobra.Command {
-	var o smoketest.Options
-	var key, metrics string
-	cmd := &cobra.Command{
-		Use: "regions ZONE", Args: cobra.ExactArgs(1),
-		Short: "Send a one-token test request to every model in every region",
-		Long: `Request one token from each model in each region known to a director, one at a
-time. Requests go to REGION.route.ZONE like those of redirected clients, so they
-test DNS, the connection, TLS, the API key and generation.
-
-Exits with 1 if any request fails, which suits periodic monitoring. The output
-includes the timing of each step.`,
-	}
-	daemon := addAdminFlags(cmd)
-	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "scheme of the gateways: http or https")
-	cmd.Flags().Uint16Var(&o.Port, "port", 0, "`port` of the gateways (default: 80 or 443, by scheme)")
-	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
-	cmd.Flags().StringVar(&metrics, "metrics", "", "also export Prometheus metrics to a node exporter text `file` or a Pushgateway URL")
-	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of the DNS resolver (default: system resolver)")
-	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
-		if o.Zone = args[0]; key != "" {
-			var err error
-			if o.Key, err = userfile.ReadLine(key); err != nil {
-				return badInput{err}
-			}
-		}
-		known, err := c.Regions(cmd.Context())
-		if err != nil {
-			return err
-		}
-		all := smoketest.Results{}
-		for _, r := range known {
-			for _, m := range r.Models {
-				all = append(all, o.Check(cmd.Context(), r.ID, m.Name))
-			}
-		}
-		if len(all) == 0 {
-			return errors.New("nothing to check: the director knows no region with a model")
-		}
-		var exportErr error
-		if metrics != "" {
-			exportErr = all.Export(cmd.Context(), metrics)
-		}
-		if err := show(cmd, all); err != nil || all.Failed() == 0 {
-			return errors.Join(exportErr, err)
-		}
-		return errors.Join(exportErr, fmt.Errorf("%d of %d test requests failed", all.Failed(), len(all)))
-	})
-	return cmd
 }

@@ -32,8 +32,7 @@ func newCheckFleet() *cobra.Command {
 DIRECTORY (default: fleet), once with each director as the name server. This
 tests that the region has joined the director, and its address, TLS certificate
 and API keys. Directors are queried directly, so the zone need not be delegated
-yet. Once it is, a region without pods can pass by spilling over to another.
-Exits with 1 if any request fails.`,
+yet. Exits with 1 if any request fails, or is answered by another region.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := c.load(append(args, defaultFleetDir)[0], keyFile); err != nil {
 				return badInput{err}
@@ -131,6 +130,9 @@ func (c *fleetCheck) run(ctx context.Context) fleetResults {
 				o := c.options
 				o.Resolver, o.Roots = resolver, o.Roots.Clone() // net/http modifies the TLS configuration
 				results[i] = o.Check(ctx, r.Region, r.Model)
+				if by := results[i].ServedBy; results[i].Spilled() {
+					results[i].Failed = "spilled over to " + by + ": the region has no free pod for the model"
+				}
 				return nil
 			})
 		}

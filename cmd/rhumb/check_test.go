@@ -64,17 +64,26 @@ func TestCheckDelegation(t *testing.T) {
 	}
 }
 
-// The check must fail if there are no regions, or a model has no pods.
+// The check must fail if there are no regions, or a request fails in a region that gets clients.
 func TestCheckRegionsWithoutPods(t *testing.T) {
-	for known, want := range map[string]string{
-		`[]`: "no region with a model",
-		`[{"id":"eu","state":"ready","models":[{"name":"llama","pods_taking":0}]}]`: "1 of 1 test requests failed",
+	const llama = `"models":[{"name":"llama","pods_taking":0}]`
+	for _, c := range []struct {
+		known, plan string
+		code        int
+		want        string
+	}{
+		{`[]`, "", exitFailed, "no region with a model"},
+		{`[{"id":"eu","state":"ready",` + llama + `}]`, `{"model":"llama","label":"llama"},{"model":"removed","label":"removed"}`, exitFailed, "2 of 2 test requests failed"},
+		{`[{"id":"eu","state":"draining","heard":"not",` + llama + `},{"id":"us"}]`, "", exitOK, "skipped: the region has no model"},
+		{`[{"id":"eu","state":"draining",` + llama + `}]`, "", exitOK, "skipped: drained, and fails"},
+		{`[{"id":"eu","state":"draining","heard":"not",` + llama + `}]`, `{"model":"llama","barred":true}`, exitFailed, "1 of 1 test requests failed"},
 	} {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, known) }))
+		responses := map[string]string{"/api/v1/regions": c.known, "/api/v1/plan": `{"services":[` + c.plan + `]}`}
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, responses[r.URL.Path]) }))
 		code, stdout, stderr := rhumb(t, "check", "regions", "example.invalid", "--resolver", closedAddr(t), "--admin", strings.TrimPrefix(s.URL, "http://"))
 		s.Close()
-		if code != exitFailed || !strings.Contains(stderr, want) {
-			t.Errorf("%s: exit %d, %q, %q", known, code, stdout, stderr)
+		if code != c.code || !strings.Contains(stdout+stderr, c.want) {
+			t.Errorf("%s: exit %d, %q, %q", c.known, code, stdout, stderr)
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package smoketest
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -24,6 +25,10 @@ import (
 // that queues for this long counts as a failure.
 const timeout = 30 * time.Second
 
+// slowLookup is the time from which a lookup is reported. Stub resolvers repeat a query only after a second or more,
+// usually five, and a recursion with a cold cache takes less.
+const slowLookup = 2 * time.Second
+
 // Options configures how regions are reached. Zone is required.
 type Options struct {
 	Zone   string
@@ -44,6 +49,36 @@ type Result struct {
 	First  float64 `json:"first_ms"` // first response byte
 	All    float64 `json:"all_ms"`   // response complete
 	Failed string  `json:"failed,omitempty"`
+	// ServedBy is the region whose pod answered, if the gateway named it.
+	ServedBy string `json:"served_by,omitempty"`
+	// Skipped is the reason why the request was not sent, or why its failure does not count.
+	Skipped string `json:"skipped,omitempty"`
+}
+
+// anyRegion is the Region of a request to a model's DNS name.
+const anyRegion = "(any)"
+
+// Spilled reports whether the request was answered by another region than it was sent to.
+func (t *Result) Spilled() bool {
+	return t.Failed == "" && t.Region != anyRegion && t.ServedBy != "" && t.ServedBy != t.Region
+}
+
+func (t *Result) outcome() string {
+	var notes []string
+	switch {
+	case t.Failed != "":
+		return t.Failed
+	case t.Skipped != "":
+		return "skipped: " + t.Skipped
+	case t.Spilled():
+		notes = append(notes, "spilled over to "+t.ServedBy)
+	case t.Region == anyRegion && t.ServedBy != "":
+		notes = append(notes, "served by "+t.ServedBy)
+	}
+	if t.Name >= float64(slowLookup.Milliseconds()) {
+		notes = append(notes, "slow DNS: a resolver or name server did not answer")
+	}
+	return cmp.Or(strings.Join(notes, "; "), "ok")
 }
 
 // Results holds one Result per region and model.
@@ -71,19 +106,47 @@ func (all Results) String() string {
 		return strconv.FormatFloat(v, 'f', 0, 64) + " ms"
 	}
 	for _, t := range all {
-		result := t.Failed
-		if result == "" {
-			result = "ok"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Region, t.Model, ms(t.Name), ms(t.Ready), ms(t.First), ms(t.All), result)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Region, t.Model, ms(t.Name), ms(t.Ready), ms(t.First), ms(t.All), t.outcome())
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// Check requests one token from a model in a region, over a new connection.
+// Check requests one token from a model in a region.
 func (o *Options) Check(ctx context.Context, region, model string) Result {
-	t := Result{Region: region, Model: model}
+	return o.check(ctx, region+".route", Result{Region: region, Model: model})
+}
+
+// CheckName requests one token from a model at its label in the zone, wherever the directors send that.
+func (o *Options) CheckName(ctx context.Context, label, model string) Result {
+	return o.check(ctx, label, Result{Region: anyRegion, Model: model})
+}
+
+// check tries Triton's API, then OpenAI's for text and for embeddings, until one serves the model. It asks no further,
+// because gateways count a request to an API that no pod offers as an error. If all reject the request, it returns
+// the most specific rejection: 400, then 404, then 501.
+func (o *Options) check(ctx context.Context, label string, blank Result) Result {
+	name, _ := json.Marshal(blank.Model) // strings always marshal
+	var rejected Result
+	rejectedWith := 0
+	for _, api := range []struct{ path, request string }{
+		{"/v2/models/" + blank.Model + "/generate", `{"text_input":"Hello","parameters":{"max_tokens":1,"stream":false}}`},
+		{"/v1/completions", `{"prompt":"Hello","max_tokens":1,"model":` + string(name) + `}`},
+		{"/v1/embeddings", `{"input":"Hello","model":` + string(name) + `}`},
+	} {
+		t := blank
+		switch status := o.measure(ctx, &t, label, api.path, api.request); {
+		case status != http.StatusBadRequest && status != http.StatusNotFound && status != http.StatusNotImplemented:
+			return t
+		case rejectedWith == 0 || status < rejectedWith:
+			rejected, rejectedWith = t, status
+		}
+	}
+	return rejected
+}
+
+// measure sends one request over a new connection and fills in t. It returns the response's status, or 0 without one.
+func (o *Options) measure(ctx context.Context, t *Result, label, path, request string) (status int) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	start := time.Now()
@@ -93,40 +156,29 @@ func (o *Options) Check(ctx context.Context, region, model string) Result {
 		GotConn:              func(httptrace.GotConnInfo) { t.Ready = since() },
 		GotFirstResponseByte: func() { t.First = since() },
 	})
-	status, err := o.send(ctx, region, "/v2/models/"+model+"/generate", `{"text_input":"Hello","parameters":{"max_tokens":1,"stream":false}}`)
-	if status == http.StatusNotImplemented || status == http.StatusNotFound { // the pods may serve only OpenAI's API
-		name, _ := json.Marshal(model)
-		_, err = o.send(ctx, region, "/v1/completions", `{"prompt":"Hello","max_tokens":1,"model":`+string(name)+`}`)
-	}
-	if err != nil {
+	status, servedBy, err := o.send(ctx, label, path, request)
+	if t.All, t.ServedBy = since(), servedBy; err != nil {
 		t.Failed = err.Error()
 	}
-	t.All = since()
-	return t
+	return status
 }
 
-func (o *Options) send(ctx context.Context, region, path, request string) (status int, err error) {
-	host := region + ".route." + strings.TrimSuffix(o.Zone, ".")
+func (o *Options) send(ctx context.Context, label, path, request string) (status int, servedBy string, err error) {
+	host := label + "." + strings.TrimSuffix(o.Zone, ".")
 	if o.Port != 0 {
 		host = net.JoinHostPort(host, strconv.Itoa(int(o.Port)))
 	}
 	to := url.URL{Scheme: o.Scheme, Host: host, Path: path}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), strings.NewReader(request))
 	if err != nil {
-		return 0, err
+		return 0, "", err
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if o.Key != "" {
 		req.Header.Set("Authorization", "Bearer "+o.Key)
 	}
-	dialer := net.Dialer{}
-	if o.Resolver.IsValid() {
-		dialer.Resolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, o.Resolver.String())
-		}}
-	}
 	c := http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext, TLSClientConfig: o.Roots, ForceAttemptHTTP2: true},
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: o.dial, TLSClientConfig: o.Roots, ForceAttemptHTTP2: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	res, err := c.Do(req)
@@ -134,12 +186,40 @@ func (o *Options) send(ctx context.Context, region, path, request string) (statu
 		if inner := (*url.Error)(nil); errors.As(err, &inner) {
 			err = inner.Err // omit the URL; the result already names the region
 		}
-		return 0, err
+		return 0, "", err
 	}
 	defer func() { _ = res.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
-	if res.StatusCode != http.StatusOK {
-		return res.StatusCode, fmt.Errorf("%s: %s", res.Status, strings.TrimSpace(string(body[:min(len(body), 200)])))
+	excerpt := strings.Join(strings.Fields(string(body[:min(len(body), 200)])), " ")
+	switch {
+	case res.StatusCode != http.StatusOK:
+		return res.StatusCode, "", fmt.Errorf("%s: %s", res.Status, excerpt)
+	case err != nil:
+		return res.StatusCode, "", err
+	case !hasOutput(body):
+		return res.StatusCode, "", fmt.Errorf("%s without a model's output: %q", res.Status, excerpt)
 	}
-	return res.StatusCode, err
+	return res.StatusCode, res.Header.Get("Rhumb-Region"), nil
+}
+
+// dial connects to a name in the zone. It looks the name up as an absolute one. Otherwise a Kubernetes pod, which has
+// ndots:5, would first try each of its search domains, and wait for those that nobody answers.
+func (o *Options) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	dialer := net.Dialer{}
+	if o.Resolver.IsValid() {
+		dialer.Resolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, o.Resolver.String())
+		}}
+	}
+	return dialer.DialContext(ctx, network, net.JoinHostPort(host+".", port))
+}
+
+// hasOutput reports whether a response body is the result of inference, and not an error or some other server's page.
+func hasOutput(body []byte) bool {
+	var fields map[string]any
+	return json.Unmarshal(body, &fields) == nil && len(fields) > 0 && fields["error"] == nil
 }

@@ -2,12 +2,14 @@ package smoketest
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -119,5 +121,69 @@ func TestExport(t *testing.T) {
 	}
 	if err := (Results{}).Export(t.Context(), filepath.Join(file, "below")); err == nil || !strings.Contains(err.Error(), "export results") {
 		t.Errorf("%v", err)
+	}
+}
+
+// The result must be "ok" only if the region's own pods produce output.
+func TestCheckReportsWhatAClientWouldGet(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Rhumb-Region", "us")
+		switch label, _, _ := strings.Cut(r.Host, "."); {
+		case label == "portal":
+			_, _ = io.WriteString(w, "<html>Sign in</html>")
+		case label == "error":
+			_, _ = io.WriteString(w, `{"error":"out of memory"}`)
+		case label == "lost":
+			http.Error(w, "pod lost", http.StatusBadGateway)
+		case label == "us" && strings.HasPrefix(r.URL.Path, "/v1/"):
+			t.Errorf("%s was requested after a success", r.URL.Path)
+		case label == "embeds" && r.URL.Path != "/v1/embeddings":
+			http.Error(w, "not a generative model", http.StatusBadRequest)
+		default:
+			_, _ = io.WriteString(w, `{"data":["!"]}`)
+		}
+	}))
+	defer s.Close()
+	o := Options{Zone: "zone.test", Scheme: "http", Port: s.Listener.Addr().(*net.TCPAddr).AddrPort().Port(), Resolver: startResolver(t)}
+	for region, want := range map[string]string{
+		"us": "ok", "eu": "spilled over to us", "embeds": "spilled over to us", "lost": "502 Bad Gateway: pod lost",
+		"portal": "200 OK without a model's output", "error": "200 OK without a model's output",
+	} {
+		if got := o.Check(t.Context(), region, "llama"); !strings.HasPrefix(got.outcome(), want) {
+			t.Errorf("%s: %q, want %q", region, got.outcome(), want)
+		}
+	}
+	if got := o.CheckName(t.Context(), "llama", "llama"); got.outcome() != "served by us" || got.Spilled() {
+		t.Errorf("by name: %+v", got)
+	}
+}
+
+func TestSlowLookupIsNotOK(t *testing.T) {
+	for want, r := range map[string]Result{
+		"ok":                     {Region: "eu", Name: 900},
+		"slow DNS":               {Region: "eu", Name: 5010},
+		"served by us; slow DNS": {Region: anyRegion, ServedBy: "us", Name: 5010},
+	} {
+		if got, _, _ := strings.Cut(r.outcome(), ":"); got != want {
+			t.Errorf("%+v: %q, want %q", r, got, want)
+		}
+	}
+}
+
+// A name that ends in a dot is not tried in the machine's search domains.
+func TestLookupsAreAbsolute(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var asked string
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{DNSStart: func(i httptrace.DNSStartInfo) {
+		asked = i.Host
+		cancel()
+	}})
+	o := Options{Resolver: startResolver(t)}
+	if c, err := o.dial(ctx, "tcp", "eu.route.zone.test:443"); err == nil {
+		_ = c.Close()
+	}
+	if asked != "eu.route.zone.test." {
+		t.Errorf("looked up %q", asked)
 	}
 }

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/smoketest"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+func newCheckRegions() *cobra.Command {
+	var o smoketest.Options
+	var key, metrics string
+	var skipNames bool
+	cmd := &cobra.Command{
+		Use: "regions ZONE", Args: cobra.ExactArgs(1),
+		Short: "Send a one-token test request to every model in every region",
+		Long: `Request one token from each model in each region known to a director, one at a
+time. Requests go to REGION.route.ZONE like those of redirected clients, so they
+test DNS, the connection, TLS, the API key and generation. The rows for region
+(any) use the model's own DNS name.
+
+In place of "ok", a result names any other region that answered, and a lookup
+that took over two seconds. Failures in a drained region do not count. Exits
+with 1 if any other request fails, which suits periodic monitoring.`,
+	}
+	daemon := addAdminFlags(cmd)
+	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "scheme of the gateways: http or https")
+	cmd.Flags().Uint16Var(&o.Port, "port", 0, "`port` of the gateways (default: 80 or 443, by scheme)")
+	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
+	cmd.Flags().StringVar(&metrics, "metrics", "", "also export Prometheus metrics to a node exporter text `file` or a Pushgateway URL")
+	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of the DNS resolver (default: system resolver)")
+	cmd.Flags().BoolVar(&skipNames, "skip-names", false, "do not test the models' DNS names, if clients use only redirects")
+	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		if o.Zone = args[0]; key != "" {
+			var err error
+			if o.Key, err = userfile.ReadLine(key); err != nil {
+				return badInput{err}
+			}
+		}
+		known, err := c.Regions(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(known, func(r adminapi.Region) bool { return len(r.Models) > 0 }) {
+			return errors.New("nothing to check: the director knows no region with a model")
+		}
+		plan, err := c.Plan(cmd.Context())
+		if err != nil {
+			return err
+		}
+		all := checkRegions(cmd.Context(), &o, known, plan.Services, !skipNames)
+		var exportErr error
+		if metrics != "" {
+			exportErr = all.Export(cmd.Context(), metrics)
+		}
+		if err := show(cmd, all); err != nil || all.Failed() == 0 {
+			return errors.Join(exportErr, err)
+		}
+		return errors.Join(exportErr, fmt.Errorf("%d of %d test requests failed", all.Failed(), len(all)))
+	})
+	return cmd
+}
+
+// checkRegions tests each model in each region and, if byName is set, at its DNS name.
+func checkRegions(ctx context.Context, o *smoketest.Options, known []adminapi.Region, plan []adminapi.Service, byName bool) (all smoketest.Results) {
+	listed := map[string]bool{}
+	for _, r := range known {
+		if len(r.Models) == 0 {
+			all = append(all, smoketest.Result{Region: r.ID, Skipped: "the region has no model"})
+		}
+		for _, m := range r.Models {
+			listed[m.Name] = true
+			// If every region of a model is drained, they still get its clients.
+			spared := r.State == "draining" && !slices.ContainsFunc(plan, func(s adminapi.Service) bool { return s.Model == m.Name && s.Barred })
+			if spared && r.Heard == "not" {
+				all = append(all, smoketest.Result{Region: r.ID, Model: m.Name, Skipped: "drained and silent"})
+				continue
+			}
+			result := o.Check(ctx, r.ID, m.Name)
+			if spared && result.Failed != "" {
+				result.Failed, result.Skipped = "", "drained, and fails: "+result.Failed
+			}
+			all = append(all, result)
+		}
+	}
+	for _, s := range plan {
+		if byName && listed[s.Model] && s.Label != "" {
+			all = append(all, o.CheckName(ctx, s.Label, s.Model))
+		}
+	}
+	return all
+}
