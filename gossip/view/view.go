@@ -55,7 +55,11 @@ func Of(all []Known, overrides []override.Override, now time.Time) *wire.View {
 	for _, o := range overrides {
 		if !o.Spent(now) { // members prune expired overrides at different times
 			h := fnv.New64a()
-			_, _ = fmt.Fprintln(h, o.Owner, int64(o.At), o.String()) // never fails
+			text := o.String()
+			if o.Retires() { // hash it as the pin that earlier releases take it for
+				text = fmt.Sprintf("pin %s %s", o.Model, o.Region)
+			}
+			_, _ = fmt.Fprintln(h, o.Owner, int64(o.At), text) // never fails
 			v.Orders ^= h.Sum64()
 		}
 	}

@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"hash/fnv"
 	"reflect"
 	"testing"
 	"time"
@@ -35,5 +36,16 @@ func TestView(t *testing.T) {
 		if got := view.Agree("a", a, "b", view.Of(c.knows, c.orders, now)); got != c.agree {
 			t.Errorf("%s: agree is %v", c.name, got)
 		}
+	}
+}
+
+// Earlier releases take a retirement for a pin. Another hash would make every one of them seem to disagree.
+func TestRetirementHashesAsAPin(t *testing.T) {
+	now := time.Unix(0, 0)
+	o := override.Override{Do: override.Pin, Model: "llama", Region: override.Retired, Owner: "alice", At: 7, Expires: now.Add(time.Hour)}
+	want := fnv.New64a()
+	_, _ = want.Write([]byte("alice 7 pin llama retired-model\n"))
+	if got := view.Of(nil, []override.Override{o}, now).GetOrders(); got != want.Sum64() {
+		t.Errorf("hash %x, want %x", got, want.Sum64())
 	}
 }

@@ -99,6 +99,7 @@ type Agent struct {
 
 	podsMu   sync.Mutex
 	removed  map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
+	retired  []regions.ModelName        // by operators, sorted; written under podsMu
 	pods     *discovery.Union           // guarded by podsMu
 	podNames map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
 	peers    map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu

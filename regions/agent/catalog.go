@@ -22,6 +22,9 @@ type catalog struct {
 	// LoRA adapters.
 	settings map[regions.ModelName]Model
 	names    []regions.ModelName // of models and adapters, sorted
+	// retired lists the models that operators have retired, and withdrawn those that the configuration or the pods
+	// still have.
+	retired, withdrawn []regions.ModelName
 }
 
 // model returns the settings that apply to a model or an adapter.
@@ -71,6 +74,7 @@ func (a *Agent) applyLocked(configured []Model) {
 		// A source may still name a model that a reload has removed.
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return a.removed[m.Name] && !c.Discovered[m.Name] })
 	}
+	c.withdraw(a.retired)
 	if c.Dropped > last.Dropped {
 		a.log.Warn("pods list too many models; name the ones to serve in agent.models", "dropped", c.Dropped)
 	}
@@ -85,7 +89,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	a.pool.SetPods(now, c.Pods)
 	a.pool.SetVersions(c.Versions)
 	for _, name := range last.names {
-		if c.settings[name].Name == "" && (last.settings[name].Name != "" || c.Adapters[name].Base != "") {
+		if c.settings[name].Name == "" && (last.settings[name].Name != "" || c.Adapters[name].Base != "" || slices.Contains(a.retired, name)) {
 			a.pool.RemoveModel(name)
 		}
 	}

@@ -67,10 +67,11 @@ func (a *Agent) publish(ctx context.Context) error {
 		a.facts.Store(a.scaleFacts(now, models))
 		if !a.opts.Standalone {
 			a.applyDrainOverride(now)
+			a.applyRetirements(now)
 		}
 		status := a.status(models)
 		if !a.opts.Standalone {
-			if err := a.gossip.PublishStatus(status); err != nil {
+			if err := a.gossip.PublishStatus(a.withWithdrawn(status)); err != nil {
 				a.log.Error("failed to publish status", "error", err)
 			}
 			a.spill.Divide(now)

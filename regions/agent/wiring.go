@@ -149,7 +149,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
-		to.Spill = spillover{a.spill}
+		to.Spill = withoutRetired{spillover{a.spill}, a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 	}

@@ -142,6 +142,9 @@ func (o *Override) Spent(now time.Time) bool {
 
 // String formats the override like the command that creates it.
 func (o *Override) String() string {
+	if o.Retires() {
+		return "retire model " + string(o.Model)
+	}
 	s := string(o.Do)
 	if o.Lifts && o.Do == Weight {
 		return s + " " + string(o.Region) + " 100%"

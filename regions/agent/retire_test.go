@@ -1,0 +1,55 @@
+package agent
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/trust"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/override"
+)
+
+func TestRetiredModelIsWithdrawnUntilTheRetirementEnds(t *testing.T) {
+	inVirtualTime(t, func(m *members) {
+		o, pods := m.options("eu-west", "llama", "old", "aliased")
+		o.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "aliased", Weight: 1}}}}
+		s := m.start(o, pods)
+		m.waitForRegion("eu-west", "it reports", func(*regions.Region) bool { return true })
+		now := time.Now()
+		operator, err := m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}, now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []regions.ModelName{"old", "aliased"} {
+			record, err := trust.SignOverride(operator, override.Override{
+				Do: override.Pin, Model: name, Region: override.Retired, Owner: "operator", Reason: "retired", At: override.Next(now, 0), Expires: now.Add(10 * time.Second),
+			})
+			if err == nil {
+				_, err = m.director.Submit(operator.Cert.DER, record, func(*override.Override) error { return nil })
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		check := func(when string, want map[string]int) {
+			t.Helper()
+			for model, status := range want {
+				res, body, err := s.do(http.MethodPost, s.url("/v2/models/"+model+"/generate"), unaryPrompt("id", 1))
+				if err != nil || res.StatusCode != status {
+					t.Errorf("%s, %s: %v %s, want status %d", when, model, err, body, status)
+				}
+			}
+		}
+		<-time.After(3 * time.Second)
+		check("retired", map[string]int{"llama": http.StatusOK, "chat": http.StatusOK, "old": http.StatusNotFound})
+		if reported := m.region("eu-west").Model("old"); slices.Contains(s.models(), "old") || reported == nil || reported.Pods != (regions.PodCounts{}) {
+			t.Errorf("the agent serves %v, and reports %+v", s.models(), reported)
+		}
+		<-time.After(12 * time.Second)
+		check("afterwards", map[string]int{"old": http.StatusOK})
+	})
+}
