@@ -36,7 +36,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	}
 	p.control = Control{Verdicts: in.Verdicts, Shared: Shared{
 		Plan: in.Control.Plan, By: in.Control.By, Basis: p.base,
-		Known:  updateKnown(in.Control.Known, p.regions, now),
+		Known:  slices.DeleteFunc(updateKnown(in.Control.Known, p.regions, now), p.isRetired),
 		Common: p.base.Demand.common(in.Control.Common),
 		Steady: steadyRegions(in.Verdicts),
 	}}
@@ -135,6 +135,12 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Now: now, Free: max(0, scale(can)-now), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown,
 	}
+}
+
+// isRetired reports whether an operator has retired a known model.
+func (p *planner) isRetired(k Known) bool {
+	pin := p.overrides.Pinned(k.Model)
+	return pin != nil && pin.Retires()
 }
 
 func (p *planner) knows(id regions.ID, m regions.ModelName) bool {

@@ -17,6 +17,11 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 )
 
+const (
+	overviewPath = "/api/v1/overview"
+	membersPath  = "/api/v1/members"
+)
+
 func newStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health and load of each region", Args: cobra.NoArgs,
@@ -33,8 +38,10 @@ nothing has arrived for two seconds.
 REQUESTS includes the QUEUED ones. TTFT is the recent time to first token, and
 SHARE is the region's part of the model's recent requests.
 
-Below the table are the endpoint addresses that are not up, and warnings about
-routing rules, names and certificates. With -o json, warnings go to standard error.`,
+Figures from a status that is not current are shown as "-".
+
+Below the table is what needs attention, most harmful first, with its start and
+its runbook entry. With -o json, that goes to standard error.`,
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusPods(daemon), newStatusDistances(daemon))
@@ -59,12 +66,32 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 	}
 	var warnings []string
 	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // older directors do not have this route
+	var overview adminapi.Overview
+	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
+	attention := formatFindings(overview.Attention, warnings)
 	if wantsJSON(cmd) {
-		fmt.Fprint(cmd.ErrOrStderr(), formatWarnings(warnings))
+		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
 	}
-	_, err = fmt.Fprintf(out, "%s\n%s", regionList(all), formatWarnings(warnings))
+	_, err = fmt.Fprintf(out, "%s\n%s", regionList(all), attention)
 	return err
+}
+
+// formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
+// The overview may be a second older than those.
+func formatFindings(findings []adminapi.Finding, warnings []string) string {
+	var b strings.Builder
+	for _, f := range findings {
+		if f.Severity == adminapi.Info {
+			continue
+		}
+		fmt.Fprintf(&b, "%s: %s\n", f.Severity, f.Title)
+		if !f.Since.IsZero() {
+			fmt.Fprintf(&b, "  since %s; %s\n", f.Since.Local().Format(timeLayout), f.Runbook)
+		}
+		warnings = slices.DeleteFunc(warnings, func(w string) bool { return w == f.Title })
+	}
+	return b.String() + formatWarnings(warnings)
 }
 
 // regionList is the output of rhumb status.
@@ -121,6 +148,10 @@ func (all regionList) String() string {
 			if i > 0 {
 				head, r.Reason = "\t\t\t", ""
 			}
+			if r.Heard == "not" {
+				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s\n", head, m.Name, r.Reason)
+				continue
+			}
 			ttft := "-"
 			if m.TTFT > 0 {
 				ttft = fmt.Sprintf("%.0fms", m.TTFT)
@@ -159,10 +190,14 @@ func shownReason(r *adminapi.Region, m *adminapi.Model) string {
 	switch {
 	case r.State != "ready":
 		return r.Reason
+	case m.Pods == 0:
+		return "no pod takes requests"
 	case m.Failing == 1:
 		return "pods pass health checks, but fail or stall requests"
 	case m.Failing > 0:
 		return fmt.Sprintf("recovering: serves %.0f%% of its requests", 100*(1-m.Failing))
+	case m.States.Gone+m.States.Ejected > 0:
+		return fmt.Sprintf("%d of %d pods are down", m.States.Gone+m.States.Ejected, m.States.Gone+m.States.Ejected+m.Pods)
 	case m.Slowdown > 0:
 		return fmt.Sprintf("slow: first token %.0f ms later than in the fastest region", m.Slowdown)
 	}
@@ -177,7 +212,7 @@ director collects views every 15 seconds, so a member can appear to differ for
 that long after a change. -o json prints the full views.`,
 		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var s fleetStatus
-			if err := c.Get(cmd.Context(), "/api/v1/members", &s.Members); err != nil {
+			if err := c.Get(cmd.Context(), membersPath, &s.Members); err != nil {
 				return err
 			}
 			if err := c.Get(cmd.Context(), "/api/v1/views", &s.Views); err != nil {

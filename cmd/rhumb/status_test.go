@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
@@ -53,5 +54,27 @@ func TestStatusShowsFailingAndSlowModels(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}
+	}
+}
+
+func TestStatusShowsDeadPodsAndHidesStaleFigures(t *testing.T) {
+	got := regionList{
+		{ID: "eu", State: "ready", Reason: "healthy", Models: []adminapi.Model{{Name: "a", Pods: 1, States: adminapi.PodCounts{Gone: 1}}, {Name: "b"}}},
+		{ID: "us", State: "lost", Heard: "not", Reason: "no status", Models: []adminapi.Model{{Name: "a", Pods: 7, InFlight: 70}}},
+	}.String()
+	for _, want := range []string{"1 of 2 pods are down", "b 0 0 0 0 - 0% no pod takes requests", "us lost not 0s a - - - - - - no status"} {
+		if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
+func TestStatusListsFindingsOnce(t *testing.T) {
+	since := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	got := formatFindings([]adminapi.Finding{
+		{Severity: adminapi.Critical, Title: "eu is lost", Since: since, Runbook: "URL"}, {Severity: adminapi.Warning, Title: "a"}, {Severity: adminapi.Info, Title: "note"},
+	}, []string{"a", "b"})
+	if want := "critical: eu is lost\n  since " + since.Local().Format(timeLayout) + "; URL\nwarning: a\nwarning: b\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

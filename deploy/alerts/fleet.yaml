@@ -103,6 +103,19 @@ groups:
           summary: 'No pod in {{ $labels.region }} takes requests for {{ or $labels.model "any model" }}'
           do: "Get /api/v1/pods from an agent's admin port to see each pod's state."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnopods
+      - alert: RhumbPodsDown
+        # Pods that are loading a model count as down, so the rule waits longer than most take.
+        expr: >-
+          sum by (region, model) (max by (region, model, state) (rhumb_agent_pods{state=~"gone|ejected"}))
+          / sum by (region, model) (max by (region, model, state) (rhumb_agent_pods{state!="draining"})) >= 0.25
+          and max by (region, model) (rhumb_agent_pods{state=~"ready|warming"}) > 0
+          unless on (region) region:rhumb_agent_draining:max == 1
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the pods of {{ $labels.model }} in {{ $labels.region }} are down"
+          do: "Run rhumb status pods to see each pod's reason."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbpodsdown
       - alert: RhumbNoFailoverCapacity
         # The threshold ignores the trace that a short burst leaves in the directors' moving average.
         expr: max by (model) (rhumb_director_failover_shortfall_slots) > 0.5

@@ -12,15 +12,36 @@ type Overview struct {
 	Standalone bool `json:"standalone,omitempty"`
 	// Demo is set if the director is part of rhumb demo and serves POST /api/v1/demo.
 	Demo      bool             `json:"demo,omitempty"`
-	Attention []Finding        `json:"attention"` // most severe first
+	Attention []Finding        `json:"attention"` // most harmful first
 	Regions   []Region         `json:"regions"`
 	Models    []Traffic        `json:"models"`
 	Overrides []ActiveOverride `json:"overrides"`
+	// Retired lists the models that operators have retired within 31 days. They appear nowhere else.
+	Retired []RetiredModel `json:"retired,omitempty"`
+	// NameServers are those of the zone, as this director serves it.
+	NameServers []NameServer `json:"name_servers,omitempty"`
 	// Resilience is computed in the background while clients read the overview. It is absent until the first result is
 	// ready.
 	Resilience *Resilience `json:"resilience,omitempty"`
 	// LastEvent is the ID of the newest event, so that a client can tell when to read /api/v1/events again.
 	LastEvent uint64 `json:"last_event"`
+}
+
+// RetiredModel is a model that directors and agents ignore at an operator's request.
+type RetiredModel struct {
+	Model   string    `json:"model"`
+	Owner   string    `json:"owner"`
+	Reason  string    `json:"reason"`
+	Since   time.Time `json:"since"`
+	Expires time.Time `json:"expires"`
+	// Regions still have the model in their configuration or on their pods, so it would return there at Expires.
+	Regions []string `json:"regions,omitempty"`
+}
+
+// NameServer is an NS record of the zone.
+type NameServer struct {
+	Name      string   `json:"name"`
+	Addresses []string `json:"addresses,omitempty"` // absent for a name outside the zone
 }
 
 // Severity is "critical" (clients are affected or a region is lost), "warning" or "info".
@@ -40,6 +61,12 @@ type Finding struct {
 	Model    string   `json:"model,omitempty"`
 	Title    string   `json:"title"`
 	Detail   string   `json:"detail,omitempty"` // one or more lines
+	// Kind names the class of the problem, such as "region-lost" or "pods-down".
+	Kind string `json:"kind,omitempty"`
+	// Since is when the problem began or, if the director cannot know that, when it first saw the problem.
+	Since   time.Time `json:"since,omitzero"`
+	Rate    float64   `json:"requests_per_second,omitempty"` // of the model or region concerned
+	Runbook string    `json:"runbook,omitempty"`             // URL of the runbook's entry
 }
 
 // Traffic describes one model's load and where the plan sends its clients.
@@ -56,6 +83,10 @@ type Traffic struct {
 	// Estimated is set if no recent request came from a known location, so that Flows and Moves weigh clients by
 	// population.
 	Estimated bool `json:"estimated,omitempty"`
+	// Unlisted is set if no region lists the model, because it was removed from their configuration or pods. That is
+	// an outage only if Missed is set too, which means that clients were using the model at the time.
+	Unlisted bool `json:"unlisted,omitempty"`
+	Missed   bool `json:"missed,omitempty"`
 }
 
 // Flow is the traffic that the plan sends from a cell (a country, city or network of clients) to a region.

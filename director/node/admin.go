@@ -69,7 +69,7 @@ func (n *Node) Ready() error {
 }
 
 func (n *Node) adminRegions() []adminapi.Region {
-	now, w, snapshot := n.opts.Now(), n.loop.state.Load(), n.gossip.Snapshot()
+	now, w, snapshot := n.opts.Now(), n.loop.state.Load(), n.snapshot()
 	out, members := []adminapi.Region{}, n.gossip.Members()
 	for _, r := range snapshot.Regions() {
 		a := adminapi.Region{

@@ -285,7 +285,7 @@ func (n *Node) Table() *director.Table { return n.loop.state.Load().table }
 func (n *Node) Regions() []regions.Region { return n.gossip.Snapshot().Regions() }
 
 // servedSnapshot returns the latest statuses, with only the addresses that clients may be given.
-func (n *Node) servedSnapshot() regions.Snapshot { return n.addresses.Apply(n.gossip.Snapshot()) }
+func (n *Node) servedSnapshot() regions.Snapshot { return n.addresses.Apply(n.snapshot()) }
 
 // OldestStatus returns the region with the oldest status and the age of that status, or zero values if no region has
 // reported.

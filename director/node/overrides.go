@@ -37,6 +37,9 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 		return nil, admin.Invalid("an operator certificate and a signed record are required; use rhumb drain, weight, pin or freeze")
 	}
 	o, err := n.gossip.Submit(in.Cert, in.Record, func(o *override.Override) error {
+		if o.Retires() {
+			return n.checkRetirement(o.Model, in.Force)
+		}
 		if err := n.validateOverrideTarget(o); err != nil || in.Force || o.Lifts || o.Do == override.Freeze {
 			return err
 		}

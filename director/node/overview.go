@@ -4,15 +4,16 @@ import (
 	"context"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/dashboard"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -34,6 +35,7 @@ const (
 type dashboardState struct {
 	recorder overview.Recorder
 	events   overview.Log
+	onsets   overview.Onsets
 	feed     *dashboard.Feed
 	// read is signaled whenever an overview is built, and keeps the resilience check running.
 	read       chan struct{}
@@ -63,38 +65,47 @@ func (n *Node) mountDashboard(m *admin.Mux) {
 }
 
 func (n *Node) overview() *adminapi.Overview {
+	wake(n.dashboard.read)
+	return n.assess(overview.Traffic)
+}
+
+// assess builds the overview. traffic describes the models, with or without their flows.
+func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi.Region) []adminapi.Traffic) *adminapi.Overview {
 	d, w := &n.dashboard, n.loop.state.Load()
-	wake(d.read)
 	o := &adminapi.Overview{
 		Director: n.opts.Gossip.Name, Zone: strings.TrimSuffix(n.answerer.zone, "."), Time: n.opts.Now(), Planned: w.table.Made,
 		Demo: n.opts.Demo != nil, Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
-		Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
+		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
 	}
-	o.Models = overview.Traffic(w.table, &w.inputs, o.Regions)
+	o.Models = traffic(w.table, &w.inputs, o.Regions)
+	d.recorder.MarkMissed(o.Models)
 	for _, x := range w.table.Orders.Holds {
-		o.Overrides = append(o.Overrides, adminapi.ActiveOverride{
-			Action: string(x.Do), Region: string(x.Region), Description: x.String(), Owner: x.Owner, Reason: x.Reason, Expires: x.Expires,
-		})
-	}
-	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, n.findings())
-	return o
-}
-
-// findings returns the problems that the plan does not show.
-func (n *Node) findings() (out []adminapi.Finding) {
-	if problem := n.dashboard.configProblem.Load(); problem != nil {
-		out = append(out, *problem)
-	}
-	for _, m := range n.gossip.Members() {
-		if m.Role == gossip.RoleDirector && m.State == gossip.MemberDead {
-			out = append(out, adminapi.Finding{
-				Severity: adminapi.Warning, Title: "Director " + m.Name + " does not respond",
-				Detail: "It is down, or cut off from this director. Resolvers use the other name servers.",
+		if !x.Retires() {
+			o.Overrides = append(o.Overrides, adminapi.ActiveOverride{
+				Action: string(x.Do), Region: string(x.Region), Description: x.String(), Owner: x.Owner, Reason: x.Reason, Expires: x.Expires,
 			})
 		}
 	}
-	for _, warning := range n.adminWarnings() {
-		out = append(out, adminapi.Finding{Severity: adminapi.Warning, Title: warning})
+	for _, server := range w.settings.servers {
+		x := adminapi.NameServer{Name: server.Name}
+		for _, a := range server.Addrs {
+			x.Addresses = append(x.Addresses, a.String())
+		}
+		o.NameServers = append(o.NameServers, x)
+	}
+	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, n.findings(w))
+	d.onsets.Stamp(o.Attention, o.Time)
+	return o
+}
+
+// findings returns the problems that the plan's regions and models do not show.
+func (n *Node) findings(w *routingState) []adminapi.Finding {
+	out := slices.Concat(n.warnings(), directorFindings(n.gossip.Members(), w.settings.servers, w.contact.deadRedirectors))
+	if w.complete {
+		out = append(out, overview.Hosts(w.table, w.settings.hosts)...)
+	}
+	if problem := n.dashboard.configProblem.Load(); problem != nil {
+		out = append(out, *problem)
 	}
 	return out
 }
@@ -104,9 +115,7 @@ func (n *Node) ReloadFailed(err error) { n.recordConfigProblem("Configuration re
 
 func (n *Node) recordConfigProblem(title string, err error) {
 	n.dashboard.events.Config(n.opts.Now(), adminapi.Warning, title, err.Error())
-	n.dashboard.configProblem.Store(&adminapi.Finding{
-		Severity: adminapi.Warning, Title: title, Detail: "The director runs with its previous configuration. The events give the reason.",
-	})
+	n.dashboard.configProblem.Store(new(overview.ConfigRejected.Finding(adminapi.Warning, title, "The director runs with its previous configuration. The events give the reason.")))
 }
 
 func (n *Node) recordReload() {
@@ -170,7 +179,8 @@ func (n *Node) sampleLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			n.dashboard.recorder.Sample(n.gossip.Snapshot(), n.opts.Now())
+			n.dashboard.recorder.Sample(n.snapshot(), n.opts.Now())
+			n.loop.withRecover(func() { n.assess(overview.Loads) }) // notes when findings begin, whether or not anybody reads them
 			n.dashboard.feed.Expire()
 		}
 	}

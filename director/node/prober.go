@@ -105,6 +105,7 @@ func (p *prober) forget(all []regions.Region) {
 		if p.findings[id] == nil {
 			delete(p.last, id)
 			delete(p.above, id)
+			p.results.DeletePartialMatch(prometheus.Labels{"region": string(id)})
 		}
 	}
 }

@@ -19,6 +19,7 @@ type Standalone struct {
 	status   func() regions.Status
 	recorder overview.Recorder
 	events   overview.Log
+	onsets   overview.Onsets
 	feed     *dashboard.Feed
 	rejected atomic.Bool // the last reload failed
 }
@@ -55,6 +56,7 @@ func (s *Standalone) Run(ctx context.Context) error {
 		snapshot := s.snapshot(now)
 		s.recorder.Sample(snapshot, now)
 		s.events.Sampled(snapshot, now)
+		s.overview() // notes when findings begin, whether or not anybody reads them
 		s.feed.Expire()
 		select {
 		case <-ctx.Done():
@@ -103,6 +105,7 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 func (s *Standalone) overview() *adminapi.Overview {
 	now := time.Now()
 	o := overview.Standalone(&s.regions(now)[0], now, s.findings())
+	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()
 	return o
 }
@@ -111,7 +114,7 @@ func (s *Standalone) findings() []adminapi.Finding {
 	if !s.rejected.Load() {
 		return nil
 	}
-	return []adminapi.Finding{{
-		Severity: adminapi.Warning, Title: "Configuration reload rejected", Detail: "The gateway runs with its previous settings and keys. The events give the reason.",
-	}}
+	return []adminapi.Finding{
+		overview.ConfigRejected.Finding(adminapi.Warning, "Configuration reload rejected", "The gateway runs with its previous settings and keys. The events give the reason."),
+	}
 }

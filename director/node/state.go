@@ -16,13 +16,14 @@ import (
 
 // routingState is everything needed to answer clients. It is immutable and replaced atomically.
 type routingState struct {
-	table   *director.Table
-	latency director.Latency // the RTTs that table was planned with
-	inputs  director.Inputs
-	geo     *geo.Map
-	names   map[string]name // relative to the zone
-	labels  map[string]regions.ModelName
-	static  map[string]string // see overridingRecords
+	table    *director.Table
+	latency  director.Latency // the RTTs that table was planned with
+	inputs   director.Inputs
+	geo      *geo.Map
+	settings *settings
+	names    map[string]name // relative to the zone
+	labels   map[string]regions.ModelName
+	static   map[string]string // see overridingRecords
 	// route lists the addresses of the live directors' redirectors.
 	route   []netip.Addr
 	contact fleetContact

@@ -2,10 +2,16 @@ package node
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
@@ -57,12 +63,50 @@ func hostWarnings(hosts []Host, t *director.Table, label string, m regions.Model
 	}), t)
 }
 
-// adminWarnings returns the problems that do not appear in any region's health state: being cut off, mistakes in the
-// zone, agents with different API keys, failed lookups of endpoint names, and certificates that are due for renewal.
+// warnings returns the problems that do not appear in any region's health state: being cut off, mistakes in the
+// zone, agents with different keys or routes, unenforced geographies, failed lookups of endpoint names, and
+// certificates that are due for renewal.
+func (n *Node) warnings() []adminapi.Finding {
+	return slices.Concat(
+		overview.CutOff.Warnings(n.cutOffWarnings()),
+		overview.ZoneMistake.Warnings(n.zoneWarnings()),
+		overview.AccessDrift.Warnings(n.accessWarnings()),
+		overview.Unenforced.Warnings(unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now())),
+		overview.LookupFailing.Warnings(n.addresses.Warnings()),
+		overview.CertificateDue.Warnings(n.certificateWarnings()),
+	)
+}
+
+// adminWarnings returns the text of each warning.
 func (n *Node) adminWarnings() []string {
-	all := slices.Concat(n.cutOffWarnings(), n.zoneWarnings(), n.accessWarnings(), n.addresses.Warnings(), n.certificateWarnings())
-	all = append(all, unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now())...)
-	return append([]string{}, all...) // never null in JSON
+	texts := []string{} // never null in JSON
+	for _, f := range n.warnings() {
+		texts = append(texts, f.Title)
+	}
+	return texts
+}
+
+// directorFindings reports the directors that have failed, and the other name servers whose addresses are all dead.
+// The latter include directors that were stopped or revoked, and those that failed before this one started.
+func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr) (out []adminapi.Finding) {
+	var reported []netip.Addr
+	for _, m := range members {
+		if m.Role == gossip.RoleDirector && m.State == gossip.MemberDead {
+			f := overview.DirectorDown.Finding(adminapi.Warning, "Director "+m.Name+" does not respond",
+				"It is down, or cut off from this director. Resolvers use the other name servers.")
+			f.Since = m.Since
+			addrs, _ := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
+			out, reported = append(out, f), append(reported, addrs...)
+		}
+	}
+	for _, server := range servers {
+		excused := func(a netip.Addr) bool { return !slices.Contains(dead, a) || slices.Contains(reported, a) }
+		if len(server.Addrs) > 0 && !slices.ContainsFunc(server.Addrs, excused) {
+			out = append(out, overview.DirectorDown.Finding(adminapi.Warning, "Name server "+strings.TrimSuffix(server.Name, ".")+" has no working director",
+				"The zone lists it, so some lookups wait for it before they try another."))
+		}
+	}
+	return out
 }
 
 // zoneWarnings returns the unknown regions in routing rules, and the static records that hide models.

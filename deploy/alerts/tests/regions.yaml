@@ -135,6 +135,22 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbNoPods", severity="ticket", region="eu", model="m"}'}
 
+  - name: half of a model's pods stay down, while another model's pod starts in time
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_agent_pods{job="a", instance="eu1", region="eu", model="m", state="ready"}', values: '2x9 1x30'}
+      - {series: 'rhumb_agent_pods{job="a", instance="eu1", region="eu", model="m", state="gone"}', values: '0x9 1x30'}
+      - {series: 'rhumb_agent_pods{job="a", instance="eu1", region="eu", model="n", state="ready"}', values: '1x24 2x15'}
+      - {series: 'rhumb_agent_pods{job="a", instance="eu1", region="eu", model="n", state="gone"}', values: '0x9 1x14 0x15'}
+    promql_expr_test:
+      - eval_time: 29m
+        expr: *firing
+        exp_samples: []
+      - eval_time: 31m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbPodsDown", severity="ticket", region="eu", model="m"}'}
+
   - name: a model at zero pods alerts only while it has demand
     interval: 1m
     input_series:

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 const (
@@ -26,6 +27,13 @@ const (
 	errorRatio   = 0.05
 	minErrorRate = 0.25
 
+	// podsDownRatio is the share of a model's pods from which those that are down are a warning. A rollout or an
+	// autoscaler usually has fewer starting at once.
+	podsDownRatio = 0.25
+
+	// returnNotice is how long before a retired model would return that becomes a warning.
+	returnNotice = 7 * 24 * time.Hour
+
 	// maxPlanAge is the age at which a plan is reported as overdue. Plans are made every second.
 	maxPlanAge = 5 * time.Second
 
@@ -36,113 +44,184 @@ const (
 // findings collects the items that need attention.
 type findings []adminapi.Finding
 
-func (f *findings) add(severity adminapi.Severity, region, model, title string, detail ...string) {
-	detail = slices.DeleteFunc(detail, func(s string) bool { return s == "" })
-	*f = append(*f, adminapi.Finding{Severity: severity, Region: region, Model: model, Title: title, Detail: strings.Join(detail, "\n")})
+// scope is what a finding concerns.
+type scope struct {
+	region, model string
+	rate          float64   // requests per second
+	since         time.Time // zero if unknown
 }
 
-// Attention returns what needs an operator's attention, most severe first. o is an otherwise complete overview of the
+func (f *findings) add(k Kind, severity adminapi.Severity, of scope, title string, detail ...string) {
+	detail = slices.DeleteFunc(detail, func(s string) bool { return s == "" })
+	x := k.Finding(severity, title, strings.Join(detail, "\n"))
+	x.Region, x.Model, x.Rate, x.Since = of.region, of.model, round(of.rate), of.since
+	*f = append(*f, x)
+}
+
+// Attention returns what needs an operator's attention, most harmful first. o is an otherwise complete overview of the
 // plan t, which was made for cells. others are findings from elsewhere in the director.
 func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, others []adminapi.Finding) []adminapi.Finding {
 	f := findings{}
 	if age := o.Time.Sub(o.Planned); age > maxPlanAge {
-		f.add(adminapi.Critical, "", "", fmt.Sprintf("The plan is %s old", age.Round(time.Second)), "The director keeps serving it. Look for planning errors in its log.")
+		f.add(planStale, adminapi.Critical, scope{since: o.Planned}, fmt.Sprintf("The plan is %s old", age.Round(time.Second)),
+			"The director keeps serving it. Look for planning errors in its log.")
 	}
 	if len(o.Regions) == 0 {
-		f.add(adminapi.Warning, "", "", "No region has reported yet", "Start an agent, or check that agents can reach this director's gossip address.")
+		f.add(noRegion, adminapi.Critical, scope{}, "No region has reported yet", "Start an agent, or check that agents can reach this director's gossip address.")
 	}
 	for i := range o.Regions {
-		r := &o.Regions[i]
-		switch p := t.Place(regions.ID(r.ID)); {
-		case p == nil: // the region reported after the plan was made
-		case p.Verdict.State == director.Ready:
-			f.addReadyRegion(o, r, &p.Verdict)
-		default: // the region's other problems follow from its state, or no longer affect clients
-			f.add(severityOf(p.Verdict.State), r.ID, "", fmt.Sprintf("%s is %s", r.ID, p.Verdict.State),
-				sentence(r.Reason), cmp.Or(describeMoves(o, r.ID, ""), describeNeighbors(t, cells, r)), describeHeadroom(o, r))
-		}
+		f.addRegion(o, t, cells, &o.Regions[i])
 	}
 	for i := range o.Models {
-		f.addModel(&o.Models[i], t.Services[regions.ModelName(o.Models[i].Model)])
+		f.addModel(&o.Models[i], t)
 	}
 	f = append(f, others...)
 	if o.Resilience != nil {
 		f.addResilience(o.Resilience)
 	}
-	for _, x := range o.Overrides {
-		// A drained region is already listed with its state.
-		if p := t.Place(regions.ID(x.Region)); x.Action != "drain" || p == nil || p.Verdict.State != director.Draining {
-			f.add(adminapi.Info, x.Region, "", "Override in effect: "+x.Description, fmt.Sprintf("Set by %s: %s", x.Owner, x.Reason))
-		}
-	}
+	f.addOverrides(o, t)
 	return ranked(f)
 }
 
-// ranked sorts f by severity, and returns at most maxFindings.
-func ranked(f findings) []adminapi.Finding {
-	order := []adminapi.Severity{adminapi.Critical, adminapi.Warning, adminapi.Info}
-	slices.SortStableFunc(f, func(a, b adminapi.Finding) int {
-		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
-	})
-	return f[:min(len(f), maxFindings)]
+func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []regions.Cell, r *adminapi.Region) {
+	p := t.Place(regions.ID(r.ID))
+	if p == nil {
+		return // the region reported after the plan was made
+	}
+	of, state := scope{region: r.ID}, p.Verdict.State
+	for i := range r.Models {
+		of.rate += r.Models[i].Rate
+		f.addErrors(r.ID, &r.Models[i]) // clients reach a region in any state
+	}
+	if state == director.Ready {
+		f.addReadyRegion(of, r, &p.Verdict)
+	} else {
+		kind, advice := regionDegraded, ""
+		switch drain := t.Orders.Drained(p.ID); {
+		case state == director.Lost:
+			kind, of.since = regionLost, o.Time.Add(-time.Duration(r.StatusAge*float64(time.Millisecond)))
+		case drain != nil:
+			kind, of.since = regionDraining, drain.At.Time()
+			if r.Stale {
+				advice = "It sends no status, and counts as lost when the drain ends. If it is gone for good, run rhumb retire region " + r.ID + "."
+			}
+		case state == director.Draining || state == director.Leaving:
+			kind = regionDraining
+		}
+		f.add(kind, severityOf(state), of, fmt.Sprintf("%s is %s", r.ID, state),
+			sentence(r.Reason), cmp.Or(describeMoves(o, r.ID, ""), describeNeighbors(t, cells, r)), describeHeadroom(o, r), advice)
+	}
+	// The pools of other regions get no clients, and stale figures may be wrong.
+	if (state == director.Ready || state == director.Degraded && p.Verdict.Confidence > 0) && !r.Stale {
+		for i := range r.Models {
+			f.addPool(o, r.ID, &r.Models[i])
+		}
+	}
 }
 
-func (f *findings) addReadyRegion(o *adminapi.Overview, r *adminapi.Region, v *director.Verdict) {
+func (f *findings) addReadyRegion(of scope, r *adminapi.Region, v *director.Verdict) {
 	switch {
 	case v.Confidence < regions.Whole:
-		f.add(adminapi.Warning, r.ID, "", fmt.Sprintf("Only %s of %s's capacity is used", percent(r.Confidence), r.ID), sentence(r.Reason))
+		f.add(regionDegraded, adminapi.Warning, of, fmt.Sprintf("Only %s of %s's capacity is used", percent(r.Confidence), r.ID), sentence(r.Reason))
 	case v.Aside > 0:
-		f.add(adminapi.Info, r.ID, "", r.ID+" has recovered", "It gets its clients back gradually, in case it fails again.")
+		f.add(recovering, adminapi.Info, of, r.ID+" has recovered", "It gets its clients back gradually, in case it fails again.")
+	}
+	if len(r.Models) == 0 {
+		f.add(noPods, adminapi.Warning, of, r.ID+" has no model", "Its agents have found no pod that lists one.")
 	}
 	for _, a := range r.Addresses {
 		if a.State != "up" && a.State != "unverified" {
-			f.add(adminapi.Warning, r.ID, "", fmt.Sprintf("Address %s of %s is %s", a.Address, r.ID, a.State), sentence(a.Reason))
+			f.add(addressDown, adminapi.Warning, of, fmt.Sprintf("Address %s of %s is %s", a.Address, r.ID, a.State), sentence(a.Reason))
 		}
 	}
 	if r.Doubt != "" {
-		f.add(adminapi.Warning, r.ID, "", "Client RTTs measured in "+r.ID+" are ignored", sentence(r.Doubt))
-	}
-	for i := range r.Models {
-		f.addPool(o, r.ID, &r.Models[i])
+		f.add(rttsIgnored, adminapi.Warning, of, "Client RTTs measured in "+r.ID+" are ignored", sentence(r.Doubt))
 	}
 }
 
-// addPool reports the problems of one model in a ready region.
+// addPool reports the problems of one model in a region that gets clients.
 func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Model) {
-	add := func(title string, detail ...string) { f.add(adminapi.Warning, region, m.Name, title, detail...) }
+	of := scope{region: region, model: m.Name, rate: m.Rate}
+	add := func(k Kind, severity adminapi.Severity, problem, detail string) {
+		f.add(k, severity, of, fmt.Sprintf("%s %s for %s", region, problem, m.Name), detail, describeMoves(o, region, m.Name))
+	}
 	switch {
 	case m.Pods == 0:
-		add(fmt.Sprintf("%s has no pods for %s", region, m.Name), describeMoves(o, region, m.Name))
+		add(noPods, adminapi.Warning, "has no pods", "")
+		return
 	case m.Failing == 1:
-		add(fmt.Sprintf("%s is failing for %s", region, m.Name),
-			"Its pods pass their health checks, but fail or stall requests. Check its last rollout.", describeMoves(o, region, m.Name))
+		add(poolFailing, adminapi.Warning, "is failing", "Its pods pass their health checks, but fail or stall requests. Check its last rollout.")
+		return
 	case m.Wait >= longWait:
-		add(fmt.Sprintf("%s is overloaded for %s", region, m.Name),
-			fmt.Sprintf("Its queue holds %s, and a new one waits about %.1f s.", plural(int(m.Queued), "request"), m.Wait/1000), describeMoves(o, region, m.Name))
-	case m.States.Ejected > 0:
-		add(fmt.Sprintf("%s has ejected %s for %s", region, plural(m.States.Ejected, "pod"), m.Name), "The agent's /api/v1/pods gives the reason.")
+		add(poolOverloaded, adminapi.Warning, "is overloaded", fmt.Sprintf("Its queue holds %s, and a new one waits about %.1f s.", plural(int(m.Queued), "request"), m.Wait/1000))
 	case m.Failing > 0:
-		f.add(adminapi.Info, region, m.Name, fmt.Sprintf("%s is recovering for %s", region, m.Name), "It gets its requests back gradually, in case it fails again.")
+		add(recovering, adminapi.Info, "is recovering", "It gets its requests back gradually, in case it fails again.")
 	case m.Slowdown > 0:
 		// Slower GPUs are a lasting choice and not a fault, so this is no warning.
-		f.add(adminapi.Info, region, m.Name, fmt.Sprintf("%s is slow for %s", region, m.Name),
-			fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown), describeMoves(o, region, m.Name))
+		add(poolSlow, adminapi.Info, "is slow", fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown))
 	}
-	if m.Errors >= minErrorRate && m.Errors >= errorRatio*m.Rate {
-		add(fmt.Sprintf("%s of requests for %s fail in %s", percent(m.Errors/max(m.Rate, m.Errors)), m.Name, region))
+	if down := m.States.Gone + m.States.Ejected; down > 0 {
+		severity, all := adminapi.Warning, down+m.Pods
+		if m.States.Ejected == 0 && float64(down) < podsDownRatio*float64(all) {
+			severity = adminapi.Info
+		}
+		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", region, down, all, m.Name),
+			"They are dead, failing, paused or still starting. rhumb status pods gives the reason.")
 	}
 }
 
-func (f *findings) addModel(m *adminapi.Traffic, s *director.Service) {
+func (f *findings) addErrors(region string, m *adminapi.Model) {
+	if m.Errors >= minErrorRate && m.Errors >= errorRatio*m.Rate {
+		f.add(requestErrors, adminapi.Critical, scope{region: region, model: m.Name, rate: m.Rate},
+			fmt.Sprintf("%s of requests for %s fail in %s", percent(m.Errors/max(m.Rate, m.Errors)), m.Name, region))
+	}
+}
+
+func (f *findings) addModel(m *adminapi.Traffic, t *director.Table) {
+	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
+	retire := "If it was removed on purpose, rhumb retire model " + m.Model + " also removes its DNS name."
 	switch {
+	case m.Missed:
+		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+m.Model+", which clients were using", "Restore its pods or its entry in agent.models.", retire)
+	case m.Unlisted:
+		f.add(modelUnlisted, adminapi.Info, of, "No region lists "+m.Model, retire)
 	case m.Unavailable:
-		f.add(adminapi.Critical, "", m.Model, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
-	case s != nil && !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
-		f.add(adminapi.Critical, "", m.Model, m.Model+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
+		f.add(modelUnavailable, adminapi.Critical, of, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
+	case s == nil:
+	case !isReachable(t, s):
+		f.add(modelUnreachable, adminapi.Critical, of, "No region with "+m.Model+" answers this director", "Clients are still sent to them, and may not get through either.")
+	case !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
+		f.add(modelFailing, adminapi.Critical, of, m.Model+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
 	case m.Load > m.Capacity:
-		f.add(adminapi.Critical, "", m.Model, "The fleet is overloaded for "+m.Model,
+		f.add(fleetOverloaded, adminapi.Critical, of, "The fleet is overloaded for "+m.Model,
 			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. Add pods; rerouting cannot help.", m.Load, m.Capacity))
 	}
+}
+
+// isReachable reports whether the director reaches any region that has pods for a service.
+func isReachable(t *director.Table, s *director.Service) bool {
+	for i, have := range s.Supply {
+		if v := &t.Regions[i].Verdict; have.Tier <= director.Shaky && v.Confidence > 0 && v.State != director.Lost {
+			return true
+		}
+	}
+	return false
+}
+
+// Hosts reports the configured names whose clients cannot be served, although no model's finding says so.
+func Hosts(t *director.Table, hosts []director.Host) []adminapi.Finding {
+	var f findings
+	for _, h := range hosts {
+		of, own, fleet := scope{model: string(h.Model)}, t.At(h.Label).Services[h.Model], t.Services[h.Model]
+		switch {
+		case fleet == nil && h.Model != regions.Apex:
+			f.add(ZoneMistake, adminapi.Warning, of, fmt.Sprintf("Host %s names the model %s, which no region has", h.Label, h.Model), "Its lookups fail.")
+		case fleet != nil && own != nil && isUnavailable(own) && !isUnavailable(fleet):
+			f.add(hostUnavailable, adminapi.Critical, of, "No allowed region can serve the host "+h.Label,
+				"Every region that its rules allow is lost, drained or without pods.")
+		}
+	}
+	return f
 }
 
 // addResilience reports the models that would not survive the loss of a region, as a single finding.
@@ -156,10 +235,31 @@ func (f *findings) addResilience(r *adminapi.Resilience) {
 	}
 	switch {
 	case len(names) == 1:
-		f.add(adminapi.Info, "", names[0], fmt.Sprintf("%s would not survive losing %s", names[0], worst.Region),
+		f.add(noFailover, adminapi.Info, scope{model: names[0]}, fmt.Sprintf("%s would not survive losing %s", names[0], worst.Region),
 			fmt.Sprintf("Add %s in %s.", plural(worst.AddPods, "pod"), cmp.Or(worst.AddIn, "another region")))
 	case len(names) > 1:
-		f.add(adminapi.Info, "", "", fmt.Sprintf("%d models would not survive losing a region", len(names)), "They are "+list(names)+".")
+		f.add(noFailover, adminapi.Info, scope{}, fmt.Sprintf("%d models would not survive losing a region", len(names)), "They are "+list(names)+".")
+	}
+}
+
+// addOverrides lists the operators' overrides, and the retired models that would return.
+func (f *findings) addOverrides(o *adminapi.Overview, t *director.Table) {
+	for _, x := range t.Orders.Holds {
+		// A drained region is already listed with its state.
+		if p := t.Place(x.Region); !x.Retires() && (x.Do != override.Drain || p == nil || p.Verdict.State != director.Draining) {
+			f.add(overrideActive, adminapi.Info, scope{region: string(x.Region), since: x.At.Time()}, "Override in effect: "+x.String(), "Set "+x.By())
+		}
+	}
+	for _, x := range o.Retired {
+		if len(x.Regions) == 0 {
+			continue
+		}
+		severity := adminapi.Info
+		if x.Expires.Sub(o.Time) < returnNotice {
+			severity = adminapi.Warning
+		}
+		f.add(modelRetired, severity, scope{model: x.Model, since: x.Since}, fmt.Sprintf("%s is retired, but remains in %s", x.Model, list(x.Regions)),
+			"Remove its pods, its routes and its entry in agent.models, or it returns on "+x.Expires.UTC().Format(time.DateOnly)+".")
 	}
 }
 

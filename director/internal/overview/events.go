@@ -71,9 +71,11 @@ func severityOf(s director.State) adminapi.Severity {
 
 func (l *Log) overridesLocked(active []override.Override, now time.Time) {
 	add := func(o *override.Override, title string) {
-		l.addLocked(adminapi.Event{
-			Time: now, Kind: "override", Severity: adminapi.Info, Region: string(o.Region), Title: title + o.String(), Detail: "Set " + o.By(),
-		})
+		e := adminapi.Event{Time: now, Kind: "override", Severity: adminapi.Info, Title: title + o.String(), Detail: "Set " + o.By()}
+		if !o.Retires() {
+			e.Region = string(o.Region)
+		}
+		l.addLocked(e)
 	}
 	// An override is identified by its owner and timestamp, because the weight of a gradual drain changes with each plan.
 	contains := func(all []override.Override, o *override.Override) bool {
@@ -110,7 +112,7 @@ func (l *Log) podsLocked(s regions.Snapshot, now time.Time) {
 					Time: now, Kind: "pods", Severity: adminapi.Info, Region: string(r.ID),
 					Title: fmt.Sprintf("%s has %s for %s (was %d)", r.ID, plural(count, "pod"), m.Name, before),
 				}
-				if count < before && (count == 0 || m.Pods.Ejected > 0) {
+				if count < before && (count == 0 || m.Pods.Ejected > 0 || m.Pods.Gone > 0) {
 					e.Severity = adminapi.Warning
 				}
 				l.addLocked(e)

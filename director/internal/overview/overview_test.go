@@ -178,14 +178,14 @@ func TestAttention(t *testing.T) {
 	}}
 	o.Models = Traffic(table, in, o.Regions)
 	var got []string
-	for _, f := range Attention(o, table, in.Cells, []adminapi.Finding{{Severity: adminapi.Warning, Title: "other"}}) {
+	for _, f := range Attention(o, table, in.Cells, ZoneMistake.Warnings([]string{"other"})) {
 		got = append(got, strings.TrimSpace(fmt.Sprintf("%s: %s. %s", f.Severity, f.Title, f.Detail)))
 	}
 	want := []string{
-		"critical: eu is lost. No status.\nIts clients are sent to us.\nThe fleet can carry the load: the busiest model, llama, uses 15% of the capacity in service.",
 		"critical: No region can serve mistral. Every region that has the model is lost, drained or without pods.",
+		"critical: 20% of requests for llama fail in us.",
+		"critical: eu is lost. No status.\nIts clients are sent to us.\nThe fleet can carry the load: the busiest model, llama, uses 15% of the capacity in service.",
 		"warning: ap is overloaded for llama. Its queue holds 30 requests, and a new one waits about 2.5 s.",
-		"warning: 20% of requests for llama fail in us.",
 		"warning: other.",
 	}
 	if !slices.Equal(got, want) {
@@ -201,7 +201,7 @@ func TestLostRegionWithoutItsOwnCell(t *testing.T) {
 	table := plan(in)
 	o := &adminapi.Overview{Regions: []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}}
 	o.Models = Traffic(table, in, o.Regions)
-	if got := Attention(o, table, in.Cells, nil)[0]; !strings.HasPrefix(got.Detail, "Clients near it are sent to us.") {
+	if got := Attention(o, table, in.Cells, nil)[1]; !strings.HasPrefix(got.Detail, "Clients near it are sent to us.") {
 		t.Errorf("got %+v", got)
 	}
 }

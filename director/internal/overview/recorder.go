@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -27,6 +28,10 @@ const (
 
 	// maxStatusAge is the age at which a status no longer describes its region's load.
 	maxStatusAge = 5 * time.Second
+
+	// maxTTFTAge is how long a time to first token counts as recent. Agents report a moving average that changes with
+	// each sample, so one that has stayed the same for this long describes earlier requests.
+	maxTTFTAge = 30 * time.Second
 )
 
 type seriesKey struct {
@@ -56,6 +61,14 @@ func (r rate) perSecond() counts {
 	return counts{r.requests / r.seconds, r.errors / r.seconds}
 }
 
+// reading is a reported time to first token, and when it last changed.
+type reading struct {
+	ttft    regions.Micros
+	changed time.Time
+}
+
+func (x reading) isOld(now time.Time) bool { return x.ttft > 0 && now.Sub(x.changed) > maxTTFTAge }
+
 // period sums the samples of one history point.
 type period struct {
 	start                                               int64 // Unix seconds
@@ -71,6 +84,8 @@ type Recorder struct {
 	seen    map[counterKey]counts
 	rates   map[seriesKey]rate
 	series  map[seriesKey][]period // oldest first; never empty
+	ttfts   map[seriesKey]reading
+	uses    map[regions.ModelName]use
 }
 
 // Sample records the latest statuses. Call it about once a second.
@@ -78,12 +93,14 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.series == nil {
-		r.series, r.sampled = map[seriesKey][]period{}, now
+		r.series, r.uses, r.sampled = map[seriesKey][]period{}, map[regions.ModelName]use{}, now
 	}
 	added := r.increasesLocked(s, now)
+	r.recordUseLocked(s, added, now)
 	passed := max(0, now.Sub(r.sampled))
 	decay := math.Exp(-passed.Seconds() / rateWindow.Seconds())
 	rates := make(map[seriesKey]rate, len(r.rates))
+	ttfts := make(map[seriesKey]reading, len(r.ttfts))
 	maps.DeleteFunc(r.series, func(_ seriesKey, all []period) bool { return isExpired(all[len(all)-1], now) })
 	for _, region := range s.Regions() {
 		if now.Sub(region.Heard) > maxStatusAge {
@@ -95,10 +112,17 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 				old := r.rates[key]
 				rates[key] = rate{counts{old.requests*decay + more.requests, old.errors*decay + more.errors}, old.seconds*decay + passed.Seconds()}
 			}
-			r.recordLocked(key, &region.Models[i], rates[key].perSecond(), now)
+			m := region.Models[i]
+			if ttfts[key] = r.ttfts[key]; ttfts[key].ttft != m.TTFT {
+				ttfts[key] = reading{m.TTFT, now}
+			}
+			if ttfts[key].isOld(now) {
+				m.TTFT = 0
+			}
+			r.recordLocked(key, &m, rates[key].perSecond(), now)
 		}
 	}
-	r.rates, r.sampled = rates, now
+	r.rates, r.ttfts, r.sampled = rates, ttfts, now
 }
 
 // increasesLocked returns how much the counters grew since the previous sample. It compares each agent with itself,
@@ -177,24 +201,37 @@ func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.
 	return out
 }
 
-// Annotate sets the request rates, traffic shares and spillover counts of all.
+// Annotate sets the request rates, traffic shares and spillover counts of all. It marks stale regions, and
+// removes times to first token that are not recent.
 func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	total, byModel := 0.0, map[regions.ModelName]float64{}
+	stale := map[regions.ID]bool{}
+	for _, region := range s.Regions() {
+		stale[region.ID] = now.Sub(region.Heard) >= director.StaleAfter
+	}
 	for key, x := range r.rates {
-		total += x.perSecond().requests
-		byModel[key.model] += x.perSecond().requests
+		if !stale[key.region] {
+			total += x.perSecond().requests
+			byModel[key.model] += x.perSecond().requests
+		}
 	}
 	spills := sumSpills(s, now)
 	for i := range all {
 		region, requests := &all[i], 0.0
+		if region.Stale = stale[regions.ID(region.ID)]; region.Stale {
+			continue
+		}
 		for j := range region.Models {
 			m := &region.Models[j]
 			key := seriesKey{regions.ID(region.ID), regions.ModelName(m.Name)}
 			x := r.rates[key].perSecond()
 			requests += x.requests
 			m.Rate, m.Errors, m.Spills = round(x.requests), round(x.errors), spills[key]
+			if r.ttfts[key].isOld(now) {
+				m.TTFT = 0
+			}
 			if m.Rate > 0 { // a decayed rate never reaches zero, but an idle fleet has no shares
 				m.Share = round(x.requests / byModel[key.model])
 			}

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -17,7 +16,7 @@ func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *a
 	}
 	f := findings{}
 	if len(r.Models) == 0 {
-		f.add(adminapi.Critical, "", "", "No pod has a model yet", "Start an inference server, or check its address. The log gives the reason.")
+		f.add(noPods, adminapi.Critical, scope{}, "No pod has a model yet", "Start an inference server, or check its address. The log gives the reason.")
 	}
 	for i := range r.Models {
 		m := &r.Models[i]
@@ -25,12 +24,10 @@ func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *a
 			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued), Rate: m.Rate,
 			Regions: []adminapi.Supply{}, Flows: []adminapi.Flow{}, Moves: []adminapi.Move{},
 		})
+		f.addErrors("this gateway", m)
 		if m.Pods == 0 {
-			f.add(adminapi.Critical, "", m.Name, "No pod can serve "+m.Name, "The table of pods gives the reason.")
+			f.add(modelUnavailable, adminapi.Critical, scope{model: m.Name, rate: m.Rate}, "No pod can serve "+m.Name, "The table of pods gives the reason.")
 			continue
-		}
-		if m.States.Gone > 0 {
-			f.add(adminapi.Warning, "", m.Name, fmt.Sprintf("%s is unavailable on %s", m.Name, plural(m.States.Gone, "pod")), "The table of pods gives the reason.")
 		}
 		f.addPool(o, "this gateway", m)
 	}

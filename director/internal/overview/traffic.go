@@ -19,6 +19,16 @@ const (
 
 // Traffic returns each model's load and client flows under a plan. all holds the annotated regions.
 func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
+	out := Loads(t, in, all)
+	for i := range out {
+		x := &out[i]
+		x.Flows, x.Moves, x.Estimated = flows(t, in, regions.ModelName(x.Model))
+	}
+	return out
+}
+
+// Loads is like [Traffic], but leaves out the flows, which take most of its time.
+func Loads(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
 	rates, loads := map[string]float64{}, map[string]float64{}
 	for _, r := range all {
 		for _, m := range r.Models {
@@ -37,7 +47,7 @@ func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []ad
 			capacity += usableCapacity(s, i)
 		}
 		x.Capacity, x.Load = slots(capacity), loads[x.Model]
-		x.Flows, x.Moves, x.Estimated = flows(t, in, m)
+		x.Unlisted = !slices.ContainsFunc(in.Snapshot.Regions(), func(r regions.Region) bool { return r.Model(m) != nil })
 		out = append(out, x)
 	}
 	return out

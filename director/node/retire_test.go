@@ -1,0 +1,87 @@
+package node
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
+)
+
+func TestRetiredModelLeavesThePlanForGood(t *testing.T) {
+	r := three(t)
+	reported := r.snapshot
+	r.snapshot = func() regions.Snapshot { return withoutRetired(reported(), override.Stand(r.issued, r.now).Holds) }
+	exists := func() bool {
+		r.publishAll(nil)
+		r.after(time.Second)
+		w := r.state.Load()
+		_, named := w.names["mistral"]
+		if planned := slices.Contains(w.table.Models(), "mistral"); planned != named || len(w.table.Regions) != 3 {
+			t.Fatalf("planned: %v, named: %v, in %d regions", planned, named, len(w.table.Regions))
+		}
+		return named
+	}
+	if !exists() {
+		t.Fatal("mistral is missing at the start")
+	}
+	r.issued = []override.Override{{Do: override.Pin, Model: "mistral", Region: override.Retired, At: override.Next(r.now, 0), Expires: r.now.Add(time.Hour)}}
+	if exists() {
+		t.Error("mistral has outlived its retirement")
+	}
+	if got := retiredModels(r.issued, reported()); len(got) != 1 || !slices.Equal(got[0].Regions, []string{"eu-west", "us-east"}) {
+		t.Errorf("retired: %+v", got)
+	}
+	r.publishAll(func(s *regions.Status) { s.Models = s.Models[:1] })
+	if r.now = r.now.Add(time.Hour); exists() {
+		t.Error("mistral has returned, although no region lists it")
+	}
+}
+
+func TestUsesOfAModel(t *testing.T) {
+	r := three(t, Host{Label: "chat", Model: "hosted"})
+	r.publish("eu-west", func(s *regions.Status) {
+		s.Models = append(s.Models, regions.ModelStatus{Name: "nickname", Residence: 1e6})
+	})
+	r.after(0)
+	for _, c := range []struct {
+		model regions.ModelName
+		idle  time.Duration
+		want  string
+	}{
+		{"llama", time.Hour, "30 requests are running"},
+		{"mistral", 20 * time.Second, "last request came 20s ago"},
+		{"mistral", time.Minute, ""},
+		{"nickname", time.Hour, "alias or adapter"},
+		{"hosted", time.Hour, `host "chat"`},
+		{"unlisted", time.Second, ""},
+	} {
+		got := strings.Join(r.state.Load().usesOf(c.model, r.now.Add(-c.idle), r.now), "; ")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s, idle for %v: %q, want %q", c.model, c.idle, got, c.want)
+		}
+	}
+}
+
+func TestNameServersWithoutADirectorAreReported(t *testing.T) {
+	var servers []dnsserver.NameServer
+	var addrs []netip.Addr
+	for i, name := range []string{"ns1", "ns2", "ns3"} {
+		addrs = append(addrs, netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)}))
+		servers = append(servers, dnsserver.NameServer{Name: name, Addrs: addrs[i:]})
+	}
+	servers = append(servers, dnsserver.NameServer{Name: "secondary.example.net."})
+	members := []gossip.Member{{Name: "ns2", Role: gossip.RoleDirector, State: gossip.MemberDead}, {Name: "ns3", Role: gossip.RoleDirector, State: gossip.MemberLeft}}
+	var got []string
+	for _, f := range directorFindings(members, servers, addrs[1:]) {
+		got = append(got, f.Title)
+	}
+	if want := []string{"Director ns2 does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
