@@ -34,8 +34,7 @@ func (r initResult) String() string {
 		fmt.Fprintf(&b, "no longer used: %s\n", r.path(name))
 	}
 	if len(r.removed) > 0 {
-		fmt.Fprintf(&b, "\nStop what you removed, then revoke it, or directors report it as lost:\n  rhumb keygen revoke --fleet %s %s\n  rhumb gossip revoke %s\n",
-			r.path(scaffold.KeysDir+"/fleet.pem"), strings.Join(r.removed, " "), r.path(scaffold.KeysDir+"/revoked.pem"))
+		fmt.Fprintf(&b, "\nStop what you removed, and run rhumb retire for %s, or directors report it as lost.\n", strings.Join(r.removed, " and "))
 	}
 	if len(r.Conflicts) > 0 {
 		return strings.TrimSuffix(b.String(), "\n")

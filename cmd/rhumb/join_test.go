@@ -116,6 +116,14 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 		getAdmin(t, "/api/v1/regions", &all)
 		return len(all) == 0
 	}, "the revoked region is gone")
+
+	t.Setenv(home.Variable, "other")
+	joinThrough(t, []string{"init", "--invite", "--region", "us,location=aws/us-east-1,address=192.0.2.20"}, "--backend", "http://"+pod.Addr())
+	t.Setenv(home.Variable, "home")
+	mustRun(t, "revoked its certificates", "retire", "region", "us")
+	if _, _, stderr := rhumb(t, "renew", "--dir", "fleet/keys"); !strings.Contains(stderr, "skipping eu, ns1, which") {
+		t.Errorf("renew still knows the retired region: %s", stderr)
+	}
 }
 
 // getAdmin reads from the admin API of the stored context.

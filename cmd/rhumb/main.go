@@ -86,7 +86,7 @@ func newRoot() *cobra.Command {
 	}
 	root.SetVersionTemplate("rhumb {{.Version}}\n")
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
-	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newServe(), newVersion(), newWAN(),
+	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newRetire(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
 	root.AddCommand(newUsage(), newRequests(), newConnect())
 	root.AddCommand(newRoutes(), newChanges())

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// evictionTime is how long a director may take to evict a revoked member. It normally takes under a second.
+const evictionTime = 10 * time.Second
+
+func (r *retirement) addRevocationFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&r.caKey, "fleet-key", "", "the fleet's key `file` (default: fleet.key beside --fleet)")
+	cmd.Flags().StringArrayVar(&r.certs, "cert", nil, "a certificate `file` of the member that is not beside --fleet; can be repeated")
+}
+
+// revocation holds what is needed to revoke a member.
+type revocation struct {
+	role      fleet.Role
+	name      string
+	authority *fleet.Authority
+	certs     []string // files
+	listFile  string
+}
+
+// prepareRevocation loads the CA and finds a member's certificates, so that a missing file stops the command before it
+// has changed anything. A member that the fleet's description has may not have joined, and then has no certificate.
+func (r *retirement) prepareRevocation(role fleet.Role, name string, described bool) (*revocation, error) {
+	r.fleet = cmp.Or(r.fleet, filepath.Join(filepath.Dir(r.as), "fleet.pem"))
+	keys := filepath.Dir(r.fleet)
+	authority, err := fleet.LoadAuthority(r.fleet, cmp.Or(r.caKey, filepath.Join(keys, "fleet.key")))
+	if err != nil {
+		return nil, fmt.Errorf("%w; revoking needs the fleet's certificate and key, so set --fleet and --fleet-key", err)
+	}
+	v := &revocation{role: role, name: name, authority: authority, listFile: filepath.Join(keys, "revoked.pem")}
+	for _, file := range slices.Concat(r.certs, scaffold.CertificatesOf(keys, name)) {
+		cert, err := readIssued(file, authority)
+		switch {
+		case errors.Is(err, fleet.ErrRefused) && !slices.Contains(r.certs, file): // from a CA that has been replaced
+		case err != nil:
+			return nil, fmt.Errorf("%s: %w", file, err)
+		case cert.Role != role || cert.Name != name:
+			return nil, fmt.Errorf("%s is the certificate of %s %s, not of %s %s", file, cert.Role, cert.Name, role, name)
+		default:
+			v.certs = append(v.certs, file)
+		}
+	}
+	if len(v.certs) == 0 && !described {
+		return nil, fmt.Errorf("%s has no certificate of %s %s; check the name, or give the file with --cert", keys, role, name)
+	}
+	return v, nil
+}
+
+// readIssued reads a certificate that a CA has issued, even if it has expired.
+func readIssued(file string, authority *fleet.Authority) (*fleet.Cert, error) {
+	text, err := userfile.ReadPEM(file)
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("not a PEM certificate")
+	}
+	x, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	return fleet.NewRoots(authority).Verify(x.Raw, slices.MinFunc([]time.Time{x.NotAfter, authority.NotAfter()}, time.Time.Compare))
+}
+
+// revoke adds the member's certificates to the fleet's list, and waits until the director has dropped the member.
+func (r *retirement) revoke(v *revocation) error {
+	if len(v.certs) > 0 {
+		var current operator.Revocation
+		if err := r.client.Get(r.cmd.Context(), revokedPath, &current); err != nil {
+			return err
+		}
+		if err := v.adoptList([]byte(current.List)); err != nil {
+			return err
+		}
+		list, err := revoke(v.authority, v.listFile, v.certs)
+		if err != nil {
+			return err
+		}
+		if err := r.client.Post(r.cmd.Context(), revokedPath, operator.Revocation{List: string(list.MarshalPEM())}, &revoked{}); err != nil {
+			return err
+		}
+		r.out.done("revoked its certificates in %s and in the fleet", v.listFile)
+	}
+	if err := awaitMembers(r.cmd, evictionTime, "been evicted", func() ([]string, error) { return r.remaining(v) }); err != nil {
+		return fmt.Errorf("%w; if they have another certificate, run the command again with --cert FILE", err)
+	}
+	return nil
+}
+
+// adoptList replaces the local revocation list if one of the fleet's PEM lists is a newer one from the same CA.
+func (v *revocation) adoptList(lists []byte) error {
+	roots := fleet.NewRoots(v.authority)
+	for block, rest := pem.Decode(lists); block != nil; block, rest = pem.Decode(rest) {
+		current, err := roots.ParseRevoked(block.Bytes)
+		if err != nil {
+			continue // another CA's
+		}
+		text, err := userfile.ReadPEM(v.listFile)
+		if errors.Is(err, fs.ErrNotExist) {
+			return fleet.WriteNew(v.listFile, current.MarshalPEM())
+		}
+		if local, err := roots.ParseRevoked(text); err == nil && local.Number < current.Number {
+			return keysfile.Replace(v.listFile, current.MarshalPEM())
+		}
+	}
+	return nil
+}
+
+// remaining returns the live members that a revocation concerns, and its region if the director still has a status.
+func (r *retirement) remaining(v *revocation) (names []string, err error) {
+	var members []adminapi.Member
+	if err := r.client.Get(r.cmd.Context(), membersPath, &members); err != nil {
+		return nil, err
+	}
+	for _, m := range members {
+		holder, _, _ := strings.Cut(m.Name, "/")
+		if holder == v.name && m.State == string(gossip.MemberAlive) && (m.Role == string(gossip.RoleDirector)) == (v.role == fleet.RoleDirector) {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) > 0 || v.role != fleet.RoleRegion {
+		return names, nil
+	}
+	all, err := r.client.Regions(r.cmd.Context())
+	if slices.ContainsFunc(all, func(x adminapi.Region) bool { return x.ID == v.name }) {
+		names = append(names, v.name)
+	}
+	return names, err
+}
+
+// archive moves a revoked member's files out of the keys of rhumb init.
+func (r *retirement) archive(name string) error {
+	if r.dir == "" {
+		return nil
+	}
+	return scaffold.Archive(filepath.Join(r.dir, scaffold.KeysDir), name, time.Now())
+}
