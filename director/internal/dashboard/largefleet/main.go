@@ -64,6 +64,9 @@ func run(ctx context.Context) error {
 	get("whatif", func(id regions.ID, _ regions.ModelName) any { return overview.WhatIf(&f.in, f.now, id) })
 	get("explain", func(_ regions.ID, model regions.ModelName) any { return f.explainLondon(model) })
 	get("usage", func(regions.ID, regions.ModelName) any { return usage() })
+	get("limits", func(regions.ID, regions.ModelName) any { return map[string]any{"keys": []any{}} })
+	get("activity", func(regions.ID, regions.ModelName) any { return map[string]any{"causes": []any{}} })
+	get("verdicts", func(id regions.ID, _ regions.ModelName) any { return pods(id) })
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", os.Args[1])
 	if err != nil {
 		return err
@@ -129,6 +132,17 @@ func usage() (out adminapi.Usage) {
 				Key: fmt.Sprintf("customer-team-%d", key+1), Model: string(model), Requests: n, Input: 1234 * n, Cached: 567 * n, Output: 321 * n,
 			})
 		}
+	}
+	return out
+}
+
+// pods returns more pods than fit on the page.
+func pods(region regions.ID) (out adminapi.Verdicts) {
+	for i := range 60 {
+		out.Pods = append(out.Pods, adminapi.Pod{
+			Region: string(region), ID: fmt.Sprintf("vllm-7d9c5b6f48-%05d", i), Model: string(models[i%len(models)]), Engine: "vllm",
+			Verdict: "full", InFlight: 64, Slots: 64, KV: new(0.9), Served: 1_234_567,
+		})
 	}
 	return out
 }

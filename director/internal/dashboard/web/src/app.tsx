@@ -2,12 +2,13 @@
 import { type FunctionComponent, render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Feed, saveToken, savedToken, useFeed } from "./api";
-import { capitalize, duration, time } from "./format";
+import { capitalize, duration, time, timeZone } from "./format";
 import { type ViewProps, href, useRoute } from "./route";
 import { EventsView } from "./views/events";
 import { OverviewView } from "./views/overview";
 import { RegionView } from "./views/region";
 import { RegionsView } from "./views/regions";
+import { RequestsView } from "./views/requests";
 import { StandaloneView } from "./views/standalone";
 import { UsageView } from "./views/usage";
 import { WhatIfView } from "./views/whatif";
@@ -24,6 +25,7 @@ interface Tab {
 const fleetTabs: Tab[] = [
   { view: "", title: "Overview", component: OverviewView },
   { view: "regions", title: "Regions", component: RegionsView },
+  { view: "requests", title: "Requests", component: RequestsView },
   { view: "why", title: "Why", component: WhyView },
   { view: "whatif", title: "What if", component: WhatIfView },
   { view: "events", title: "Events", component: EventsView },
@@ -32,6 +34,7 @@ const fleetTabs: Tab[] = [
 
 const standaloneTabs: Tab[] = [
   { view: "", title: "Overview", component: StandaloneView },
+  { view: "requests", title: "Requests", component: RequestsView },
   { view: "events", title: "Events", component: EventsView },
   { view: "usage", title: "Usage", component: UsageView },
 ];
@@ -159,6 +162,7 @@ function App() {
       <footer>
         <a href="api/v1/openapi.json">OpenAPI</a>
         <a href="assets/licenses.txt">Licenses</a>
+        <span class="muted">Times are in {timeZone()}</span>
       </footer>
     </>
   );

@@ -14,7 +14,7 @@ export const targetUtilization = 0.85;
 export const sum = <T>(all: T[], value: (item: T) => number): number => all.reduce((total, item) => total + value(item), 0);
 
 /** Reports whether a region's status is too old to describe its load. */
-export const isStale = (region: Region): boolean => region.heard === "not";
+export const isStale = (region: Region): boolean => region.stale === true || region.heard === "not";
 
 export const loadOf = (model: Model): number => model.in_flight + model.queued;
 

@@ -28,13 +28,17 @@ export function duration(ms: number): string {
   return ms < 7_200_000 ? `${count(ms / 60_000)} min` : `${count(ms / 3_600_000)} h`;
 }
 
-/** Formats a time in the browser's time zone, with the date unless it is today. */
-export function time(at: string | number): string {
+/** Formats a time in the browser's time zone, with the date if it is not today or isDated is set. */
+export function time(at: string | number, isDated = false): string {
   const date = new Date(at);
   const clock = date.toLocaleTimeString("en-GB");
-  if (date.toDateString() === new Date().toDateString()) return clock;
+  if (!isDated && date.toDateString() === new Date().toDateString()) return clock;
   return `${date.toLocaleDateString("en-US", { month: "short", day: "numeric" })}, ${clock}`;
 }
+
+/** Names the time zone that time uses, such as "UTC" or "GMT+1". */
+export const timeZone = (): string | undefined =>
+  new Intl.DateTimeFormat("en-GB", { timeZoneName: "short" }).formatToParts().find(({ type }) => type === "timeZoneName")?.value;
 
 /** Returns the country's name for a cell that is a country, and otherwise the cell's ID. */
 export const cellName = (cell: string): string => (/^[A-Z]{2}$/.test(cell) ? (countries.of(cell) ?? cell) : cell);

@@ -25,6 +25,7 @@ export interface Spillover {
 }
 
 type Point = [x: number, y: number];
+type Place = Pick<Marker, "lat" | "lon">;
 
 const topology = atlas as unknown as Topology<{ countries: GeometryCollection }>;
 const antarctica = "010";
@@ -136,21 +137,31 @@ function RegionMarker({ marker, at, radius }: { marker: Marker; at: Point; radiu
 export function WorldMap({ markers, flows, spillover }: { markers: Marker[]; flows: Flow[]; spillover?: Spillover[] }) {
   const [element, width] = useWidth();
   const [area, setArea] = useState("World");
-  const height = Math.round(Math.min(width * 0.52, 440));
+  const height = Math.round(Math.min(width * 0.52, innerHeight < 800 ? 330 : 440));
+  const points = areas[area]!;
+  const center = (points[0]![0] + points[1]![0]) / 2;
   const { project, land } = useMemo(() => {
-    const points = areas[area]!;
-    const projection = geoNaturalEarth1().rotate([-(points[0]![0] + points[1]![0]) / 2, 0]);
+    const projection = geoNaturalEarth1().rotate([-center, 0]);
     projection.fitSize([Math.max(width, 1), Math.max(height, 1)], { type: "MultiPoint", coordinates: points });
-    return { project: ({ lon, lat }: { lon: number; lat: number }) => projection([lon, lat]) ?? ([0, 0] as Point), land: geoPath(projection).digits(1)(countries) ?? "" };
+    return { project: ({ lon, lat }: Place) => projection([lon, lat]) ?? ([0, 0] as Point), land: geoPath(projection).digits(1)(countries) ?? "" };
   }, [area, width, height]);
 
   const isCrowded = markers.length > crowded;
   const radius = (isCrowded && area === "World" ? 6 : 12) * (width < 500 ? 0.7 : 1);
   const placed = markers.map((marker) => ({ ...marker, at: project(marker) }));
-  const positions = new Map(placed.map((marker) => [marker.id, marker.at]));
   const labels = placeLabels(placed, radius, width, height).filter((label) => label.tone !== "good" || !isCrowded || area !== "World");
   const troubled = markers.filter((marker) => marker.tone !== "good").length;
   const scale = width < 500 ? 0.6 : 1;
+  const places = new Map(markers.map((marker) => [marker.id, marker]));
+
+  /** Returns the path between two places. If the short way crosses the map's edge, it leaves on one side and enters on the other. */
+  const arc = (from: Place, to: Place, bend: number): string => {
+    const [start, end] = [project(from), project(to)];
+    const degreesEast = ({ lon }: Place) => ((lon - center + 540) % 360) - 180;
+    if (Math.abs(degreesEast(to) - degreesEast(from)) <= 180) return curve(start, end, bend);
+    const shift = Math.sign(end[0] - start[0]) * (project({ lon: center + 179, lat: 0 })[0] - project({ lon: center - 179, lat: 0 })[0]);
+    return curve(start, [end[0] - shift, end[1]], bend) + curve([start[0] + shift, start[1]], end, bend);
+  };
 
   return (
     <div class="map">
@@ -159,17 +170,17 @@ export function WorldMap({ markers, flows, spillover }: { markers: Marker[]; flo
           <path class="land" d={land} />
           {flows.map((flow) => {
             const from = project(flow);
-            const to = positions.get(flow.region);
+            const to = places.get(flow.region);
             return to && (
               <g key={flowKey(flow)} class={flow.rerouted ? "flow rerouted" : "flow"}>
                 <title>{`${cellName(flow.cell)} to ${flow.region}: ${percent(flow.share)} of requests`}</title>
-                <path d={curve(from, to, 0.18)} stroke-width={scale * (0.6 + 6 * Math.sqrt(flow.share))} />
+                <path d={arc(flow, to, 0.18)} stroke-width={scale * (0.6 + 6 * Math.sqrt(flow.share))} />
                 <circle cx={from[0]} cy={from[1]} r={scale * (1.2 + 8 * Math.sqrt(flow.share))} />
               </g>
             );
           })}
-          {spillover?.map(({ from, to, requests }) => positions.has(from) && positions.has(to) && (
-            <path key={`${from} ${to}`} class="spill" d={curve(positions.get(from)!, positions.get(to)!, -0.22)}>
+          {spillover?.map(({ from, to, requests }) => places.has(from) && places.has(to) && (
+            <path key={`${from} ${to}`} class="spill" d={arc(places.get(from)!, places.get(to)!, -0.22)}>
               <title>{`${from} spills ${plural(requests, "request")} over to ${to}`}</title>
             </path>
           ))}

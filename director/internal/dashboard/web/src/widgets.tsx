@@ -82,6 +82,19 @@ export function Progress({ of }: { of: Resource<unknown> }) {
   );
 }
 
+/** Shows the first warnings of a response that was collected from the agents. */
+export function Warnings({ of = [] }: { of?: string[] }) {
+  const most = 3;
+  return of.length === 0 ? null : (
+    <div class="warnings">
+      <Notice tone="warning">
+        {of.slice(0, most).map((warning) => <div>{sentence(warning)}</div>)}
+        {of.length > most && <div>And {count(of.length - most)} more.</div>}
+      </Notice>
+    </div>
+  );
+}
+
 export function Bar({ fraction, tone }: { fraction: number; tone: Tone | "accent" }) {
   return (
     <span class={`bar ${tone}`}>

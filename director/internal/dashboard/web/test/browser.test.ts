@@ -5,7 +5,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
 import type { Overview, Plan } from "../src/schema";
-import { Daemons, Demo, type Fleet, LargeFleet, Standalone, eventually, patience } from "./fleets";
+import { Daemons, Demo, type Fleet, LargeFleet, Standalone, eventually, patience, prompt } from "./fleets";
 
 const desktop = { width: 1280, height: 800 };
 const phone = { width: 375, height: 740 };
@@ -98,11 +98,14 @@ await describe("rhumb serve", () => {
 
   void it("shows pods, usage and the loss of a pod, and nothing about regions", async () => {
     await page.getByRole("heading", { name: "Serving 1 model" }).waitFor();
-    assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Events", "Usage"]);
+    assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Requests", "Events", "Usage"]);
     await card("Pods").getByText("No model", { exact: true }).waitFor();
     await audit("standalone");
     await tab("Usage").click();
-    await page.getByRole("cell", { name: "alice" }).waitFor();
+    await card("Limits").getByRole("row", { name: /^alice.* [1-9]\d* of 1,000/ }).getByRole("link").click();
+    await card("Requests of alice").getByRole("row").filter({ hasText: "Served" }).getByRole("link").click();
+    await card("At the gateway").getByRole("row", { name: /^Waiting for output.*\.1\.11:8000/ }).waitFor();
+    await photograph("standalone-request");
     await gateway.killPod();
     await tab("Overview").click();
     await page.getByRole("heading", { name: "No pod can serve llama" }).waitFor();
@@ -141,6 +144,38 @@ await describe("rhumb demo", () => {
     forgiveFailedRequests();
   });
 
+  void it("a request that spilled over is found by its ID, without its prompt", async () => {
+    const id = await eventually(async () => {
+      const response = await demo.generate("ap-northeast", "mistral");
+      assert.equal(response.status, 200);
+      return response.id;
+    });
+    await tab("Requests").click();
+    await card("Latency").getByRole("row", { name: /^mistral ap-northeast \d+ .*% \d[\d.]* m?s/ }).waitFor();
+    await page.getByLabel("Request ID").fill(id);
+    await page.keyboard.press("Enter");
+    await card("Accepted in ap-northeast").getByRole("row", { name: /^Relaying the output Region / }).waitFor();
+    await page.getByRole("region", { name: /^Spilled over from ap-northeast/ }).getByRole("row", { name: /^Relaying the output [a-z-]+-\d/ }).waitFor();
+    assert.ok(!(await page.content()).includes(prompt));
+    await audit("request");
+    await page.getByLabel("Request ID").fill("unknown");
+    await page.keyboard.press("Enter");
+    await page.getByText("There is no record of this request").waitFor();
+  });
+
+  void it("a dead pod is listed first, with the reason", async () => {
+    await demo.shell(`rhumb demo crash us-east 2 --net ${demo.net}`);
+    await page.goto(`${demo.url}#/region?id=us-east`);
+    await card("Pods").getByRole("row").nth(1).filter({ hasText: /us-east-2.*Dead.*Connection refused/ }).waitFor();
+    await card("Pods").getByRole("row", { name: /mistral.* slots \d+% / }).first().waitFor(); // its KV cache use
+    await card("Models").getByRole("row", { name: /^llama.* 2 of 3 / }).waitFor();
+    await card("Needs attention").getByText("us-east has 1 of 3 pods down for llama").waitFor();
+    await photograph("3-region-dead-pod");
+    await demo.shell(`rhumb demo heal us-east --net ${demo.net}`);
+    await card("Pods").getByText("Dead").first().waitFor({ state: "detached" });
+    await tab("Overview").click();
+  });
+
   void it("a killed region is shown with where its clients went", async () => {
     await page.getByRole("button", { name: "Kill eu-west" }).click();
     await page.getByRole("heading", { level: 1, name: "eu-west is lost" }).waitFor();
@@ -160,12 +195,14 @@ await describe("rhumb demo", () => {
     await audit("region");
     await page.goto(`${demo.url}#/region?id=eu-west`);
     await card("Needs attention").getByText("eu-west is lost").waitFor();
+    await card("Pods").getByText(/eu-west.* is not included/).waitFor();
     await photograph("3-region-lost");
     await tab("Events").click();
     await page.getByText(/eu-west changed from \w+ to lost/).first().waitFor();
     await audit("events");
     await tab("Usage").click();
-    await page.getByRole("row", { name: /No key llama [1-9]/ }).waitFor();
+    await page.getByRole("row", { name: /chat-app llama [1-9]/ }).waitFor();
+    await card("Limits").getByRole("row", { name: /^chat-app.* of 600/ }).waitFor();
     await audit("usage");
   });
 
@@ -272,7 +309,40 @@ await describe("separate daemons", () => {
     await fleet.shell("cp ns1.good ns1.yaml");
   });
 
+  void it("a failing region is the headline, and leads to its errors and to one retried request", async () => {
+    await fleet.breakPod("ap-northeast");
+    await tab("Overview").click();
+    const finding = card("Needs attention").getByRole("listitem").first().filter({ hasText: /ap-northeast.*fail/s });
+    // The finding lasts only while requests fail, so no check may wait without sending more.
+    await eventually(async () => {
+      await fleet.generate("ap-northeast", "llama");
+      assert.match((await finding.allInnerTexts()).join(), /Since .*\d \(\d+ (s|min)\)/);
+      assert.ok(await finding.locator("a[href*='runbook.md#rhumb']").isVisible());
+      assert.ok(await page.getByRole("heading", { level: 1, name: /ap-northeast/ }).isVisible());
+      assert.ok(await rowOf("llama", "ap-northeast").getByText("Failing").isVisible());
+    });
+    await photograph("3-failing");
+    await tab("Requests").click();
+    const cause = card("Errors by cause").getByRole("row").filter({ hasText: /Retried.*ap-northeast/ }).first();
+    await cause.waitFor();
+    await audit("requests");
+    await cause.getByRole("link").last().click();
+    await card("Accepted in ap-northeast").getByRole("row", { name: /^Waiting for output pod \S+/ }).first().waitFor();
+    await photograph("3-request-retried");
+  });
+
+  void it("a retired model leaves the tables and is no problem", async () => {
+    await fleet.shell("rhumb retire model mistral --as operator --reason replaced --force");
+    await tab("Overview").click();
+    await card("Retired models").getByRole("row", { name: /^mistral .* by operator replaced/ }).waitFor();
+    await card("mistral").waitFor({ state: "detached" });
+    await card("Needs attention").getByRole("listitem").filter({ hasText: "mistral", hasNot: page.getByRole("img", { name: "Note" }) }).waitFor({ state: "detached" });
+    await photograph("3-retired");
+  });
+
   void it("the page marks its data as stale, and reconnects after a director restart", async () => {
+    await tab("Events").click();
+    await page.getByText("Configuration reload rejected").first().waitFor();
     await fleet.killDirector();
     await page.getByText("This data is stale").waitFor();
     await page.getByRole("status").getByText("Stale").waitFor();

@@ -47,6 +47,7 @@ async function kill(child: ChildProcess): Promise<void> {
   if (child.kill("SIGKILL")) await once(child, "exit");
 }
 
+export const prompt = "a private prompt";
 export const regionNames = ["us-east", "eu-west", "ap-northeast"];
 
 /** Reserves a loopback /16 until the process exits, the way that the Go tests do (layout.Random). */
@@ -89,6 +90,15 @@ export class Fleet {
     return regionNames.find((region) => this.gateway(region) === stdout.trim());
   }
 
+  /** Sends a short request to a region's gateway, and returns its status and ID once it has ended. */
+  async generate(region: string, model: string): Promise<{ status: number; id: string }> {
+    const response = await fetch(`http://${this.gateway(region)}:8080/v2/models/${model}/generate_stream`, {
+      method: "POST", body: JSON.stringify({ text_input: prompt, parameters: { stream: true, max_tokens: 8 } }),
+    });
+    await response.text();
+    return { status: response.status, id: response.headers.get("X-Request-Id")! };
+  }
+
   async ready(): Promise<void> {
     await eventually(async () => {
       const { regions } = await this.get<Overview>("overview");
@@ -104,11 +114,13 @@ export class Fleet {
 }
 
 export class Demo extends Fleet {
+  readonly net = `${net}.0.0/16`;
+
   /** Starts rhumb demo, and returns the first line that it prints. */
   async start(): Promise<string> {
     let output = "";
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
-    start(["demo", "--net", `${net}.0.0/16`], this.dir).stdout!.on("data", (chunk) => (output += String(chunk)));
+    start(["demo", "--net", this.net], this.dir).stdout!.on("data", (chunk) => (output += String(chunk)));
     await this.ready();
     this.env = { RHUMB_ADMIN: `${net}.0.1:8088`, RHUMB_OPERATOR: /RHUMB_OPERATOR="(.*)"/.exec(output)![1]! };
     return output.split("\n")[0]!;
@@ -120,7 +132,7 @@ export class Standalone extends Fleet {
   async start(): Promise<void> {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     this.env = { RHUMB_HOME: this.dir };
-    await this.shell("rhumb keys create alice > alice.token");
+    await this.shell("rhumb keys create alice --tokens-per-day 1k > alice.token");
     const pod = start(["pod", "--listen", `${net}.1.11:8000`, "--metrics-listen", ""], this.dir);
     this.killPod = () => kill(pod);
     start(["serve", "--keys", "keys.yaml", "--listen", `${net}.1.1:8080`, "--admin", `${net}.0.1:8088`,
@@ -182,7 +194,7 @@ export class Daemons extends Fleet {
       },
     }));
     start(["pod", "--listen", `${host}:8000`, "--metrics-listen", `${host}:8002`, "--grpc", `${host}:8001`, "--openai", `${host}:9000`,
-      ...models.flatMap((name) => ["--model", name])], this.dir);
+      "--control", `${host}:8009`, ...models.flatMap((name) => ["--model", name])], this.dir);
     start(["agent", "--config", `${region}.yaml`], this.dir);
   }
 
@@ -192,6 +204,12 @@ export class Daemons extends Fleet {
 
   async killDirector(): Promise<void> {
     await kill(this.director!);
+  }
+
+  /** Makes a region's pod fail every request, while it still passes its health checks. */
+  async breakPod(region: string): Promise<void> {
+    const response = await fetch(`http://${this.gateway(region)}:8009/faults`, { method: "PUT", body: JSON.stringify({ error_permille: 1000 }) });
+    if (!response.ok) throw new Error(await response.text());
   }
 
   /** Starts a stream that outlasts the tests, so that the region has a constant load. */

@@ -14,7 +14,7 @@ export function EventList({ events, limit }: { events: Event[]; limit: number })
       <ul class="items events">
         {shown.map((event) => (
           <li key={event.id}>
-            <time class="muted" dateTime={event.time} title={event.time}>{time(event.time)}</time>
+            <time class="muted" dateTime={event.time} title={event.time}>{time(event.time, true)}</time>
             <Icon tone={toneOf(event.severity)} />
             <div>
               {event.region ? <a href={href("region", { id: event.region })}>{event.title}</a> : event.title}

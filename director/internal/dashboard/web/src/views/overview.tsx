@@ -1,14 +1,26 @@
 // The first view: what needs attention, the map, and a table per model.
 import { useState } from "preact/hooks";
 import { conditionOf, dependence, isStale, loadOf, modelsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
-import { count, decimal, duration, list, missing, percent, plural } from "../format";
+import { count, decimal, duration, list, missing, percent, plural, time } from "../format";
 import { type Spillover, WorldMap, mergeFlows } from "../map";
 import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
-import type { Finding, Model, Overview, Region, Traffic } from "../schema";
+import type { Finding, Model, Overview, Region, RetiredModel, Traffic } from "../schema";
 import { Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf, useLimit } from "../widgets";
 
-export function Findings({ findings }: { findings: Finding[] }) {
+/** Says for how long a finding has applied at the time now, and links to its runbook entry. */
+function Background({ finding: { since, runbook, title }, now }: { finding: Finding; now: string }) {
+  if (!since && !runbook) return null;
+  const seconds = Math.max(1, Math.floor((Date.parse(now) - Date.parse(since ?? now)) / 1000));
+  return (
+    <p class="background muted">
+      {since && <time dateTime={since}>Since {time(since)} ({duration(1000 * seconds)})</time>}
+      {runbook?.startsWith("https://") && <a href={runbook} target="_blank" rel="noreferrer" aria-label={`Runbook for: ${title}`}>Runbook</a>}
+    </p>
+  );
+}
+
+export function Findings({ findings, now }: { findings: Finding[]; now: string }) {
   const [shown, more] = useLimit(findings, 5);
   return (
     <>
@@ -19,6 +31,7 @@ export function Findings({ findings }: { findings: Finding[] }) {
             <div>
               <strong>{finding.region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
               {finding.detail && <p class={finding.severity === "info" ? "muted" : ""}>{finding.detail}</p>}
+              <Background finding={finding} now={now} />
             </div>
           </li>
         ))}
@@ -28,11 +41,11 @@ export function Findings({ findings }: { findings: Finding[] }) {
   );
 }
 
-export function Attention({ findings }: { findings: Finding[] }) {
+export function Attention({ overview: { attention: findings, time: now } }: { overview: Overview }) {
   return (
     <Card title="Needs attention" class="attention" aside={findings.length > 0 && <span class="muted">{findings.length}</span>}>
       {findings.length > 0 ? (
-        <div class="scroll" tabIndex={0} role="group" aria-label="Findings"><Findings findings={findings} /></div>
+        <div class="scroll" tabIndex={0} role="group" aria-label="Findings"><Findings findings={findings} now={now} /></div>
       ) : (
         <p class="empty"><Icon tone="good" />Nothing needs attention.</p>
       )}
@@ -102,12 +115,17 @@ export function Rerouting({ region, models }: { region: Region; models: Traffic[
 /** Returns a cell that shows a dash instead of a figure from a stale status. */
 const ifFresh = (cell: (model: Model) => string) => ({ region, model }: Pool) => (isStale(region) ? missing : cell(model));
 
+function podsInRotation({ pods_taking: taking, pods }: Model): string {
+  const down = pods.gone + pods.ejected;
+  return down > 0 ? `${count(taking)} of ${count(taking + down)}` : count(taking);
+}
+
 export const poolColumns: Column<Pool>[] = [
   ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
   ["Load", ({ region, model }) => isStale(region)
     ? <NoStatus region={region} />
     : <Meter load={loadOf(model)} capacity={model.slots} />, "load"],
-  ["Pods", ifFresh((model) => count(model.pods_taking)), "number wide"],
+  ["Pods", ifFresh(podsInRotation), "number wide"],
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
   ["TTFT", ifFresh((model) => (model.ttft_ms ? duration(model.ttft_ms) : missing)), "number wide"],
   ["Errors/s", ifFresh((model) => decimal(model.errors_per_second)), "number wide"],
@@ -115,23 +133,45 @@ export const poolColumns: Column<Pool>[] = [
   ["Rerouting", ({ region, traffic }) => <Rerouting region={region} models={traffic ? [traffic] : []} />, "detours wide below"],
 ];
 
+/** Says whether a model is served, and whether it would survive the loss of a region. */
+function Availability({ overview, traffic }: { overview: Overview; traffic: Traffic }) {
+  if (traffic.unlisted && !traffic.missed) return <Badge label="Removed from every region" tone="neutral" />;
+  if (traffic.unavailable) return <Badge label="Unavailable" tone="critical" />;
+  const resilience = overview.resilience?.models.find((model) => model.model === traffic.model);
+  return resilience?.worst ? (
+    <a class="plain" href={href("whatif", { region: resilience.worst.region, model: traffic.model })}>
+      {resilience.survives ? <Badge label="Survives losing any region" tone="good" /> : <Badge label={dependence(resilience)} tone="warning" />}
+    </a>
+  ) : null;
+}
+
 function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffic }) {
   const pools = worstFirst(overview, traffic.model).flatMap((region) =>
     modelsOf(region, traffic.model).map((model): Pool => ({ region, model, traffic })));
-  const resilience = overview.resilience?.models.find((model) => model.model === traffic.model);
   return (
     <Card title={traffic.model} aside={
       <>
         <span class="muted">{count(traffic.load)} of {count(traffic.capacity)} slots · {decimal(traffic.requests_per_second)} requests/s</span>
-        {traffic.unavailable ? <Badge label="Unavailable" tone="critical" /> : resilience?.worst && (
-          <a class="plain" href={href("whatif", { region: resilience.worst.region, model: traffic.model })}>
-            {resilience.survives ? <Badge label="Survives losing any region" tone="good" /> : <Badge label={dependence(resilience)} tone="warning" />}
-          </a>
-        )}
+        <Availability overview={overview} traffic={traffic} />
       </>
     }>
       <Table label={`Regions with ${traffic.model}`} rows={pools} id={(pool) => pool.region.id} limit={6}
         columns={[["Region", (pool) => <RegionLink id={pool.region.id} />, "first"], ...poolColumns]} />
+    </Card>
+  );
+}
+
+function Retired({ models }: { models: RetiredModel[] }) {
+  return (
+    <Card title="Retired models">
+      <Table label="Retired models" rows={models} id={({ model }) => model} limit={5} columns={[
+        ["Model", ({ model }) => <strong>{model}</strong>, "first"],
+        ["Retired", ({ since, owner }) => `${time(since, true)} by ${owner}`],
+        ["Reason", ({ reason }) => reason, "wide"],
+        ["Left to do", ({ regions, expires }) => (regions
+          ? `Remove it from ${list(regions)} by ${time(expires, true)}, or it returns.`
+          : <span class="muted">Nothing</span>), "detours wide below"],
+      ]} />
     </Card>
   );
 }
@@ -146,6 +186,7 @@ export function OverviewView({ overview, params }: ViewProps) {
   const models = overview.models
     .filter((traffic) => !model || traffic.model === model)
     .sort((a, b) => Number(inTrouble.has(b.model)) - Number(inTrouble.has(a.model)));
+  const busy = models.filter((traffic) => !traffic.estimated || traffic.requests_per_second > 0);
   const markers = worstFirst(overview, model)
     .filter((region) => !model || modelsOf(region, model).length > 0)
     .map((region) => ({ ...region, ...conditionOf(region, model), utilization: isStale(region) ? undefined : utilization(region, model) }));
@@ -154,20 +195,23 @@ export function OverviewView({ overview, params }: ViewProps) {
       <Headline overview={overview} />
       <div class="top">
         <div class="side">
-          <Attention findings={overview.attention} />
+          <Attention overview={overview} />
           {overview.demo && <DemoControls regions={overview.regions} />}
         </div>
         <Card title="Traffic" aside={
           <>
-            {models.length > 0 && models.every((traffic) => traffic.estimated) && <span class="muted">Clients estimated from population</span>}
+            {models.length > 0 && models.every((traffic) => traffic.estimated) && (
+              <span class="muted">{busy.length > 0 ? "Clients estimated from population" : "No recent requests"}</span>
+            )}
             <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(names)]} onChange={(name) => navigate("", { model: name })} />
           </>
         }>
-          <WorldMap markers={markers} flows={mergeFlows(models)} spillover={spilloverOf(overview.regions, model)} />
+          <WorldMap markers={markers} flows={mergeFlows(busy)} spillover={spilloverOf(overview.regions, model)} />
         </Card>
       </div>
       {(showsAll ? models : models.slice(0, modelLimit)).map((traffic) => <ModelTable key={traffic.model} overview={overview} traffic={traffic} />)}
       {!showsAll && models.length > modelLimit && <button onClick={() => setShowsAll(true)}>Show all {models.length} models</button>}
+      {overview.retired && <Retired models={overview.retired} />}
     </>
   );
 }

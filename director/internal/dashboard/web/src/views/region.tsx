@@ -5,10 +5,12 @@ import { type Tone, conditionOf, isStale } from "../fleet";
 import { capitalize, count, decimal, duration, missing, percent, sentence } from "../format";
 import { ActiveOverrides, DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
-import type { Event, History, Model, PodCounts, Region } from "../schema";
+import type { Event, History, Model, PodCounts, Region, UsageActivity } from "../schema";
 import { Badge, Card, type Column, Empty, Heading, Progress, Select, Table, optionsOf } from "../widgets";
 import { EventList } from "./events";
 import { Findings, type Pool, poolColumns } from "./overview";
+import { Pods } from "./pods";
+import { Causes } from "./requests";
 
 const charts: ChartSpec[] = [
   { title: "Load", format: decimal, minTop: 4, lines: [
@@ -38,11 +40,11 @@ export function LastHour({ region, model, now, onModel }: { region: Region; mode
 
 const podStates: (keyof PodCounts)[] = ["ready", "warming", "ejected", "draining", "gone"];
 
-function Pods({ region }: { region: Region }) {
+function PodStates({ region }: { region: Region }) {
   const stateColumn = (state: keyof PodCounts): Column<Model> =>
     [capitalize(state), ({ pods }) => <span class={pods[state] === 0 ? "muted" : ""}>{count(pods[state])}</span>, "number"];
   return (
-    <Card title="Pods" aside={isStale(region) && <Badge label={`Stale: ${duration(region.status_age_ms)} old`} tone="warning" />}>
+    <Card title="Pods by state" aside={isStale(region) && <Badge label={`Stale: ${duration(region.status_age_ms)} old`} tone="warning" />}>
       <Table label="Pods by state" rows={region.models} id={(model) => model.name} limit={8} columns={[
         ["Model", (model) => model.name],
         ...podStates.map(stateColumn),
@@ -70,6 +72,7 @@ function Addresses({ region }: { region: Region }) {
 export function RegionView({ overview, params, eventVersion }: ViewProps) {
   const region = overview.regions.find(({ id }) => id === params.id);
   const events = useResource<Event[]>(region ? withQuery("events", { region: region.id }) : null, { on: eventVersion });
+  const activity = useResource<UsageActivity>(region ? withQuery("activity", { region: region.id }) : null, { every: 5000 });
   if (!region) return <Heading title="Unknown region" lead={<>This director knows no region “{params.id}”. <a href={href("regions")}>See all regions.</a></>} />;
 
   const findings = overview.attention.filter((finding) => finding.region === region.id);
@@ -79,18 +82,21 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
   return (
     <>
       <Heading title={<>{region.id} <Badge {...conditionOf(region)} /></>} lead={sentence(region.reason) + idle}>
+        <a class="button" href={href("requests", { region: region.id })}>Latency and requests</a>
         <a class="button" href={href("whatif", { region: region.id })}>Plan a drain…</a>
       </Heading>
-      {findings.length > 0 && <Card title="Needs attention"><Findings findings={findings.map((finding) => ({ ...finding, region: undefined }))} /></Card>}
+      {findings.length > 0 && <Card title="Needs attention"><Findings now={overview.time} findings={findings.map((finding) => ({ ...finding, region: undefined }))} /></Card>}
       <ActiveOverrides overrides={overview.overrides.filter((override) => override.region === region.id)} />
       <Card title="Models">
         <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
           columns={[["Model", (pool) => <strong>{pool.model.name}</strong>, "first"], ...poolColumns]} />
       </Card>
+      <Pods region={region.id} />
+      {activity.data && activity.data.causes.length > 0 && <Causes activity={activity.data} byRegion={false} />}
       {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000}
         onModel={(name) => navigate("region", { id: region.id, model: name })} />}
       <div class="pair">
-        <Pods region={region} />
+        <PodStates region={region} />
         <Addresses region={region} />
       </div>
       {overview.demo && <DemoControls regions={[region]} />}

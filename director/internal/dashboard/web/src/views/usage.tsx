@@ -2,10 +2,11 @@
 import { useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
 import { sum } from "../fleet";
-import { capitalize, count, percent, plural, sentence, shortCount } from "../format";
+import { capitalize, count, percent, plural, shortCount } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageReport, UsageRow } from "../schema";
-import { Bar, Card, type Column, Empty, Heading, Notice, type Option, Progress, Search, Select, Table, matches } from "../widgets";
+import { Bar, Card, type Column, Empty, Heading, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
+import { Limits } from "./limits";
 
 const periods: Option[] = [["1", "Today"], ["7", "Last 7 days"], ["30", "Last 30 days"]];
 const splits: Option[] = [["model", "By key and model"], ["region", "By key and region"], ["day", "By key and day"], ["none", "By key"]];
@@ -36,7 +37,8 @@ export function UsageView({ overview, params }: ViewProps) {
           onChange={(value) => navigate("usage", { days, by: value })} />
       </Heading>
       <Progress of={usage} />
-      {usage.data?.warnings?.slice(0, 5).map((warning) => <Notice tone="warning">{sentence(warning)}</Notice>)}
+      <Warnings of={usage.data?.warnings} />
+      <Limits filter={filter} />
       {usage.data && (
         <Card title={`${plural(sum(rows, (row) => row.requests), "request")}, ${plural(total, "token")}`}
           aside={estimated > 0 && <span class="muted">{percent(estimated / total)} of the tokens are estimated</span>}>

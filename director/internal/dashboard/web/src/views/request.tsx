@@ -1,0 +1,102 @@
+// One request: its path through regions and pods, and where its time went.
+import type { ComponentChildren } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { useResource, withQuery } from "../api";
+import type { Tone } from "../fleet";
+import { capitalize, count, duration, missing, percent, time } from "../format";
+import { href } from "../route";
+import type { UsageRequest, UsageRequests, UsageStep } from "../schema";
+import { Badge, Card, Empty, Heading, Progress, Table, Warnings } from "../widgets";
+
+export const RequestLink = ({ id }: { id: string }) =>
+  <a href={href("requests", { id })} title={id}><code>{id.length > 14 ? `${id.slice(0, 12)}…` : id}</code></a>;
+
+const outcomeTones: Record<string, Tone> = { served: "good", abandoned: "neutral", retried: "neutral", refused: "warning" };
+
+export function Outcome({ outcome, reason, status = 0 }: { outcome: string; reason?: string; status?: number }) {
+  return (
+    <>
+      <Badge label={capitalize(outcome)} tone={outcomeTones[outcome] ?? "critical"} />
+      {" "}{reason}{status >= 300 && <span class="muted"> {status}</span>}
+    </>
+  );
+}
+
+const stepKinds: Record<string, [label: string, tone: Tone | "accent"]> = {
+  receive: ["Receiving the request", "neutral"],
+  queue: ["Waiting for a slot", "warning"],
+  "first-output": ["Waiting for output", "accent"],
+  output: ["Relaying the output", "good"],
+  retries: ["Further attempts", "warning"],
+};
+
+const isFailure = ({ result }: UsageStep): boolean => result !== undefined && !["served", "moved", "client-gone"].includes(result);
+
+/** Draws a step as a part of the request's duration. */
+function Span({ step, total }: { step: UsageStep; total: number }) {
+  const tone = isFailure(step) ? "critical" : (stepKinds[step.kind]?.[1] ?? "neutral");
+  const width = (100 * step.took_ms) / total;
+  return (
+    <span class={`span ${tone}`} role="img" aria-label={`${percent(step.took_ms / total)} of the time`}>
+      <span style={{ left: `min(${(100 * step.start_ms) / total}%, 100% - 2px)`, width: `${width}%` }} />
+    </span>
+  );
+}
+
+function RecordCard({ request }: { request: UsageRequest }) {
+  const tokens = `${count(request.input_tokens)} input (${count(request.cached_tokens)} cached), ${count(request.output_tokens)} output`;
+  const facts: [string, string | false | undefined][] = [
+    ["Model", request.model + (request.requested_model === request.model ? "" : `, requested as ${request.requested_model}`)],
+    ["Key", request.key],
+    ["Client", request.client],
+    ["Route", request.route],
+    ["Ended", time(request.time)],
+    ["Time to first token", request.ttft_ms > 0 && duration(request.ttft_ms)],
+    ["Took", duration(request.took_ms)],
+    ["Tokens", request.input_tokens + request.output_tokens > 0 && tokens + (request.estimated ? ", estimated" : "")],
+    ["Agent", request.agent],
+    ["gRPC status", request.grpc_status],
+    ["Trace ID", request.trace_id],
+  ];
+  const place = request.agent ? `Accepted in ${request.region}` : "At the gateway";
+  return (
+    <Card title={request.spilled_from ? `Spilled over from ${request.spilled_from} to ${request.region}` : place} aside={<span><Outcome {...request} /></span>}>
+      <dl class="facts body">{facts.map(([name, value]) => value && <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
+      <Table label="Steps" rows={request.steps} id={(step) => String(request.steps.indexOf(step))} columns={[
+        ["Step", (step) => stepKinds[step.kind]?.[0] ?? step.kind, "first"],
+        ["At", (step) => (
+          <>
+            {step.region ? `Region ${step.region}` : (step.pod ?? <span class="muted">Gateway</span>)}
+            {step.result && step.result !== "served" && <div class="muted">{step.result}{(step.status ?? 0) >= 300 && ` ${step.status}`}</div>}
+          </>
+        ), "first"],
+        ["Took", (step) => (step.took_ms < 0.5 ? "<1 ms" : duration(step.took_ms)), "number"],
+        ["Timeline", (step) => (request.took_ms > 0 ? <Span step={step} total={request.took_ms} /> : missing), "detours wide below"],
+      ]} />
+    </Card>
+  );
+}
+
+/** Reports whether the records include that of the region that accepted the client, and that of its last region. */
+const isWholePath = ({ requests }: UsageRequests): boolean =>
+  requests.some((first) => !first.spilled_from && (!first.spilled_to || requests.some((last) => last.region === first.spilled_to)));
+
+export function RequestView({ id, lookup }: { id: string; lookup: ComponentChildren }) {
+  // The request may still be running. Once it is shown, it stays, even after the agents have dropped it.
+  const [found, setFound] = useState<UsageRequests>();
+  const isDone = found !== undefined && isWholePath(found);
+  const latest = useResource<UsageRequests>(isDone ? null : withQuery("requests", { id }), { every: 2000 });
+  const data = latest.data && latest.data.requests.length >= (found?.requests.length ?? 0) ? latest.data : found;
+  useEffect(() => setFound(data), [data]);
+  return (
+    <>
+      <Heading title="Request" lead={<code>{id}</code>}>{lookup}</Heading>
+      {!isDone && <Progress of={latest} />}
+      <Warnings of={data?.warnings} />
+      {data?.requests.length === 0 && (
+        <div class="card"><Empty>There is no record of this request. It may still be running, or be so old that only the logs and usage files have it.</Empty></div>
+      )}
+      {data?.requests.map((request) => <RecordCard request={request} />)}
+    </>
+  );
+}

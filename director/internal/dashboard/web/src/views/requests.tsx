@@ -1,0 +1,115 @@
+// Recent requests: latency percentiles, errors by cause, and lists that lead to single requests.
+import { useState } from "preact/hooks";
+import { useResource, withQuery } from "../api";
+import { count, duration, missing, percent, time } from "../format";
+import { type ViewProps, navigate } from "../route";
+import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequests } from "../schema";
+import { Card, type Column, Empty, Heading, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
+import { Outcome, RequestLink, RequestView } from "./request";
+
+const periods: Option[] = [["5", "Last 5 minutes"], ["15", "Last 15 minutes"], ["60", "Last hour"]];
+const lists: Option[] = [["slowest", "Slowest"], ["errors", "Latest errors"], ["latest", "Latest"]];
+const refresh = { every: 5000 };
+
+/** Models are unknown for requests that were refused first, and are not listed if the client made them up. */
+const modelName = (model: string) => (model && model !== "_other" ? <strong>{model}</strong> : <span class="muted">{model ? "Other" : "Not known"}</span>);
+
+/** Returns a column for the region, unless there is only one. */
+const regionColumn = <T extends { region: string }>(isShown: boolean, classes?: string): Column<T>[] =>
+  isShown ? [["Region", (row) => <RegionLink id={row.region} />, classes]] : [];
+
+function Latency({ activity, byRegion }: { activity: UsageActivity; byRegion: boolean }) {
+  const column = (heading: string, of: "ttft" | "took", at: keyof UsageLatency & `p${string}`, classes: string): Column<UsageModelActivity> =>
+    [heading, (row) => (row[of].count > 0 ? duration(row[of][at]) : missing), classes];
+  const share = (row: UsageModelActivity, n: number) => (n > 0 ? percent(n / row.requests) : <span class="muted">0</span>);
+  return (
+    <Card title="Latency" aside={<span class="muted">Since {time(activity.since)}. TTFT covers streams, and includes the queue.</span>}>
+      {activity.models.length === 0 ? <Empty>No request has ended.</Empty> : (
+        <Table label="Latency" rows={activity.models} id={(row) => `${row.model} ${row.region}`} limit={8} columns={[
+          ["Model", (row) => modelName(row.model)],
+          ...regionColumn<UsageModelActivity>(byRegion),
+          ["Requests", (row) => count(row.requests), "number wide"],
+          ["Errors", (row) => share(row, row.errors), "number wide"],
+          ["Spilled", (row) => share(row, row.spilled), "number wide"],
+          column("TTFT p50", "ttft", "p50_ms", "number"),
+          column("TTFT p90", "ttft", "p90_ms", "number wide"),
+          column("TTFT p99", "ttft", "p99_ms", "number"),
+          column("Took p50", "took", "p50_ms", "number wide"),
+          column("Took p99", "took", "p99_ms", "number wide"),
+        ]} />
+      )}
+    </Card>
+  );
+}
+
+export function Causes({ activity, byRegion }: { activity: UsageActivity; byRegion: boolean }) {
+  return (
+    <Card title="Errors by cause" aside={<span class="muted">Since {time(activity.since)}</span>}>
+      {activity.causes.length === 0 ? <Empty>No errors{activity.warnings && " at the agents that responded"}.</Empty> : (
+        <Table label="Errors by cause" rows={activity.causes} id={(row) => JSON.stringify([row.region, row.model, row.outcome, row.reason, row.status])} limit={6} columns={[
+          ["Cause", (row) => <Outcome {...row} />],
+          ["Model", (row) => modelName(row.model), "wide"],
+          ...regionColumn<UsageActivity["causes"][number]>(byRegion, "wide"),
+          ["Count", (row) => count(row.count), "number"],
+          ["Last", (row) => time(row.last), "number wide"],
+          ["Example", (row) => row.example && <RequestLink id={row.example} />, "number"],
+        ]} />
+      )}
+    </Card>
+  );
+}
+
+function Lookup() {
+  const [id, setID] = useState("");
+  return (
+    <form class="lookup" onSubmit={(event) => {
+      event.preventDefault();
+      navigate("requests", { id: id.trim() });
+    }}>
+      <input type="search" required aria-label="Request ID" placeholder="Request ID or trace ID" value={id} onInput={(event) => setID(event.currentTarget.value)} />
+      <button>Find</button>
+    </form>
+  );
+}
+
+function Recent({ overview, params }: ViewProps) {
+  const minutes = periods.find(([value]) => value === params.minutes)?.[0] ?? "15";
+  const show = lists.find(([value]) => value === params.show)?.[0] ?? "slowest";
+  const { region = "", model = "", key = "" } = params;
+  const change = (name: string) => (value: string) => navigate("requests", { minutes, show, region, model, key, [name]: value });
+  const activity = useResource<UsageActivity>(withQuery("activity", { minutes, region, model }), refresh);
+  const list = useResource<UsageRequests>(withQuery("requests", { show, region, model, key }), refresh);
+  const isFleet = !overview.standalone;
+  return (
+    <>
+      <Heading title="Requests" lead={isFleet && "By the region that accepted the client."}>
+        {isFleet && <Select label="Region" value={region} options={[["", "All regions"], ...optionsOf(overview.regions.map(({ id }) => id))]} onChange={change("region")} />}
+        <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(overview.models.map((traffic) => traffic.model))]} onChange={change("model")} />
+        <Select label="Period" value={minutes} options={periods} onChange={change("minutes")} />
+        <Lookup />
+      </Heading>
+      <Progress of={activity} />
+      <Warnings of={activity.data?.warnings} />
+      {activity.data && !key && <><Latency activity={activity.data} byRegion={isFleet} /><Causes activity={activity.data} byRegion={isFleet} /></>}
+      <Card title={key ? `Requests of ${key}` : "Recent requests"} aside={<Select label="List" value={show} options={lists} onChange={change("show")} />}>
+        <Progress of={list} />
+        {list.data && (list.data.requests.length === 0 ? <Empty>No recent request matches.</Empty> : (
+          <Table label="Recent requests" rows={list.data.requests} id={(row) => `${row.request_id} ${row.agent} ${row.time}`} limit={10} columns={[
+            ["ID", (row) => <RequestLink id={row.request_id} />],
+            ["Ended", (row) => time(row.time), "wide"],
+            ["Key", (row) => row.key || missing, "wide"],
+            ["Model", (row) => row.model || missing, "wide"],
+            ["Path", (row) => [isFleet && row.region, row.spilled_to ?? row.pod].filter(Boolean).join(" → ") || missing, "wide"],
+            ["Queue", (row) => duration(row.queue_ms), "number wide"],
+            ["TTFT", (row) => (row.ttft_ms ? duration(row.ttft_ms) : missing), "number"],
+            ["Took", (row) => duration(row.took_ms), "number wide"],
+            ["Outcome", (row) => <Outcome {...row} />, "detours"],
+          ]} />
+        ))}
+      </Card>
+    </>
+  );
+}
+
+export const RequestsView = (props: ViewProps) =>
+  props.params.id ? <RequestView key={props.params.id} id={props.params.id} lookup={<Lookup />} /> : <Recent {...props} />;
