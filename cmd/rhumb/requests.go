@@ -141,6 +141,18 @@ func describeOutcome(outcome, reason string, status int) string {
 	return outcome
 }
 
+// destination names the provider, region or pod to which a request was sent.
+func destination(pod, region, provider string) string {
+	switch {
+	case provider != "":
+		return "provider " + provider
+	case region != "":
+		return "region " + region
+	default:
+		return pod
+	}
+}
+
 // requestList is the output of rhumb requests.
 type requestList usage.Requests
 
@@ -151,7 +163,7 @@ func (l requestList) String() string {
 	}
 	return textTable("ID\tENDED\tKEY\tMODEL\tREGION\tSENT TO\tQUEUE\tTTFT\tTOOK\tOUTCOME", l.Requests, func(r usage.Request) []any {
 		return []any{
-			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, cmp.Or(r.Provider, r.SpilledTo, r.Pod),
+			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, destination(r.Pod, r.SpilledTo, r.Provider),
 			shortDuration(usage.Duration(time.Duration(r.Queue).Truncate(time.Millisecond))), shortDuration(r.TTFT), shortDuration(r.Took), describeOutcome(string(r.Outcome), r.Reason, r.Status),
 		}
 	})
@@ -164,11 +176,7 @@ type requestPath usage.Requests
 func (p requestPath) String() string {
 	return strings.Join(mapSlice(p.Requests, func(r usage.Request) string {
 		return describeRequest(&r) + "\n\n" + textTable("START\tTOOK\tSTEP\tAT\tRESULT", r.Steps, func(s usage.Step) []any {
-			at := s.Pod
-			if s.Region != "" {
-				at = "region " + s.Region
-			}
-			return []any{cmp.Or(shortDuration(s.Start), "0"), cmp.Or(shortDuration(s.Took), "0"), s.Kind, at, describeOutcome(s.Result, "", s.Status)}
+			return []any{cmp.Or(shortDuration(s.Start), "0"), cmp.Or(shortDuration(s.Took), "0"), s.Kind, destination(s.Pod, s.Region, s.Provider), describeOutcome(s.Result, "", s.Status)}
 		})
 	}), "\n\n")
 }
@@ -177,7 +185,7 @@ func describeRequest(r *usage.Request) string {
 	var lines []string
 	add := func(label, value string) {
 		if value != "" {
-			lines = append(lines, fmt.Sprintf("%-9s %s", label+":", terminalCell(value)))
+			lines = append(lines, fmt.Sprintf("%-10s %s", label+":", terminalCell(value)))
 		}
 	}
 	region, model := r.Region, r.Model
@@ -190,6 +198,7 @@ func describeRequest(r *usage.Request) string {
 	add("Request", r.ID)
 	add("Region", region)
 	add("Agent", r.Agent)
+	add("Geography", r.Geography)
 	add("Ended", r.Time.Local().Format(timeLayout))
 	add("Outcome", describeOutcome(string(r.Outcome), r.Reason, r.Status))
 	add("gRPC", r.GRPCStatus)

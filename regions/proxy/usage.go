@@ -198,9 +198,7 @@ func (a *attempt) addToAccount(outcome *regions.Outcome) {
 	if a.dest.Region != nil {
 		try.To, try.Spilled = string(a.dest.Region.Region()), true
 	}
-	if a.x.provider() != nil {
-		try.To = "provider:" + try.To
-	}
+	try.Hosted = a.x.provider() != nil
 	account.AddAttempt(try)
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
 }

@@ -105,11 +105,12 @@ type Step struct {
 	// Kind is "receive" (checking the request and reading its body), "queue", "first-output" (waiting for a pod or
 	// region to respond), "output" (relaying the response), or "retries" (attempts that were too many to keep).
 	Kind string `json:"kind"`
-	// Pod or Region is where the request was during first-output and output.
-	Pod    string   `json:"pod,omitempty"`
-	Region string   `json:"region,omitempty"`
-	Start  Duration `json:"start_ms"` // since the request arrived
-	Took   Duration `json:"took_ms"`
+	// Pod, Region or Provider is where the request was during first-output and output.
+	Pod      string   `json:"pod,omitempty"`
+	Region   string   `json:"region,omitempty"`
+	Provider string   `json:"provider,omitempty"`
+	Start    Duration `json:"start_ms"` // since the request arrived
+	Took     Duration `json:"took_ms"`
 	// Result is set on the last step at a pod or region, for example to "served", "pod-lost" or "moved". Status is the
 	// HTTP status that came from there, if any.
 	Result string `json:"result,omitempty"`

@@ -9,14 +9,14 @@ import (
 // maxAttempts bounds the attempts that an account keeps. A full pod may be asked again many times.
 const maxAttempts = 12
 
-// Attempt is one try of a request on a pod or in another region.
+// Attempt is one try of a request on a pod, in another region or at a hosted provider.
 type Attempt struct {
-	To string // the pod's ID, or the region's if Spilled is set
+	To string // the pod's ID, or the region's if Spilled is set, or the provider's if Hosted is
 	// Start counts from the request's arrival. FirstOutput, which is 0 if there was none, and Took count from Start.
 	Start, FirstOutput, Took time.Duration
 	Status                   int16 // 0 if no response began
 	End                      regions.End
-	Spilled                  bool
+	Spilled, Hosted          bool
 	Moved                    bool // the stream left a pod that was about to stop
 	AfterGap                 bool // the attempts before this one were dropped
 }

@@ -78,9 +78,14 @@ func (e *entry) steps() []usage.Step {
 		case a.Start-at >= minGap:
 			add(usage.Step{Kind: "queue"}, a.Start)
 		}
-		s := usage.Step{Kind: "first-output", Pod: a.To}
-		if a.Spilled {
-			s.Pod, s.Region = "", a.To
+		s := usage.Step{Kind: "first-output"}
+		switch {
+		case a.Hosted:
+			s.Provider = a.To
+		case a.Spilled:
+			s.Region = a.To
+		default:
+			s.Pod = a.To
 		}
 		if a.FirstOutput > 0 {
 			add(s, a.Start+a.FirstOutput)

@@ -70,11 +70,14 @@ func TestStepsCoverTheRequest(t *testing.T) {
 	resumed.AddAttempt(meter.Attempt{To: "b", Start: 110 * ms, FirstOutput: 40 * ms, Took: 290 * ms, Status: 200, End: regions.EndPodLost})
 	resumed.AddAttempt(meter.Attempt{To: "us", Spilled: true, Start: 400 * ms, FirstOutput: 100 * ms, Took: 500 * ms, Status: 200, End: regions.EndServed})
 	timedOut := &meter.Account{Received: ms, Record: usage.Record{Outcome: usage.Refused, Queue: usage.Duration(99 * ms), Took: usage.Duration(100 * ms)}}
+	hosted := &meter.Account{Received: ms, Record: usage.Record{Outcome: usage.Served, Took: usage.Duration(9 * ms)}}
+	hosted.AddAttempt(meter.Attempt{To: "acme", Spilled: true, Hosted: true, Start: ms, Took: 8 * ms, Status: 200, End: regions.EndServed})
 	noKey := &meter.Account{Record: usage.Record{Outcome: usage.Refused, Took: usage.Duration(2 * ms)}}
 	for account, want := range map[*meter.Account]string{
 		resumed: "receive 5ms, queue 95ms, first-output 10ms a pod-error, first-output 40ms b, output 250ms b pod-lost, " +
 			"first-output 100ms region=us, output 400ms region=us served",
 		timedOut: "receive 1ms, queue 99ms",
+		hosted:   "receive 1ms, first-output 8ms provider=acme served",
 		noKey:    "receive 2ms",
 	} {
 		var e entry
@@ -84,6 +87,9 @@ func TestStepsCoverTheRequest(t *testing.T) {
 		for _, s := range e.steps() {
 			if s.Region != "" {
 				s.Pod += "region=" + s.Region
+			}
+			if s.Provider != "" {
+				s.Pod += "provider=" + s.Provider
 			}
 			got = append(got, strings.TrimSpace(fmt.Sprintln(s.Kind, time.Duration(s.Took), s.Pod, s.Result)))
 			if s.Start != at {
