@@ -22,6 +22,10 @@ export const loadOf = (model: Model): number => model.in_flight + model.queued;
 export const modelsOf = (region: Region, name: string): Model[] =>
   name ? region.models.filter((model) => model.name === name) : region.models;
 
+/** Reports whether a region would serve a client of any of the given models from its own pods. */
+export const isServing = (region: Region, models = region.models): boolean =>
+  region.state === "ready" && models.some((model) => model.pods_taking > 0 && model.failing !== 1);
+
 /** Returns the utilization of a model in a region or, if the name is empty, of the region's busiest model. */
 export const utilization = (region: Region, name: string): number =>
   Math.max(0, ...modelsOf(region, name).map((model) => (model.slots > 0 ? loadOf(model) / model.slots : 0)));

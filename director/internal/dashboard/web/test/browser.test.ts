@@ -155,7 +155,7 @@ await describe("rhumb demo", () => {
     await page.getByLabel("Request ID").fill(id);
     await page.keyboard.press("Enter");
     await card("Accepted in ap-northeast").getByRole("row", { name: /^Relaying the output Region / }).waitFor();
-    await page.getByRole("region", { name: /^Spilled over from ap-northeast/ }).getByRole("row", { name: /^Relaying the output [a-z-]+-\d/ }).waitFor();
+    await page.getByRole("region", { name: /^Spilled over from ap-northeast/ }).getByRole("row", { name: /^Relaying the output Pod [a-z-]+-\d/ }).waitFor();
     assert.ok(!(await page.content()).includes(prompt));
     await audit("request");
     await page.getByLabel("Request ID").fill("unknown");
@@ -200,6 +200,10 @@ await describe("rhumb demo", () => {
     await tab("Events").click();
     await page.getByText(/eu-west changed from \w+ to lost/).first().waitFor();
     await audit("events");
+    await page.goto(`${demo.url}#/requests?show=latest`);
+    await page.getByText(/eu-west.* is not included/).waitFor();
+    await card("Recent requests").getByRole("cell", { name: "chat-app" }).first().waitFor();
+    await photograph("3-requests-demo");
     await tab("Usage").click();
     await page.getByRole("row", { name: /chat-app llama [1-9]/ }).waitFor();
     await card("Limits").getByRole("row", { name: /^chat-app.* of 600/ }).waitFor();
@@ -309,6 +313,16 @@ await describe("separate daemons", () => {
     await fleet.shell("cp ns1.good ns1.yaml");
   });
 
+  void it("a retired model leaves the tables and is no problem", async () => {
+    await tab("Overview").click();
+    await card("mistral").waitFor();
+    await fleet.shell(`rhumb retire model mistral --admin ${new URL(fleet.url).host} --as operator --reason replaced --force`);
+    await card("Retired models").getByRole("row", { name: /^mistral .* by operator replaced/ }).waitFor();
+    await card("mistral").waitFor({ state: "detached" });
+    await page.getByRole("heading", { level: 1, name: "OK All regions are serving" }).waitFor();
+    await audit("retired");
+  });
+
   void it("a failing region is the headline, and leads to its errors and to one retried request", async () => {
     await fleet.breakPod("ap-northeast");
     await tab("Overview").click();
@@ -320,6 +334,7 @@ await describe("separate daemons", () => {
       assert.ok(await finding.locator("a[href*='runbook.md#rhumb']").isVisible());
       assert.ok(await page.getByRole("heading", { level: 1, name: /ap-northeast/ }).isVisible());
       assert.ok(await rowOf("llama", "ap-northeast").getByText("Failing").isVisible());
+      assert.match(await page.locator(".stats").innerText(), /Regions serving\s+2 of 3/);
     });
     await photograph("3-failing");
     await tab("Requests").click();
@@ -327,17 +342,8 @@ await describe("separate daemons", () => {
     await cause.waitFor();
     await audit("requests");
     await cause.getByRole("link").last().click();
-    await card("Accepted in ap-northeast").getByRole("row", { name: /^Waiting for output pod \S+/ }).first().waitFor();
+    await card("Accepted in ap-northeast").getByRole("row", { name: /^Waiting for output Pod pod failed/ }).first().waitFor();
     await photograph("3-request-retried");
-  });
-
-  void it("a retired model leaves the tables and is no problem", async () => {
-    await fleet.shell("rhumb retire model mistral --as operator --reason replaced --force");
-    await tab("Overview").click();
-    await card("Retired models").getByRole("row", { name: /^mistral .* by operator replaced/ }).waitFor();
-    await card("mistral").waitFor({ state: "detached" });
-    await card("Needs attention").getByRole("listitem").filter({ hasText: "mistral", hasNot: page.getByRole("img", { name: "Note" }) }).waitFor({ state: "detached" });
-    await photograph("3-retired");
   });
 
   void it("the page marks its data as stale, and reconnects after a director restart", async () => {

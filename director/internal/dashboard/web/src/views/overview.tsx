@@ -1,6 +1,6 @@
 // The first view: what needs attention, the map, and a table per model.
 import { useState } from "preact/hooks";
-import { conditionOf, dependence, isStale, loadOf, modelsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
+import { conditionOf, dependence, isServing, isStale, loadOf, modelsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
 import { count, decimal, duration, list, missing, percent, plural, time } from "../format";
 import { type Spillover, WorldMap, mergeFlows } from "../map";
 import { DemoControls } from "../overrides";
@@ -57,10 +57,10 @@ export function Headline({ overview }: { overview: Overview }) {
   const { regions, models, attention } = overview;
   const problems = attention.filter((finding) => finding.severity !== "info");
   const lost = regions.filter((region) => region.state === "lost").map((region) => region.id);
-  const ready = regions.filter((region) => region.state === "ready").length;
+  const ready = regions.filter((region) => isServing(region)).length;
   let title = ready === regions.length ? "All regions are serving" : `${ready} of ${plural(regions.length, "region")} serving`;
-  if (overview.standalone) title = ready ? `Serving ${plural(models.length, "model")}` : "Draining";
-  if (problems[0]) title = lost.length > 1 ? `${list(lost)} are lost` : problems[0].title;
+  if (overview.standalone) title = regions[0]?.state === "ready" ? `Serving ${plural(models.length, "model")}` : "Draining";
+  if (problems[0]) title = problems[0].kind === "region-lost" && lost.length > 1 ? `${list(lost)} are lost` : problems[0].title;
   // Some warnings are whole paragraphs, which belong in the list and not in the headline.
   if (title.length > 70) title = `${plural(problems.length, "problem")} to look at`;
 
@@ -71,7 +71,7 @@ export function Headline({ overview }: { overview: Overview }) {
   return (
     <Heading title={<><Icon tone={problems[0] ? toneOf(problems[0].severity) : "good"} /><span aria-live="polite">{title}</span></>}>
       <dl class="stats">
-        {!overview.standalone && <div><dt>Regions ready</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>}
+        {!overview.standalone && <div><dt>Regions serving</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>}
         <div><dt>Requests/s</dt><dd>{decimal(rate)}</dd></div>
         <div><dt>Errors</dt><dd>{rate > 0 ? percent(Math.min(1, errors / rate)) : missing}</dd></div>
         <div><dt>Busiest model</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>
@@ -102,10 +102,9 @@ export function Rerouting({ region, models }: { region: Region; models: Traffic[
   const { to, from } = reroutesOf(region, models);
   const statuses = models.flatMap((traffic) => modelsOf(region, traffic.model));
   const spills = isStale(region) ? [] : statuses.flatMap((model) => model.spillover ?? []);
-  const isServing = region.state === "ready" && statuses.some((model) => model.pods_taking > 0);
   return (
     <>
-      {to.length > 0 && <div>{isServing ? "Overflows to" : "Clients go to"} {list(to, 2)}</div>}
+      {to.length > 0 && <div>{isServing(region, statuses) ? "Overflows to" : "Clients go to"} {list(to, 2)}</div>}
       {from.length > 0 && <div>Takes clients from {list(from, 2)}</div>}
       {spills.length > 0 && <div>Spills {plural(sum(spills, (spill) => spill.in_flight), "request")} to {list([...new Set(spills.map((spill) => spill.region))], 2)}</div>}
     </>

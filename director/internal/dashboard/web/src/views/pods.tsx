@@ -29,7 +29,7 @@ export function Pods({ region }: { region: string }) {
         <Table label="Pods" rows={rows} id={(pod) => `${pod.id} ${pod.model}`} limit={podLimit} columns={[
           ["Pod", (pod) => <><strong>{pod.id}</strong><div class="muted">{[pod.model, pod.engine].filter(Boolean).join(" on ")}</div></>, "first"],
           ["State", (pod) => <Badge label={capitalize(pod.verdict.replace("-", " "))} tone={verdictTones[pod.verdict] ?? "warning"} />, "state"],
-          ["Load", (pod) => (pod.slots > 0 ? <Meter load={pod.in_flight} capacity={pod.slots} /> : missing), "load"],
+          ["Load", (pod) => (pod.slots > 0 && pod.verdict !== "dead" ? <Meter load={pod.in_flight} capacity={pod.slots} /> : missing), "load"],
           ["KV cache", (pod) => (pod.kv_cache === undefined ? missing : percent(pod.kv_cache)), "number wide"],
           ["Served", (pod) => count(pod.served), "number wide"],
           ["Failed", (pod) => count(pod.failed), "number wide"],

@@ -13,17 +13,19 @@ export const RequestLink = ({ id }: { id: string }) =>
 
 const outcomeTones: Record<string, Tone> = { served: "good", abandoned: "neutral", retried: "neutral", refused: "warning" };
 
-export function Outcome({ outcome, reason, status = 0 }: { outcome: string; reason?: string; status?: number }) {
+const errorStatus = (status = 0): string => (status >= 300 ? ` (HTTP ${status})` : "");
+
+export function Outcome({ outcome, reason, status }: { outcome: string; reason?: string; status?: number }) {
   return (
     <>
       <Badge label={capitalize(outcome)} tone={outcomeTones[outcome] ?? "critical"} />
-      {" "}{reason}{status >= 300 && <span class="muted"> {status}</span>}
+      {" "}{reason}<span class="muted">{errorStatus(status)}</span>
     </>
   );
 }
 
 const stepKinds: Record<string, [label: string, tone: Tone | "accent"]> = {
-  receive: ["Receiving the request", "neutral"],
+  receive: ["Receiving", "neutral"],
   queue: ["Waiting for a slot", "warning"],
   "first-output": ["Waiting for output", "accent"],
   output: ["Relaying the output", "good"],
@@ -66,8 +68,8 @@ function RecordCard({ request }: { request: UsageRequest }) {
         ["Step", (step) => stepKinds[step.kind]?.[0] ?? step.kind, "first"],
         ["At", (step) => (
           <>
-            {step.region ? `Region ${step.region}` : (step.pod ?? <span class="muted">Gateway</span>)}
-            {step.result && step.result !== "served" && <div class="muted">{step.result}{(step.status ?? 0) >= 300 && ` ${step.status}`}</div>}
+            {step.region ? `Region ${step.region}` : step.pod ? `Pod ${step.pod}` : <span class="muted">Gateway</span>}
+            {step.result && step.result !== "served" && <div class="muted">{step.result}{errorStatus(step.status)}</div>}
           </>
         ), "first"],
         ["Took", (step) => (step.took_ms < 0.5 ? "<1 ms" : duration(step.took_ms)), "number"],

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
 import { count, duration, missing, percent, time } from "../format";
 import { type ViewProps, navigate } from "../route";
-import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequests } from "../schema";
+import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequest, UsageRequests } from "../schema";
 import { Card, type Column, Empty, Heading, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
 import { Outcome, RequestLink, RequestView } from "./request";
 
@@ -99,7 +99,8 @@ function Recent({ overview, params }: ViewProps) {
             ["Ended", (row) => time(row.time), "wide"],
             ["Key", (row) => row.key || missing, "wide"],
             ["Model", (row) => row.model || missing, "wide"],
-            ["Path", (row) => [isFleet && row.region, row.spilled_to ?? row.pod].filter(Boolean).join(" → ") || missing, "wide"],
+            ...regionColumn<UsageRequest>(isFleet, "wide"),
+            ["Sent to", (row) => (row.spilled_to ? `Region ${row.spilled_to}` : row.pod || missing), "wide"],
             ["Queue", (row) => duration(row.queue_ms), "number wide"],
             ["TTFT", (row) => (row.ttft_ms ? duration(row.ttft_ms) : missing), "number"],
             ["Took", (row) => duration(row.took_ms), "number wide"],
