@@ -24,6 +24,13 @@ export function Outcome({ outcome, reason, status }: { outcome: string; reason?:
   );
 }
 
+/** Names the provider, region or pod to which a request was sent. */
+export function destination({ provider, region, pod }: Pick<UsageStep, "provider" | "region" | "pod">): string | undefined {
+  if (provider) return `Provider ${provider}`;
+  if (region) return `Region ${region}`;
+  return pod && `Pod ${pod}`;
+}
+
 const stepKinds: Record<string, [label: string, tone: Tone | "accent"]> = {
   receive: ["Receiving", "neutral"],
   queue: ["Waiting for a slot", "warning"],
@@ -57,6 +64,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
     ["Took", duration(request.took_ms)],
     ["Tokens", request.input_tokens + request.output_tokens > 0 && tokens + (request.estimated ? ", estimated" : "")],
     ["Agent", request.agent],
+    ["Geography", request.geography],
     ["gRPC status", request.grpc_status],
     ["Trace ID", request.trace_id],
   ];
@@ -68,7 +76,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
         ["Step", (step) => stepKinds[step.kind]?.[0] ?? step.kind, "first"],
         ["At", (step) => (
           <>
-            {step.region ? `Region ${step.region}` : step.pod ? `Pod ${step.pod}` : <span class="muted">Gateway</span>}
+            {destination(step) ?? <span class="muted">Gateway</span>}
             {step.result && step.result !== "served" && <div class="muted">{step.result}{errorStatus(step.status)}</div>}
           </>
         ), "first"],

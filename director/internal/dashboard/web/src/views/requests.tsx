@@ -5,7 +5,7 @@ import { count, duration, missing, percent, time } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequest, UsageRequests } from "../schema";
 import { Card, type Column, Empty, Heading, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
-import { Outcome, RequestLink, RequestView } from "./request";
+import { Outcome, RequestLink, RequestView, destination } from "./request";
 
 const periods: Option[] = [["5", "Last 5 minutes"], ["15", "Last 15 minutes"], ["60", "Last hour"]];
 const lists: Option[] = [["slowest", "Slowest"], ["errors", "Latest errors"], ["latest", "Latest"]];
@@ -100,7 +100,7 @@ function Recent({ overview, params }: ViewProps) {
             ["Key", (row) => row.key || missing, "wide"],
             ["Model", (row) => row.model || missing, "wide"],
             ...regionColumn<UsageRequest>(isFleet, "wide"),
-            ["Sent to", (row) => (row.spilled_to ? `Region ${row.spilled_to}` : row.pod || missing), "wide"],
+            ["Sent to", (row) => destination({ ...row, region: row.spilled_to }) ?? missing, "wide"],
             ["Queue", (row) => duration(row.queue_ms), "number wide"],
             ["TTFT", (row) => (row.ttft_ms ? duration(row.ttft_ms) : missing), "number"],
             ["Took", (row) => duration(row.took_ms), "number wide"],
