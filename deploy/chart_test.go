@@ -267,6 +267,14 @@ func TestChartWatchesOtherNamespaces(t *testing.T) {
 	}
 }
 
+func TestChartAllowsInferencePools(t *testing.T) {
+	source := `agent.config.agent.discovery=[{"type":"kubernetes","inference_pool":"llama"}]`
+	text := strings.Join(renderChart(t, newFleet(t).values("us-east", "--set-json", source)...)["agent.yaml"], "")
+	if !strings.Contains(text, "resources: [inferencepools]") || !strings.Contains(text, "resources: [pods]") {
+		t.Errorf("the agents may not read the pool and its pods:\n%s", text)
+	}
+}
+
 func TestChartRejects(t *testing.T) {
 	f := newFleet(t)
 	if out, err := helmTemplate(t); err == nil || !strings.Contains(out, "rhumb init") {

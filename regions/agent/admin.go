@@ -33,8 +33,9 @@ type adminPod struct {
 	KV      *float64 `json:"kv_cache,omitempty"` // from 0 to 1
 	Age     *float64 `json:"metrics_age_seconds,omitempty"`
 	Version uint32   `json:"version,omitempty"`
-	Config  string   `json:"config,omitempty"` // hash of the model's configuration
-	Engine  string   `json:"engine,omitempty"` // engine that serves the OpenAI port
+	Config  string   `json:"config,omitempty"`  // hash of the model's configuration
+	Engine  string   `json:"engine,omitempty"`  // engine that serves the OpenAI port
+	Workers int      `json:"workers,omitempty"` // ready workers behind a router
 }
 
 // adminPods lists the pool's pods with their latest metrics.
@@ -43,7 +44,7 @@ func (a *Agent) adminPods() []adminPod {
 	for _, p := range a.pool.Pods() {
 		row := adminPod{
 			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Verdict: p.Verdict.String(), Engine: a.engine(p.ID),
-			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed,
+			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed, Workers: p.Workers,
 		}
 		if r, known := a.signals.Reading(p.ID, p.Model); known {
 			row.add(&r)

@@ -144,6 +144,8 @@ type Model struct {
 	// weights if the model's version and configuration are equal. That backend does not report its
 	// weights, and a stream may resume only on a pod with the same ones.
 	TrustVersion bool
+	// WorkerSlots is the most requests that one worker behind a router gets, or 0.
+	WorkerSlots int
 }
 
 // Probe configures the health checks of pods. Zero stands for a field's default.

@@ -114,13 +114,14 @@ func (a *Agent) assembleProbes() {
 	scrapes.Logger = a.log
 	scrapes.Registry = o.Registry
 	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
+	scrapes.RouterSlots = a.routerSlots
 	scrapes.Pause = a.scrapePause
 	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
 
 	probes := probe.DefaultOptions()
 	probes.Policy.Every = cmp.Or(o.Probe.Interval, probes.Policy.Every)
 	probes.Round = a.inventory.Check
-	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh)
+	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers)
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, full: a.full, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
 	probes.Canary = a.canary
@@ -159,6 +160,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.ReportsLoad = a.signals.WantsReport
 	to.DialPod = a.inventory.Dial
 	to.Prepare = a.inventory.Prepare
+	to.Prioritize = a.inventory.Prioritize
 	to.Engine = a.engine
 	to.AskUsage = o.Usage.AskEngine
 	to.Dial = o.Dial

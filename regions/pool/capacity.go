@@ -45,7 +45,7 @@ func (s *backend) updateSlots(o *Options) {
 	// All pods of a model share one guess of their maximum slots, which applies to those with no
 	// configured or reported maximum. With a guess per pod, a slow pod, on which requests pile up,
 	// would seem the largest and get even more requests.
-	s.model.guess = max(s.model.guess, s.limit.Guess())
+	s.model.guess = max(s.model.guess, s.workers.each(s.limit.Guess()))
 	ceiling, source := s.ceiling(o)
 	s.slots, s.source = s.limit.Slots(ceiling), source
 	if s.slots < ceiling {
@@ -56,19 +56,21 @@ func (s *backend) updateSlots(o *Options) {
 // ceiling returns the most sequences that the pod may be given: the lower of its configured and its
 // reported slots or, if it has neither, an estimate.
 func (s *backend) ceiling(o *Options) (int, regions.SlotsSource) {
-	f := &s.facts
+	f, w := &s.facts, s.workers
 	switch {
+	case w != nil && w.Slots > 0 && (s.configured == 0 || w.scale(w.Slots) <= s.configured):
+		return w.scale(w.Slots), w.Source
 	case s.configured > 0 && (f.Source != regions.SlotsReported || f.Slots <= 0 || s.configured < f.Slots):
 		return s.configured, regions.SlotsConfigured
 	case f.Slots > 0 && f.Source != regions.SlotsLearned:
 		return f.Slots, f.Source
 	}
-	assumed := max(1, o.DefaultSlots)
-	if f.Slots > 0 {
+	assumed := w.scale(max(1, o.DefaultSlots))
+	if f.Slots > 0 && (w == nil || f.Slots > assumed) {
 		assumed = f.Slots
 	}
 	if o.Infer {
-		return max(assumed, s.model.guess), regions.SlotsLearned
+		return max(assumed, w.scale(s.model.guess)), regions.SlotsLearned
 	}
 	return assumed, regions.SlotsLearned
 }
@@ -225,11 +227,11 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 	if m == nil {
 		return 0, 0
 	}
-	var pods regions.MilliSlots
+	var pods regions.MilliSlots // in thousandths, of a router's workers
 	all := true
 	for _, s := range m.backends {
 		if s.state().Takes() {
-			pods++
+			pods += regions.MilliSlots(s.workers.scale(1000))
 			fitting += regions.Slots(s.slots)
 			configured += regions.Slots(s.configured)
 			all = all && s.configured > 0
@@ -239,7 +241,7 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		configured = 0
 	}
 	if pods > 0 {
-		m.podSlots, m.podConfigured = fitting/pods, configured/pods
+		m.podSlots, m.podConfigured = fitting*1000/pods, configured*1000/pods
 	}
 	return m.podSlots, m.podConfigured
 }

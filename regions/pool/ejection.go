@@ -51,6 +51,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			}
 			changed = changed || s.state() != old
 		}
+		changed = m.divideWorkers(&p.options) || changed
 		changed = p.checkSaturationLocked(now, m) || changed
 		p.tickHealthLocked(now, m, passed)
 		if compare {

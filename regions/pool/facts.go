@@ -50,6 +50,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		p.mu.Unlock()
 		return
 	}
+	f = s.workers.ownLoad(f)
 	changed := s.facts.Fingerprint != f.Fingerprint
 	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
 		s.incarnation, s.limit = new(incarnation), slots.Limit{}

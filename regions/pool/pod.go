@@ -37,6 +37,7 @@ type backend struct {
 	probed      verdict.Checks           // set by SetChecks
 	slots       int                      // effective slot count
 	ports       [regions.OpenAI + 1]bool // the frontends that it serves
+	workers     *workers                 // nil unless the pod is a router
 	refused     *refused                 // nil until it refuses a request as full
 	pace        regions.Permille         // latency weight for balancing; zero until known
 	inFlight    int
@@ -91,6 +92,7 @@ type model struct {
 	selector    balance.Selector
 	backends    []*backend     // sorted by pod ID
 	versions    map[int64]bool // those of any backend
+	hasRouters  bool           // a backend has had workers
 	connected   connected
 	senders     senders
 	parallel    int // the most requests that a pod has been seen to run at once
@@ -106,7 +108,7 @@ type model struct {
 	speed       speed
 	seen        *seenBlocks // nil until a prompt is recorded
 	health      health
-	guess       int              // guessed maximum slots for pods with no configured or reported value
+	guess       int              // guessed maximum slots for pods or workers with no configured or reported value
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison
 	compared    int              // number of pods in that median
@@ -189,7 +191,8 @@ func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) 
 			// Discard state from before the backend was unlisted.
 			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
 			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
-			s.limit, s.refused, s.refusesIdle = slots.Limit{}, nil, false
+			s.workers = nil
+			s.forgetLimits()
 			s.record.Forget()
 		}
 		before := s.slots

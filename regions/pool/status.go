@@ -23,6 +23,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	p.tickLocked(now)
 	out := make([]regions.ModelStatus, 0, len(p.models))
 	for _, m := range p.models {
+		m.divideWorkers(&p.options) // a frontend may have left since the last tick
 		status := m.status(max(0, queued[m.name]))
 		status.Failing = m.health.breaker.withheld(now)
 		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
@@ -41,7 +42,7 @@ func (m *model) status(queued int) regions.ModelStatus {
 		if v := s.judge(false); v.Fenced && v.State.Takes() {
 			out.Pods.Ejected++
 		} else {
-			count(&out.Pods, v.State)
+			count(&out.Pods, v.State, uint16(s.workers.scale(1)))
 			out.Slots += regions.Slots(s.open())
 		}
 		out.InFlight += uint32(s.inFlight)
@@ -72,12 +73,13 @@ func (m *model) fingerprint() regions.Fingerprint {
 	return all
 }
 
-func count(c *regions.PodCounts, st regions.PodState) {
+// count adds a pod. A router in rotation counts as its part of the workers.
+func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
 	switch st {
 	case regions.PodReady:
-		c.Ready++
+		c.Ready += workers
 	case regions.PodWarming:
-		c.Warming++
+		c.Warming += workers
 	case regions.PodEjected:
 		c.Ejected++
 	case regions.PodDraining:
@@ -97,6 +99,9 @@ func (m *model) id() uint64 {
 			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // never fails
 			_, _ = h.Write([]byte(id))
 		}
+		if s.listed && s.workers != nil && len(s.workers.IDs) > 0 { // a router's models may have workers of their own
+			_, _ = h.Write([]byte(s.workers.IDs[0]))
+		}
 	}
 	return h.Sum64()
 }
@@ -114,6 +119,7 @@ type PodInfo struct {
 	Source   regions.SlotsSource
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
+	Workers  int    // ready workers behind a router; 0 for other pods
 }
 
 // Lists reports whether the pool knows a model, regardless of pod health.
@@ -164,6 +170,9 @@ func (s *backend) info(now time.Time) PodInfo {
 	info := PodInfo{
 		ID: s.pod.id, Model: s.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
 		InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
+	}
+	if s.workers != nil {
+		info.Workers = s.workers.Count
 	}
 	if v.State == regions.PodEjected {
 		info.Until = s.outlier.Until()

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/header"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -72,7 +73,7 @@ func (x *exchange) outboundHeader() http.Header {
 			}
 		default:
 			// Drop names with underscores too: many HTTP/1.1 servers read X_Forwarded_For as X-Forwarded-For.
-			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && (call || !strings.Contains(name, "_")) {
+			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && !engine.IsRouterControl(name) && (call || !strings.Contains(name, "_")) {
 				h[name] = values
 			}
 		}

@@ -55,6 +55,8 @@ type Options struct {
 	// Prepare edits a request just before it is sent to a pod, for example to add
 	// a credential. It never sees requests to other regions. It may be nil.
 	Prepare func(*http.Request)
+	// Prioritize adds a request's class to its headers, for a pod that has its own queue. It may be nil.
+	Prioritize func(regions.PodID, regions.Class, http.Header)
 	// SpillTLS configures HTTPS to peer regions. Nil uses the system roots and no
 	// client certificate.
 	SpillTLS *tls.Config

@@ -44,6 +44,10 @@ func (a *attempt) inspectError(res *http.Response) {
 		a.refused = a.status == http.StatusServiceUnavailable && strings.Contains(res.Header.Get(rpc.MessageHeader), queueFullMessage)
 		return
 	}
+	if res.StatusCode == http.StatusNotFound && a.dest.Pod != nil && !a.x.req.Aside {
+		router := engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Router
+		a.erred = a.erred || router != nil && router.ForgetsModels // its last worker may just have left
+	}
 	full, bad := meansFull(res.StatusCode), res.StatusCode == http.StatusBadRequest && a.x.generates()
 	if a.dest.Pod == nil || !full && !bad {
 		return

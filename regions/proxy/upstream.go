@@ -24,6 +24,9 @@ func (a *attempt) request() *http.Request {
 	case a.dest.Pod != nil:
 		req.Header = x.outboundHeader()
 		x.proxy.opts.Prepare(req)
+		if prioritize := x.proxy.opts.Prioritize; prioritize != nil {
+			prioritize(a.dest.PodID(), x.req.Class, req.Header)
+		}
 	case x.fleet != nil:
 		req.Header = x.clientHeader()
 		a.askForOffer(req.Header)

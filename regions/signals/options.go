@@ -42,6 +42,8 @@ type Options struct {
 	// ReportedSlots returns the slots that a pod reports outside its metrics, or 0.
 	// It must not block or call the Signals. It may be nil.
 	ReportedSlots func(regions.PodID) int
+	// RouterSlots returns the slots of a pod that is a router, and 0 for any other. It may be nil.
+	RouterSlots func(regions.PodID, regions.ModelName) (int, regions.SlotsSource)
 	// Pause returns the shortest interval between scrapes that a pod tolerates, or 0. It may be nil.
 	Pause func(regions.PodID) time.Duration
 	// Capacity returns the slots that the pool has estimated for a pod, or 0 if it

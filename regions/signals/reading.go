@@ -66,6 +66,11 @@ func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now 
 	if n := s.options.Capacity(w.pod.ID, name); n > 0 && n != r.Slots {
 		r.Slots, r.Learned, r.Facts.Source = n, n, regions.SlotsLearned
 	}
+	if s.options.RouterSlots != nil {
+		if n, source := s.options.RouterSlots(w.pod.ID, name); n > 0 {
+			r.Slots, r.Facts.Source = n, source
+		}
+	}
 	full, at := w.kvUsageLocked(name, m)
 	if now.Sub(at) <= staleAfter {
 		r.Full = full

@@ -116,6 +116,7 @@ func (c *checker) models(a *Agent) {
 	for i, m := range list {
 		at := index("agent.models", i)
 		between(c, at+".slots", m.Slots, 0, maxSlots)
+		between(c, at+".worker_slots", m.WorkerSlots, 0, maxSlots)
 		if m.Base != "" {
 			c.adapter(at, &m, list)
 		} else {

@@ -19,7 +19,7 @@ var sourceKeys = map[string][]string{
 	"static":     {"pods"},
 	"file":       {"file"},
 	"dns":        {"name", "srv", "family", "http_port", "grpc_port", "openai_port", "metrics_port", "models", "slots"},
-	"kubernetes": {"name", "namespace", "family", "http_port", "grpc_port", "openai_port", "metrics_port", "port_names", "models", "slots"},
+	"kubernetes": {"name", "inference_pool", "namespace", "family", "http_port", "grpc_port", "openai_port", "metrics_port", "port_names", "models", "slots"},
 }
 
 func (c *checker) discovery(a *Agent) {
@@ -145,6 +145,8 @@ func isServiceName(name string) bool {
 func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	name := "service " + d.Namespace + "/" + d.Name
 	switch first, duplicate := names[name]; {
+	case d.InferencePool != "":
+		c.inferencePool(at, d, names)
 	case !labelShape.MatchString(d.Name):
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid Service name", d.Name), "write it as in Kubernetes, without the namespace, like triton-llama")
 	case duplicate:
@@ -169,6 +171,23 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 		case x.name != "" && x.port != 0:
 			c.fail(path, "has no effect together with "+x.key+"_port", "keep one of them")
 		}
+	}
+}
+
+// inferencePool checks a Kubernetes source that follows an InferencePool.
+func (c *checker) inferencePool(at string, d *Discovery, names map[string]string) {
+	name := "pool " + d.Namespace + "/" + d.InferencePool
+	switch first, duplicate := names[name]; {
+	case d.Name != "":
+		c.fail(at+".name", "has no effect together with inference_pool", "keep one of them")
+	case d.PortNames != PortNames{}:
+		c.fail(at+".port_names", "has no effect with inference_pool, whose ports have no names", "remove it")
+	case !isName(d.InferencePool) || d.InferencePool != strings.ToLower(d.InferencePool):
+		c.fail(at+".inference_pool", fmt.Sprintf("%q is not a valid InferencePool name", d.InferencePool), "write it as in Kubernetes, without the namespace, like llama-pool")
+	case duplicate:
+		c.fail(at+".inference_pool", fmt.Sprintf("%q is already watched by %s", d.InferencePool, first), "list it once, with all of its models")
+	default:
+		names[name] = at
 	}
 }
 

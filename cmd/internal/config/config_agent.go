@@ -95,6 +95,8 @@ type Model struct {
 	Host string `mapstructure:"host" case:"lower"`
 	// Maximum concurrent requests per pod. By default, the agent estimates how many a pod can run.
 	Slots int `mapstructure:"slots"`
+	// Maximum concurrent requests per worker behind a router; see docs/engines.md.
+	WorkerSlots int `mapstructure:"worker_slots"`
 	// Overrides `agent.balance`.
 	Balance string `mapstructure:"balance" case:"lower"`
 	// Key for `balance: hash`: header:NAME, cookie:NAME, key, uri, client or prompt.
@@ -124,6 +126,8 @@ type Discovery struct {
 	File string `mapstructure:"file"`
 	// The Kubernetes Service, or the DNS name (a trailing dot skips search domains).
 	Name string `mapstructure:"name"`
+	// For kubernetes: an InferencePool whose pods and target ports to use, instead of `name`.
+	InferencePool string `mapstructure:"inference_pool"`
 	// For dns: takes HTTP ports from SRV records. Implied by a leading underscore.
 	SRV bool `mapstructure:"srv"`
 	// For kubernetes: the Service's namespace. Defaults to the agent's own.

@@ -122,6 +122,7 @@ func TestKubernetesDiscovery(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	for _, item := range []string{
 		"{type: kubernetes, name: triton-llama}",
+		"{type: kubernetes, inference_pool: llama}",
 		"{type: kubernetes, name: triton-llama, namespace: inference, family: ipv6, http_port: 8000, port_names: {grpc: rpc, openai: chat, metrics: prom}, models: [llama], slots: 4}",
 	} {
 		err := sourceOf(t, item).Run(t.Context(), func([]regions.Pod) { t.Error("found pods") })

@@ -53,7 +53,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		}
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
-			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on",
+			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", WorkerSlots: m.WorkerSlots,
 		})
 	}
 	if o.Sources, err = a.sources(); err != nil {
@@ -271,6 +271,7 @@ func (d Discovery) dns(models []regions.PodModel) (discovery.Source, error) {
 
 func (d Discovery) kubernetes(models []regions.PodModel) (discovery.Source, error) {
 	o := kube.DefaultOptions(d.Name)
+	o.InferencePool = d.InferencePool
 	o.Namespace, o.Family, o.Models = d.Namespace, d.family(), models
 	for _, x := range [...]struct {
 		into *kube.Port

@@ -4,8 +4,10 @@
 {{- $tls := .Values.expose.loadBalancer.enabled }}
 {{- $usage := $agent.usage | default dict }}
 {{- $watched := list }}
+{{- $withPools := list }}
 {{- range $agent.config.agent.discovery }}
 {{- if eq (lower .type) "kubernetes" }}{{ $watched = append $watched (.namespace | default $namespace) | uniq }}{{ end }}
+{{- if .inference_pool }}{{ $withPools = append $withPools (.namespace | default $namespace) }}{{ end }}
 {{- end }}
 # The agents' identity in the cluster.
 apiVersion: v1
@@ -29,6 +31,15 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch]
+  {{- if has . $withPools }}
+  # A source with inference_pool watches the pool and its pods instead.
+  - apiGroups: [inference.networking.k8s.io]
+    resources: [inferencepools]
+    verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -98,13 +98,19 @@ func (w *answer) send(e event) {
 }
 
 // start runs a server until the test ends.
-func start(t *testing.T) *apiServer {
+func start(t *testing.T) *apiServer { return startWith(t, nil) }
+
+// startWith is like start, but h serves the requests unless it is nil.
+func startWith(t *testing.T, h http.Handler) *apiServer {
 	t.Helper()
 	a := &apiServer{
 		conns: make(chan net.Conn), down: make(chan struct{}), slices: map[string]*discoveryv1.EndpointSlice{},
 		version: 100, watchers: map[chan event]bool{}, agents: map[string]bool{},
 	}
-	s := &http.Server{Handler: a}
+	if h == nil {
+		h = a
+	}
+	s := &http.Server{Handler: h}
 	done := make(chan struct{})
 	go func() { _ = s.Serve(a); close(done) }()
 	t.Cleanup(func() {

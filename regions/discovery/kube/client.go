@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -21,7 +22,7 @@ import (
 // namespaceFile holds the namespace of the current Kubernetes pod.
 const namespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 
-// client lists and watches the EndpointSlices of a namespace.
+// client reads the objects of a namespace.
 type client struct {
 	rest      rest.Interface
 	http      *http.Client
@@ -49,7 +50,7 @@ func inCluster(namespace string) (*client, error) {
 	return newClient(config, namespace)
 }
 
-// newClient returns a client for the discovery.k8s.io API group. Rate limiting
+// newClient returns a client for EndpointSlices and pods. Rate limiting
 // and retries are left to the caller.
 func newClient(config *rest.Config, namespace string) (*client, error) {
 	scheme := runtime.NewScheme()
@@ -57,6 +58,7 @@ func newClient(config *rest.Config, namespace string) (*client, error) {
 	if err := discoveryv1.AddToScheme(scheme); err != nil {
 		return nil, err
 	}
+	scheme.AddKnownTypes(corev1.SchemeGroupVersion, &corev1.Pod{}, &corev1.PodList{})
 	config = rest.CopyConfig(config)
 	config.GroupVersion, config.APIPath = &discoveryv1.SchemeGroupVersion, "/apis"
 	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
@@ -78,28 +80,16 @@ func newClient(config *rest.Config, namespace string) (*client, error) {
 
 func (c *client) close() { c.http.CloseIdleConnections() }
 
-// slices builds a request for a Service's EndpointSlices.
-func (c *client) slices(service string) *rest.Request {
-	return c.rest.Get().MaxRetries(0).Namespace(c.namespace).Resource("endpointslices").Param("labelSelector", discoveryv1.LabelServiceName+"="+service)
-}
-
-// list fetches a Service's EndpointSlices. Omitting resourceVersion prevents a
-// stale response from the API server's cache.
-func (c *client) list(ctx context.Context, service string) (*discoveryv1.EndpointSliceList, error) {
-	list := new(discoveryv1.EndpointSliceList)
-	return list, c.slices(service).Do(ctx).Into(list)
-}
-
-// watch streams the changes after a resource version until ctx is canceled.
-func (c *client) watch(ctx context.Context, service, version string) (watch.Interface, error) {
-	return c.slices(service).Param("watch", "true").Param("allowWatchBookmarks", "true").Param("resourceVersion", version).Watch(ctx)
+// watchFrom streams the changes after a resource version until ctx is canceled.
+func watchFrom(ctx context.Context, r *rest.Request, version string) (watch.Interface, error) {
+	return r.Param("watch", "true").Param("allowWatchBookmarks", "true").Param("resourceVersion", version).Watch(ctx)
 }
 
 // explain adds guidance to authentication and authorization errors.
-func (c *client) explain(err error) error {
+func explain(t target, err error) error {
 	switch {
 	case apierrors.IsForbidden(err):
-		return fmt.Errorf("this ServiceAccount may not list and watch the EndpointSlices of the namespace %s; bind it to a Role with get, list and watch of endpointslices in discovery.k8s.io, as deploy/manifests/agent.yaml does: %w", c.namespace, err)
+		return fmt.Errorf("this ServiceAccount may not list and watch the %s: %w", t.permissions(), err)
 	case apierrors.IsUnauthorized(err):
 		return fmt.Errorf("the API server does not accept the ServiceAccount's token: %w", err)
 	default:

@@ -1,7 +1,7 @@
 // Package kube discovers the pods of a Kubernetes Service from its EndpointSlices, which show at
 // once when a pod is added, terminating or removed. It uses client-go's REST client directly: that
 // is enough to list and watch, and client-go's Reflector would not repeat the full list
-// periodically.
+// periodically. It can also follow the pods that an InferencePool selects.
 package kube
 
 import (
@@ -51,6 +51,8 @@ type Options struct {
 	// Service and Namespace identify the Service. Namespace defaults to the
 	// agent's own.
 	Service, Namespace string
+	// InferencePool replaces Service. Its target ports are the HTTP ports, unless Ports gives a number.
+	InferencePool string
 	// Family restricts addresses to "ip4" or "ip6". Empty prefers IPv4 and falls
 	// back to IPv6.
 	Family string
@@ -89,7 +91,7 @@ type Source struct {
 
 // New validates o and returns a source. It does not contact the API server.
 func New(o Options) (*Source, error) {
-	name := o.Service
+	name := cmp.Or(o.Service, o.InferencePool)
 	if o.Namespace != "" {
 		name = o.Namespace + "/" + name
 	}
@@ -97,7 +99,9 @@ func New(o Options) (*Source, error) {
 		return nil, fmt.Errorf("service %s: %w", name, fmt.Errorf(format, args...))
 	}
 	switch {
-	case o.Service == "":
+	case o.Service != "" && o.InferencePool != "":
+		return fail("give a service or an InferencePool, not both")
+	case o.Service == "" && o.InferencePool == "":
 		return nil, errors.New("kubernetes discovery: service is required")
 	case o.Family != "" && o.Family != "ip4" && o.Family != "ip6":
 		return fail("family %q: use ip4 or ip6, or omit it for either", o.Family)
@@ -116,6 +120,9 @@ func New(o Options) (*Source, error) {
 	if o.connect == nil {
 		o.connect = inCluster
 	}
+	if o.InferencePool != "" {
+		name = "inferencepool " + name // a Service may have the same name
+	}
 	return &Source{discovery.NewJournal(name), o}, nil
 }
 
@@ -132,7 +139,7 @@ func (s *Source) Report(log *slog.Logger, m *discovery.Metrics) {
 // run holds the state of one call to [Source.Run].
 type run struct {
 	*Source
-	client       *client
+	target       target
 	emit         func([]regions.Pod)
 	slices       map[string]*discoveryv1.EndpointSlice // by name
 	listed       bool
@@ -150,10 +157,13 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer s.End()
 	c, err := s.opts.connect(s.opts.Namespace)
 	if err != nil {
-		return fmt.Errorf("discover pods of service %s: %w", s.opts.Service, err)
+		return fmt.Errorf("discover pods of service %s: %w", cmp.Or(s.opts.Service, s.opts.InferencePool), err)
 	}
 	defer c.close()
-	r := &run{Source: s, client: c, emit: emit}
+	r := &run{Source: s, target: service{c, s.opts.Service}, emit: emit}
+	if s.opts.InferencePool != "" {
+		r.target = &inferencePool{client: c, options: &s.opts}
+	}
 	for failures := 0; ; {
 		began := time.Now()
 		err := r.listAndWatch(ctx)
@@ -197,7 +207,7 @@ func (r *run) listAndWatch(ctx context.Context) error {
 	}
 	within, cancel := context.WithTimeout(ctx, relistEvery-relistEvery/10+rand.N(relistEvery/5))
 	defer cancel()
-	w, err := r.client.watch(within, r.opts.Service, version)
+	w, err := r.target.watch(within, version)
 	if err != nil {
 		return r.recordFailure(ctx, err)
 	}
@@ -210,7 +220,7 @@ func (r *run) listAndWatch(ctx context.Context) error {
 func (r *run) recordFailure(ctx context.Context, err error) error {
 	r.watchHealthy = false
 	if ctx.Err() == nil {
-		r.Away(r.client.explain(err))
+		r.Away(explain(r.target, err))
 	}
 	return err
 }
@@ -220,7 +230,7 @@ func (r *run) recordFailure(ctx context.Context, err error) error {
 func (r *run) list(ctx context.Context) (version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	list, err := r.client.list(ctx, r.opts.Service)
+	list, err := r.target.list(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -232,7 +242,7 @@ func (r *run) list(ctx context.Context) (version string, err error) {
 		r.Healed(differences(r.slices, now))
 	}
 	if len(now) == 0 && (!r.listed || len(r.slices) > 0) {
-		r.Log().Warn("the service has no EndpointSlice; check its name and namespace", "label", discoveryv1.LabelServiceName, "service", r.opts.Service, "namespace", r.client.namespace)
+		r.target.warnEmpty(r.Log())
 	}
 	r.slices, r.listed = now, true
 	r.emitIfChanged(r.pods())
@@ -273,7 +283,7 @@ func (r *run) follow(ctx context.Context, w watch.Interface) error {
 				r.Log().Debug("watch ended", "error", err)
 				return err
 			}
-			if slice, ok := e.Object.(*discoveryv1.EndpointSlice); ok {
+			if slice := r.target.slice(e.Object); slice != nil {
 				r.applyEvent(e.Type, slice)
 			}
 			pods := r.pods()
@@ -298,7 +308,7 @@ func (r *run) applyEvent(t watch.EventType, slice *discoveryv1.EndpointSlice) {
 // pods converts the slices to pods and logs why any endpoints are ignored.
 func (r *run) pods() []regions.Pod {
 	all := slices.SortedFunc(maps.Values(r.slices), func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
-	pods, left := r.opts.read(all)
+	pods, left := r.opts.read(r.target.complete(all))
 	if left != r.ignored && left != "" {
 		r.Log().Warn("ignoring unusable endpoints", "why", left)
 	}

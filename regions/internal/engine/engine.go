@@ -17,6 +17,8 @@ type Engine struct {
 	// KnownByHealthPath reports that HealthPath identifies the engine if the model list does not. Wraps reports that
 	// its list may even name another engine.
 	KnownByHealthPath, Wraps bool
+	// Router is set if the server is the frontend of a pool of workers.
+	Router *Router
 
 	// HealthPath is the HTTP path that responds with 200 while the engine can serve. If it is
 	// empty, only the model list is probed.
@@ -77,6 +79,11 @@ const (
 	LlamaCPP = "llama.cpp"
 	Ollama   = "ollama"
 	Generic  = "openai" // any other OpenAI-compatible server
+
+	Dynamo       = "dynamo"
+	LLMD         = "llm-d"
+	SGLangRouter = "sglang-router"
+	VLLMRouter   = "vllm-router"
 )
 
 var engines = []Engine{
@@ -156,6 +163,27 @@ var engines = []Engine{
 		DefaultTag: ":latest",
 	},
 	{Name: Generic, HealthPath: "/health"},
+	llmdRow("llm_d_epp_", "ready_endpoints", "llm_d_epp_flow_control_queue_size"),
+	llmdRow("inference_pool_", "ready_pods", "inference_extension_flow_control_queue_size"), // earlier releases
+	{
+		// /health stays 200 without workers, but a model leaves the list with its last one.
+		Name: Dynamo, Router: dynamoRouter,
+		HealthPath: "/health",
+		Metrics: Metrics{
+			Path: "/metrics", Running: "dynamo_frontend_active_requests", Waiting: "dynamo_frontend_queued_requests",
+			Generated: "dynamo_frontend_output_tokens_total", Slots: "dynamo_frontend_model_max_num_seqs", ModelLabel: "model",
+		},
+	},
+	{Name: SGLangRouter, Router: listingRouter(Generic, SGLang), HealthPath: readinessPath},
+	{
+		Name: VLLMRouter, Router: listingRouter(VLLM),
+		HealthPath: readinessPath,
+		Chat:       Generation{Continues: Always, Unlimited: true},
+		Completion: Generation{Continues: Always},
+		Messages:   Generation{Continues: Never},
+		Responses:  Generation{Continues: Always, Unlimited: true, HidesAborts: true},
+		Usage:      UsageContinuous,
+	},
 }
 
 // Named returns the engine with the given name, or the zero Engine.

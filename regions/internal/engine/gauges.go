@@ -2,6 +2,8 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
@@ -20,6 +22,14 @@ type Metrics struct {
 	// Sleep is a gauge whose series with the label AwakeSeries is 0 while the engine accepts requests but runs none.
 	Sleep       string `json:"sleep,omitempty"`
 	AwakeSeries Label  `json:"-"`
+	// Slots is the number of sequences that one worker of a router runs.
+	Slots string `json:"worker_slots,omitempty"`
+	// Workers counts a router's ready workers, and names their pool in its label "name". Held counts the requests in the
+	// router's own queue.
+	Workers string `json:"workers,omitempty"`
+	Held    string `json:"held,omitempty"`
+	// ModelLabel replaces the label model_name.
+	ModelLabel string `json:"-"`
 	// Shards are the labels that tell apart processes that run the same requests.
 	Shards []string `json:"-"`
 	// Breakdown is a label that is empty on the total, and set on series that repeat parts of it.
@@ -43,6 +53,10 @@ type Page struct {
 	Asleep bool
 	// Generated is the sum of the counters of generated tokens, or 0 if there are none.
 	Generated int64
+	// Slots, Pool, Workers and Held are from a router's gauges; see [Metrics].
+	Slots         map[regions.ModelName]int
+	Pool          string
+	Workers, Held int
 }
 
 // maxGauge is the largest gauge value that Parse accepts. It is far above any real number of
@@ -75,7 +89,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 			}
 			continue
 		}
-		of := regions.ModelName(s.Metric["model_name"])
+		of := regions.ModelName(s.Metric[model.LabelName(cmp.Or(m.ModelLabel, "model_name"))])
+		if page.addPoolGauge(&m, s, of) {
+			continue
+		}
 		g, seen := page.Models[of]
 		if !seen {
 			g = Gauges{-1, -1, -1}
@@ -85,7 +102,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 			g.Running = max(0, g.Running) + value
 		case m.Waiting:
 			g.Waiting = max(0, g.Waiting) + value
-		default:
+		case m.KVCache:
 			g.KVCache = max(g.KVCache, min(1, value))
 		}
 		page.Models[of] = g
@@ -93,12 +110,32 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	return page, nil
 }
 
+// addPoolGauge records a sample that describes a router's workers. It reports whether the sample says nothing of a model.
+func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of regions.ModelName) bool {
+	switch string(s.Metric[model.MetricNameLabel]) {
+	case m.Slots:
+		if p.Slots == nil {
+			p.Slots = map[regions.ModelName]int{}
+		}
+		p.Slots[of] = int(s.Value)
+		return false
+	case m.Workers:
+		p.Pool, p.Workers = max(p.Pool, string(s.Metric["name"])), p.Workers+int(s.Value)
+	case m.Held:
+		p.Held += int(s.Value)
+	default:
+		return false
+	}
+	return true
+}
+
 // samples returns the samples of the engine's gauges.
 func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
+	names := [...]string{m.Running, m.Waiting, m.KVCache, m.Sleep, m.Generated, m.Slots, m.Workers, m.Held}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
-			if name := string(line[:end]); name == m.Running || name == m.Waiting || name == m.KVCache || name == m.Sleep || name == m.Generated {
+			if slices.Contains(names[:], string(line[:end])) {
 				wanted = append(wanted, line...)
 			}
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -90,6 +91,9 @@ func ParseModels(body []byte) (List, error) {
 			}
 			seen[name] = true
 		}
+	}
+	if len(response.Data) > 0 && response.Data[0].Owner == "nvidia" { // Dynamo's order is arbitrary, which must not look like a change
+		slices.SortFunc(list.Models, func(a, b Model) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	return list, nil
 }

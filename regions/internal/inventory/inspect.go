@@ -97,7 +97,12 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	e.server = found
+	if found.Engine.Router != e.server.Engine.Router {
+		e.survey = survey{}
+	}
+	if e.server = found; found.Engine.Router != nil {
+		v.anyRouter.Store(true)
+	}
 	notify(v.changed)
 	return e.state
 }
@@ -139,6 +144,14 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		}
 		s.versions = v.readVersions(ctx, pod, &s, last.server.versions)
 		return s, err
+	}
+	router, err := v.findRouter(ctx, &pod, &s.Engine, &last.server.Engine)
+	if err != nil {
+		return Server{}, err
+	}
+	if router.Name != "" {
+		s.Engine, s.Slots = router, 0
+		return s, nil
 	}
 	if s.Engine, err = v.findHealth(ctx, pod.OpenAI, s.Engine); err != nil {
 		return Server{}, err

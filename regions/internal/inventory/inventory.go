@@ -41,6 +41,8 @@ type Inventory struct {
 	running  chan struct{} // one token per inspection in progress
 	checking chan struct{} // one token per health check in progress
 	changed  chan struct{}
+	// anyRouter is set once a pod has been a router. Until then, requests need not look their pod up.
+	anyRouter atomic.Bool
 
 	mu      sync.RWMutex // guards the following and every entry
 	entries []*entry
@@ -63,6 +65,7 @@ type state struct {
 	ports  [regions.OpenAI + 1]portState
 	asleep bool // according to its last metrics
 	kept   *keptConns
+	survey survey
 
 	// These spare a pod without KServe from being asked again for what a round has just read.
 	list        engine.List // the last that was read

@@ -31,16 +31,17 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 		return triton.Metrics{}, err
 	}
 	gauges, parseErr := e.Metrics.Parse(page)
-	v.updateAt(at, func(s *state) { s.asleep = gauges.Asleep })
+	v.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
 	models := gauges.Models
 	if parseErr != nil {
 		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, parseErr)
 	}
 	if len(models) == 0 {
+		v.noticeRouter(&s, at, page)
 		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", at, e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
-	if len(models) == 1 { // a server may list one model under several names
+	if len(models) == 1 && e.Metrics.ModelLabel == "" { // a server may list one model under several names
 		only := slices.Collect(maps.Values(models))[0]
 		clear(models)
 		for _, m := range s.server.Models {
@@ -49,6 +50,9 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	}
 	out := triton.Metrics{Models: map[regions.ModelName]triton.ModelMetrics{}}
 	for name, g := range models {
+		if e.Router != nil {
+			g = e.Router.Load(g, &gauges, s.survey.workers[name].Count)
+		}
 		m := triton.ModelMetrics{Pending: -1, KV: &triton.KVCache{Fraction: g.KVCache}}
 		if g.Running >= 0 && g.Waiting >= 0 {
 			m.Batch = &triton.Batch{Waiting: int64(g.Waiting), Active: int64(g.Running + g.Waiting), Scheduled: -1, Context: -1, Max: -1, Generated: gauges.Generated}

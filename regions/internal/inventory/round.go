@@ -137,12 +137,14 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 		var err error
 		list, err = readList(ctx, v.reacher, pod.OpenAI)
 		listed = err == nil
-		if v.recordList(e, list, listed); !listed {
+		// A router may pass this request to one of its workers, whose failure says nothing about the others.
+		if v.recordList(e, list, listed); !listed && (statusOf(err) < 500 || !v.snapshot(e).survey.ok) {
 			return healthOf(err)
 		}
 		return v.checkEngine(ctx, e, pod)
 	})
-	runs := v.snapshot(e).server.Engine
+	s := v.snapshot(e)
+	runs := &s.server.Engine
 	for _, m := range pod.Models {
 		_, has := runs.Find(list.Models, m.Name)
 		switch {
@@ -151,6 +153,8 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 			report(m.Name, regions.SawNotReady)
 		case health != regions.SawReady:
 			report(m.Name, health)
+		case s.survey.lacksWorkers(m.Name):
+			report(m.Name, regions.SawNotReady)
 		default:
 			passed = append(passed, m.Name)
 		}

@@ -1,0 +1,103 @@
+package engine
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Router describes a server that passes requests on to a pool of workers. A pool may have several such frontends.
+type Router struct {
+	// Fronts names the engines that its model list can suggest. If it is empty, the router serves its pages on a
+	// metrics address of its own, and may front any engine.
+	Fronts []string
+	// Detect reports whether the frontend is this router.
+	Detect func(Frontend) (bool, error)
+	// Workers reads the workers of each model. It leaves out a model whose workers the router does not count.
+	Workers func(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error)
+	// Load converts a model's gauges to the running and the waiting requests. It is nil if there are no such gauges.
+	Load func(g Gauges, page *Page, workers int) Gauges
+	// Prioritize sets the headers that give a request its priority. It is nil if there are none.
+	Prioritize func(http.Header, regions.Class)
+	// ForgetsModels reports that the router responds with 404 as soon as a model has no workers.
+	ForgetsModels bool
+}
+
+// Frontend gives access to the pages of a router.
+type Frontend struct {
+	Addr    netip.Addr
+	Metrics Metrics
+	// Get returns an error only if there is no response. For a status other than 200, body may be shortened.
+	Get func(path string) (status int, body []byte, err error)
+}
+
+func (f Frontend) getJSON(path string, page any) error {
+	body, err := f.getOK(path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, page); err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	return nil
+}
+
+func (f Frontend) getOK(path string) ([]byte, error) {
+	status, body, err := f.Get(path)
+	if err == nil && status != http.StatusOK {
+		return nil, fmt.Errorf("GET %s: status %d: %q", path, status, body)
+	}
+	return body, err
+}
+
+// Workers describes the workers that serve one model behind a frontend.
+type Workers struct {
+	// Count is the number that are ready, without those that only read prompts.
+	Count int
+	// IDs are sorted. Frontends that have an ID in common share their workers.
+	IDs []string
+	// Slots is how many sequences one worker runs, or 0 if that is unknown.
+	Slots  int
+	Source regions.SlotsSource
+	// LoadIsShared reports that the gauges count the requests of all frontends.
+	LoadIsShared bool
+}
+
+// maxWorkers limits [Workers.Count] and the number of IDs.
+const maxWorkers = 4096
+
+// newWorkers returns workers within maxWorkers. It takes ownership of ids.
+func newWorkers(count int, ids []string) Workers {
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	return Workers{Count: min(max(0, count), maxWorkers), IDs: ids[:min(len(ids), maxWorkers)]}
+}
+
+// Routers returns the routers that a server whose model list names e may be. separateMetrics means that it has a metrics
+// address of its own.
+func (e Engine) Routers(separateMetrics bool) (all []Engine) {
+	for _, row := range engines {
+		if r := row.Router; r != nil && (slices.Contains(r.Fronts, e.Name) || len(r.Fronts) == 0 && separateMetrics) {
+			row.AdapterSelector = e.AdapterSelector // the names in the list depend on it
+			all = append(all, row)
+		}
+	}
+	return all
+}
+
+// IsRouterControl reports whether a header would let a client choose its own priority, or another model, in some
+// router. name must be in canonical form.
+func IsRouterControl(name string) bool {
+	switch name {
+	case dynamoPriority, dynamoStrictPriority, "X-Dynamo-Meta-Policy-Class", "X-Worker-Priority",
+		llmdObjective, "X-Llm-D-Inference-Fairness-Id", "X-Llm-D-Model-Name-Rewrite", "X-Llm-D-Slo-Ttft-Ms", "X-Llm-D-Slo-Tpot-Ms",
+		llmdOldObjective, "X-Gateway-Inference-Fairness-Id", "X-Gateway-Model-Name-Rewrite", "X-Slo-Ttft-Ms", "X-Slo-Tpot-Ms":
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,153 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/triton"
+)
+
+// surveyEvery is the least interval at which a router is asked for its workers. It comes to every second round.
+const surveyEvery = 800 * time.Millisecond
+
+// survey is what a router has said of its workers. Its maps are never modified.
+type survey struct {
+	at      time.Time // when the last began
+	ok      bool      // the last succeeded; otherwise workers is older
+	workers map[regions.ModelName]engine.Workers
+	slots   map[regions.ModelName]int // of one worker, according to the last metrics
+}
+
+// lacksWorkers reports whether the router has just said that a model has no ready worker.
+func (s *survey) lacksWorkers(name regions.ModelName) bool {
+	w, counted := s.workers[name]
+	return s.ok && counted && w.Count == 0
+}
+
+// frontend gives a router's row access to a pod's pages.
+func (v *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.Engine) engine.Frontend {
+	at := cmp.Or(pod.OpenAI, pod.HTTP)
+	if len(row.Router.Fronts) == 0 {
+		at = pod.Metrics
+	}
+	return engine.Frontend{Addr: at.Addr(), Metrics: row.Metrics, Get: func(path string) (int, []byte, error) {
+		body, err := v.get(ctx, at, path)
+		if e, ok := errors.AsType[*triton.StatusError](err); ok {
+			return e.Status, []byte(e.Message), nil
+		} else if err != nil {
+			return 0, nil, err
+		}
+		return http.StatusOK, body, nil
+	}}
+}
+
+// findRouter returns the router that a pod is, or the zero Engine. listed is the engine that its model list suggests, and
+// last the one found before, which stays while it cannot be asked.
+func (v *Inventory) findRouter(ctx context.Context, pod *regions.Pod, listed, last *engine.Engine) (engine.Engine, error) {
+	for _, row := range listed.Routers(hasMetricsAddress(pod)) {
+		is, err := v.detect(ctx, pod, &row)
+		switch {
+		case is:
+			return row, nil
+		case err == nil:
+		case row.Router == last.Router:
+			return *last, nil
+		case len(row.Router.Fronts) > 0: // an engine can serve without its metrics address; see Inventory.Metrics
+			return engine.Engine{}, err
+		}
+	}
+	return engine.Engine{}, nil
+}
+
+// detect asks a pod whether it is a router. A metrics address that hangs must leave time for the rest of the inspection.
+func (v *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.Engine) (bool, error) {
+	if len(row.Router.Fronts) == 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, v.timeouts.Answer/4)
+		defer cancel()
+	}
+	return row.Router.Detect(v.frontend(ctx, pod, row))
+}
+
+func hasMetricsAddress(pod *regions.Pod) bool {
+	return pod.Metrics.IsValid() && pod.Metrics != cmp.Or(pod.OpenAI, pod.HTTP)
+}
+
+// noticeRouter has a pod inspected again if a router answers at its metrics address, having been down before.
+func (v *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
+	if s.server.Engine.Router != nil || !hasMetricsAddress(&s.pod) {
+		return
+	}
+	get := func(string) (int, []byte, error) { return http.StatusOK, page, nil }
+	for _, row := range s.server.Engine.Routers(true) {
+		if len(row.Router.Fronts) > 0 {
+			continue
+		}
+		if is, _ := row.Router.Detect(engine.Frontend{Addr: at.Addr(), Metrics: row.Metrics, Get: get}); is {
+			v.Refresh(s.pod.ID)
+		}
+	}
+}
+
+// Survey asks a router for its workers, if that is due, and returns them by model. Call it after each round of
+// [Inventory.Check]. known is false if no pod has ever been a router.
+func (v *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions.ModelName]engine.Workers, known bool) {
+	e := v.entry(id)
+	if e == nil || !v.anyRouter.Load() {
+		return nil, false
+	}
+	s := v.snapshot(e)
+	if s.server.Engine.Router == nil {
+		return nil, true
+	}
+	if time.Since(s.survey.at) >= surveyEvery {
+		s.survey = v.askWorkers(ctx, e, &s)
+	}
+	all := map[regions.ModelName]engine.Workers{}
+	for name, w := range s.survey.workers {
+		if w.Slots = s.survey.slots[name]; w.Slots > 0 {
+			w.Source = regions.SlotsReported
+		}
+		all[name] = w
+	}
+	return all, true
+}
+
+// askWorkers runs a survey. If it fails, the previous workers stay.
+func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
+	var models []regions.ModelName
+	for _, m := range s.server.Models {
+		if m.Base == "" && len(models) < maxModels {
+			models = append(models, m.Name)
+		}
+	}
+	began := time.Now()
+	within, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	workers, err := s.server.Engine.Router.Workers(v.frontend(within, &s.pod, &s.server.Engine), models)
+	if ctx.Err() == nil {
+		v.report(e, "workers", err)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if e.survey.at, e.survey.ok = began, err == nil; err == nil {
+		e.survey.workers = workers
+	}
+	return e.survey
+}
+
+// Prioritize sets the headers with which a router learns a request's class.
+func (v *Inventory) Prioritize(id regions.PodID, class regions.Class, h http.Header) {
+	if !v.anyRouter.Load() {
+		return
+	}
+	if r := v.Server(id).Engine.Router; r != nil && r.Prioritize != nil {
+		r.Prioritize(h, class)
+	}
+}

@@ -1,0 +1,136 @@
+package pool
+
+import (
+	"reflect"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/slots"
+)
+
+// A pod may be the frontend of a router. Its slots are then those of its workers, divided among the frontends in
+// rotation that have the same workers.
+
+// workers describes the workers behind a frontend, and its part of them.
+type workers struct {
+	engine.Workers
+	frontends, index int
+}
+
+// share returns the frontend's part of a total. The parts of all frontends add up to it. A nil w has the whole.
+func (w *workers) share(total int) int {
+	if w == nil {
+		return total
+	}
+	return (total + w.frontends - 1 - w.index) / w.frontends
+}
+
+// scale converts an amount for one worker to the frontend's amount, which is at least 1.
+func (w *workers) scale(each int) int {
+	if w == nil {
+		return each
+	}
+	return max(1, w.share(each*w.Count))
+}
+
+// each is the inverse of scale.
+func (w *workers) each(amount int) int {
+	if w == nil {
+		return amount
+	}
+	return amount * w.frontends / max(1, w.Count)
+}
+
+// SetWorkers records the workers behind a pod, for each of its models. A model that is left out is served by the pod alone.
+func (p *Pool) SetWorkers(id regions.PodID, byModel map[regions.ModelName]engine.Workers) {
+	if p.setWorkers(id, byModel) {
+		p.notifyAllFree()
+	}
+}
+
+func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine.Workers) (changed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	current := p.pods[id]
+	if current == nil {
+		return false
+	}
+	for _, s := range current.backends {
+		next, counted := byModel[s.model.name]
+		last := s.workers
+		if last == nil && !counted || last != nil && counted && reflect.DeepEqual(last.Workers, next) {
+			continue
+		}
+		if last == nil || last.Count != next.Count {
+			s.forgetLimits()
+		}
+		switch {
+		case !counted:
+			s.workers = nil
+		case last == nil:
+			s.workers, s.model.hasRouters = &workers{next, 1, 0}, true
+		default:
+			last.Workers = next
+		}
+		s.model.divideWorkers(&p.options)
+		s.updateSlots(&p.options)
+		changed = true
+	}
+	if changed {
+		p.notify()
+	}
+	return changed
+}
+
+// forgetLimits drops what was learned while the frontend had another part of the pool.
+func (s *backend) forgetLimits() { s.limit, s.refused, s.refusesIdle = slots.Limit{}, nil, false }
+
+// divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
+func (m *model) divideWorkers(o *Options) (changed bool) {
+	if !m.hasRouters {
+		return false
+	}
+	for _, group := range m.frontendsByPool() {
+		for i, s := range group {
+			if w := s.workers; w.frontends != len(group) || w.index != i {
+				w.frontends, w.index, changed = len(group), i, true
+				s.forgetLimits()
+				s.updateSlots(o)
+			}
+		}
+	}
+	return changed
+}
+
+// frontendsByPool groups the frontends in rotation that have a worker in common.
+func (m *model) frontendsByPool() (groups [][]*backend) {
+	groupOf := map[string]int{}
+	for _, s := range m.backends {
+		if s.workers == nil || !s.state().Takes() || s.fenced() {
+			continue
+		}
+		group := len(groups)
+		for _, id := range s.workers.IDs {
+			if known, ok := groupOf[id]; ok {
+				group = known
+				break
+			}
+		}
+		if group == len(groups) {
+			groups = append(groups, nil)
+		}
+		groups[group] = append(groups[group], s)
+		for _, id := range s.workers.IDs {
+			groupOf[id] = group
+		}
+	}
+	return groups
+}
+
+// ownLoad reduces gauges that count the requests of all frontends to this one's part.
+func (w *workers) ownLoad(f regions.Facts) regions.Facts {
+	if w != nil && w.LoadIsShared && f.Active >= 0 && f.Waiting >= 0 {
+		f.Active, f.Waiting = w.share(f.Active), w.share(f.Waiting)
+	}
+	return f
+}
