@@ -646,3 +646,22 @@ func TestCanceledScrapesAreNotFailures(t *testing.T) {
 		expect(t, "ended", registry, []string{"rhumb_pod_scrape_failures_total 0"}, "rhumb_pod_scrape_failures_total")
 	})
 }
+
+func TestCanceledFingerprintFetchStaysDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, p, mark := newWorld(), pod("a", 1, regions.PodModel{Name: "llama"}), regions.Fingerprint{Version: 1}
+		w.slow, w.marks[p.Addr().String()+" llama"] = time.Second, mark
+		o := signals.DefaultOptions()
+		o.OnFacts = w.learn
+		s := signals.New(o, w)
+		s.SetPods([]regions.Pod{p})
+		s.Changed("a", "llama", regions.PodReady)
+		ctx, cancel := context.WithTimeout(t.Context(), w.slow/2)
+		defer cancel()
+		s.Refresh(ctx, "a")
+		s.Refresh(t.Context(), "a")
+		if got := w.knows("a").Fingerprint; got != mark {
+			t.Errorf("got the fingerprint %v, want %v", got, mark)
+		}
+	})
+}

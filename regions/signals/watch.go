@@ -194,14 +194,27 @@ func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
 		}
 	}
 	w.mu.Unlock()
-	for _, name := range due {
+	for i, name := range due {
 		within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 		got, err := s.asker.Fingerprint(within, at, name)
 		cancel()
 		if ctx.Err() != nil {
+			w.leaveDue(due[i:])
 			return
 		}
 		s.applyFingerprint(w, id, name, got, err, now)
+	}
+}
+
+// leaveDue makes fingerprints due again after their fetch was canceled. The caller's schedule for a pod ends when the
+// pod's addresses change, and another continues with this watch.
+func (w *watch) leaveDue(names []regions.ModelName) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, name := range names {
+		if m := w.models[name]; m != nil {
+			m.fetched = time.Time{}
+		}
 	}
 }
 
