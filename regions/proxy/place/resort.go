@@ -32,11 +32,14 @@ func (s *Search) resort(now time.Time) (done bool) {
 
 func (s *Search) askNextRegion(now time.Time) bool {
 	req := *s.Request
-	req.Not = slices.Concat(req.Not, s.asked)
+	if s.asked == nil {
+		s.asked = new([]regions.ID)
+	}
+	req.Not = slices.Concat(req.Not, *s.asked)
 	lease, ok := s.Places.Spill.Spill(now, req, true)
 	if ok {
 		s.known, s.found, s.lastSpill = true, Place{Region: lease}, now
-		s.asked = append(s.asked, lease.Region())
+		*s.asked = append(*s.asked, lease.Region())
 	}
 	return ok
 }
@@ -46,6 +49,6 @@ func (s *Search) Resorted() bool { return s.resorted }
 
 // resortState is what a search remembers for [Search.resort].
 type resortState struct {
-	asked    []regions.ID
+	asked    *[]regions.ID // a pointer keeps Search comparable
 	resorted bool
 }
