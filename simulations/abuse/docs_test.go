@@ -25,6 +25,7 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, tables, _ := strings.Cut(string(page), "## Attacks and answers")
+	tables, _, _ = strings.Cut(tables, "\n## ")
 	rows := 0
 	for line := range strings.Lines(tables) {
 		if !strings.HasPrefix(line, "| ") || strings.HasSuffix(line, "proof |\n") {
