@@ -14,7 +14,6 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -204,8 +203,7 @@ func (m *Map) Source(addr netip.Addr) string {
 		return "director.geo.overrides"
 	}
 	db := m.databases[max(1, origin.at(at))-1] // an address without a location is attributed to the first
-	// ip-location-db calls its databases for both IP versions "country ipvAll".
-	return "database " + strings.TrimSuffix(db.Kind, " ipvAll") + " of " + db.Built.Format(time.DateOnly)
+	return "database " + db.Kind + " of " + db.Built.Format(time.DateOnly)
 }
 
 // Find is like [Map.Locate] but returns an index into [Map.Numbered] and the scope length. unit is invalid if addr

@@ -77,7 +77,7 @@ func TestMergePrefersEarlierFilesAndFallsBack(t *testing.T) {
 	checkCells(t, m, map[string]regions.CellID{
 		"11.0.0.1": "US-CA", "2600:1::1": "US-CA", "11.1.0.1": "MX", "81.2.69.1": "GB", "2003::1": "DE", "8.8.8.8": "US",
 	})
-	for addr, kind := range map[string]string{"11.0.0.1": "first", "11.1.0.1": "GeoLite2-City", "2003::1": "country"} {
+	for addr, kind := range map[string]string{"11.0.0.1": "first", "11.1.0.1": "GeoLite2-City", "2003::1": embedded(t).Kind()} {
 		if got := m.Source(netip.MustParseAddr(addr)); !strings.HasPrefix(got, "database "+kind+" of ") {
 			t.Errorf("%s is located by %s, want %s", addr, got, kind)
 		}
