@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,7 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
@@ -167,9 +170,9 @@ func newRetireModel() *cobra.Command {
 	var undo bool
 	cmd := r.command("model", "Remove a model from DNS, gateways, checks and the dashboard",
 		`Make directors and agents ignore a model, and remove it from the directory of
-rhumb init. Refuses if the model had a request in the last minute, or a host of
-the zone serves it. An agent keeps it while one of its routes sends requests
-there.
+rhumb init. Refuses if the model had a request in the last minute, or if a host
+of the zone or a route of rhumb routes leads to it. An agent keeps it while one
+of its own routes does.
 
 The retirement is an override that lasts 31 days. Stop the model's pods and
 remove it from agent.models in that time; the dashboard lists the regions that
@@ -189,6 +192,9 @@ func (r *retirement) retireModel(name string) error {
 	if len(r.seen.NameServers) == 0 {
 		return errOldDirector
 	}
+	if err := r.checkRoutes(regions.ModelName(name)); err != nil {
+		return err
+	}
 	change := scaffold.RetireModel(name)
 	described, err := r.checkDescription(change)
 	if err != nil {
@@ -205,6 +211,7 @@ func (r *retirement) retireModel(name string) error {
 			return err
 		}
 		r.out.done("retired it in the fleet; only members of release 0.2.0 or earlier go on serving it")
+		r.out.next("change any route in agent.routes that leads to it; until then, that agent goes on serving it")
 		r.out.next("stop its pods and remove it from agent.models, or it returns on %s", result.Expires.Local().Format(time.DateOnly))
 	}
 	if !described {
@@ -215,6 +222,27 @@ func (r *retirement) retireModel(name string) error {
 		r.out.next("%s", deliver)
 	}
 	return err
+}
+
+// checkRoutes refuses, unless forced, to retire a model to which one of the operators' routes sends requests.
+func (r *retirement) checkRoutes(model regions.ModelName) error {
+	if r.force {
+		return nil
+	}
+	all, _, err := (&changer{cmd: r.cmd, client: r.client}).list(gossip.RouteChange)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		var route modelroute.Route
+		if all[name][0].Remove || all[name][0].ReadRecord(&route) != nil {
+			continue
+		}
+		if slices.Contains(usedModels(&route), model) {
+			return fmt.Errorf("retiring %s would strand the clients of the route %s; change that with rhumb routes set or remove, or use --force", model, name)
+		}
+	}
+	return nil
 }
 
 func (r *retirement) restoreModel(name string) error {

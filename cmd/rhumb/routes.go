@@ -136,14 +136,10 @@ func checkTargets(c *changer, r *modelroute.Route) error {
 	if err != nil {
 		return err
 	}
-	var used []string
-	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback, Weight: 1}) {
+	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback}) {
 		var other modelroute.Route
 		if current := others[string(t.Model)]; current != nil && current[0].ReadRecord(&other) == nil && !other.Leads(t.Model) {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
-		}
-		if t.Model != "" && t.Weight > 0 {
-			used = append(used, string(t.Model))
 		}
 	}
 	if c.force {
@@ -163,17 +159,30 @@ func checkTargets(c *changer, r *modelroute.Route) error {
 			}
 		}
 	}
-	for _, model := range used {
-		if slices.Contains(served, model) {
+	for _, model := range usedModels(r) {
+		if slices.Contains(served, string(model)) {
 			continue
 		}
 		remedy := "start some first, or use --force"
-		if near := spelling.Nearest(model, served); near != "" {
+		if near := spelling.Nearest(string(model), served); near != "" {
 			remedy = "did you mean " + near + "? If not, " + remedy
 		}
 		return fmt.Errorf("no region has pods for %q, so its requests would fail; %s", model, remedy)
 	}
 	return nil
+}
+
+// usedModels returns the models to which a route sends requests.
+func usedModels(r *modelroute.Route) (used []regions.ModelName) {
+	for _, t := range r.Targets {
+		if t.Weight > 0 {
+			used = append(used, t.Model)
+		}
+	}
+	if r.Fallback != "" {
+		used = append(used, r.Fallback)
+	}
+	return used
 }
 
 func removeRoute(c *changer, args []string) error {
