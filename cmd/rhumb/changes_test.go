@@ -45,6 +45,9 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("routes set chat llama mistral=1", exitUsage, "needs a whole number as its weight")
 	run("routes set chat llama=1 next=0", exitOK, "chat goes to llama=1 next=0 applied in eu")
 	run("routes set other chat", exitUsage, "is an alias")
+	run("retire model llama", exitFailed, "strand the clients of the route chat")
+	run("keys create typos --region ue --geography eu --model chat,lama", exitOK,
+		`warning: no region has the model "lama"; did you mean llama? warning: the fleet has no region "ue" warning: no region has the geography "eu" created`)
 	run("routes list", exitOK, "chat llama=1 next=0 operator")
 	expect(token, "chat", http.StatusOK)
 	run("keys limit team --model all --tokens-per-day 5M", exitOK, "all all normal tokens_per_day=5000000 applied in eu")
@@ -57,7 +60,7 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("keys import fleet/keys/keys.yaml", exitOK, "imported 1 keys")
 	run("keys import fleet/keys/keys.yaml", exitOK, "imported 0 keys")
 	run("routes remove chat", exitOK, "applied in eu")
-	run("changes resign", exitOK, "signed 4 keys and routes again")
+	run("changes resign", exitOK, "signed 5 keys and routes again")
 	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
 }

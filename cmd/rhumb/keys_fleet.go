@@ -114,6 +114,7 @@ func createFleetKey(c *changer, k keyring.Key) error {
 	if err != nil {
 		return err
 	}
+	c.warnOfUnmatched(&k)
 	if wantsJSON(c.cmd) {
 		return errors.Join(show(c.cmd, apiKey{ID: k.ID, Token: token, Delivery: d}), d.err())
 	}
@@ -133,6 +134,7 @@ func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, resu
 	if err != nil {
 		return err
 	}
+	c.warnOfUnmatched(&k)
 	return errors.Join(show(c.cmd, keyChange{ID: id, Expires: k.Expires, Delivery: d, result: result(&k)}), d.err())
 }
 

@@ -21,6 +21,8 @@ type Region struct {
 	Share      float64   `json:"traffic_share"`         // fraction of the fleet's recent requests, 0 to 1
 	Models     []Model   `json:"models"`
 	Addresses  []Address `json:"addresses,omitempty"`
+	// Geographies are the region's labels for data residency.
+	Geographies []string `json:"geographies,omitempty"`
 	// Stale is set if the status is too old to be current. Models then holds the last known figures, without rates.
 	Stale bool `json:"stale,omitempty"`
 }

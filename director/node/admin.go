@@ -78,6 +78,7 @@ func (n *Node) adminRegions() []adminapi.Region {
 		}
 		if p := w.table.Place(r.ID); p != nil {
 			a.Doubt = rttWarning(w.latency, r.ID)
+			a.Geographies = p.Geographies
 			a.State, a.Reason, a.Confidence = p.Verdict.State.String(), n.healthReason(&p.Verdict), float64(p.Verdict.Confidence)/1000
 		}
 		for _, e := range r.Endpoints {
