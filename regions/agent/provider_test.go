@@ -29,12 +29,13 @@ const (
 // hostedSite is a region with one slot, and a provider that the key "paid" lists.
 type hostedSite struct {
 	*site
+	model string       // that clients ask for
 	calls atomic.Int64 // requests to the provider
 }
 
 func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 	t.Helper()
-	s := new(hostedSite)
+	s := &hostedSite{model: "chat"}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.calls.Add(1)
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -55,7 +56,7 @@ func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 	o.Routes = []modelroute.Route{alias("chat", "llama", "")}
 	o.Providers = []Provider{{
 		Name: "acme", URL: server.URL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
-		Models: map[regions.ModelName]string{"llama": "acme/llama"}, TokensPerDay: 1000,
+		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
 	}}
 	pepper := make([]byte, keyring.HashSize)
 	hash := keyring.Hash(pepper, "secret")
@@ -69,7 +70,7 @@ func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 
 // begin requests a stream, and returns when its headers have arrived.
 func (s *hostedSite) begin(key string, tokens int, maxWait string) *http.Response {
-	body := fmt.Sprintf(`{"model":"chat","prompt":"hi","stream":true,"max_tokens":%d}`, tokens)
+	body := fmt.Sprintf(`{"model":%q,"prompt":"hi","stream":true,"max_tokens":%d}`, s.model, tokens)
 	req, _ := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.url("/v1/completions?private=1"), strings.NewReader(body))
 	req.Header = http.Header{"Authorization": {"Bearer " + tokenOf(key)}, "Cookie": {"private"}, "Rhumb-Max-Wait": {maxWait}}
 	res, err := s.client.Do(req)
@@ -168,6 +169,23 @@ func TestRequestReturnsToTheQueueIfTheProviderFails(t *testing.T) {
 				t.Error("the pod did not serve the request")
 			}
 		})
+	}
+}
+
+func TestModelOfAFailingProviderIsNotUnknown(t *testing.T) {
+	t.Parallel()
+	s := startHosted(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "600")
+		w.WriteHeader(http.StatusUnauthorized)
+	})
+	s.model = "hosted-only"
+	for _, when := range []string{"failing", "paused"} {
+		if got, text := s.ask("paid", "20s"); !strings.HasPrefix(got, "503") || !strings.Contains(text, "no_provider") {
+			t.Errorf("%s: got %s: %s", when, got, text)
+		}
+	}
+	if got, _ := s.ask("free", "20s"); !strings.HasPrefix(got, "404") {
+		t.Errorf("a key that lists no provider got %s", got)
 	}
 }
 

@@ -43,14 +43,23 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 // the request returns to the fleet's queue, so that having a provider never costs a request.
 func (g *Gateway) forwardOrResort(d *accessPolicy, v *requestState, r *http.Request, req regions.Request, original *client.Body, discard func()) {
 	mayReplay := !g.recoveryOf(d, v, req.Model).NoReplay
-	for !v.resort.Exhausted() {
+	for {
 		began, mayHaveRun := g.opts.Now(), false
-		w := &missFilter{ResponseWriter: v, header: http.Header{}, passed: discard, isMiss: func(status int, _ string) bool {
+		w := &missFilter{ResponseWriter: v, header: http.Header{}, passed: discard, isMiss: func(status int, reason string) bool {
 			mayHaveRun = status == http.StatusBadGateway
-			return v.resort.Claimed() != nil || (lacksRoom(status) || mayHaveRun && mayReplay) && v.resort.Claim(g.opts.Now())
+			return v.resort.Claimed() != nil || reason == "unknown-model" || (lacksRoom(status) || mayHaveRun && mayReplay) && v.resort.Claim(g.opts.Now())
 		}}
-		req.LastResort = v.resort
-		if g.forwardRewritten(d, v, w, r, req, original, func() {}); !w.missed || g.forwardToProvider(v, r, req, original, discard) {
+		if req.LastResort = v.resort; v.resort.Exhausted() {
+			req.LastResort = nil
+		}
+		if g.forwardRewritten(d, v, w, r, req, original, func() {}); !w.missed {
+			return
+		}
+		if v.resort.Claimed() == nil {
+			writeError(v, r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText})
+			return
+		}
+		if g.forwardToProvider(v, r, req, original, discard) {
 			return
 		}
 		if mayHaveRun { // the request has used up its retries on pods, and may be what kills them
@@ -61,9 +70,9 @@ func (g *Gateway) forwardOrResort(d *accessPolicy, v *requestState, r *http.Requ
 			req.MaxWait = max(1, req.MaxWait-g.opts.Now().Sub(began))
 		}
 	}
-	req.LastResort = nil
-	g.forwardRewritten(d, v, v, r, req, original, discard)
 }
+
+const noProviderText = "only a hosted provider has this model, and it is at its limit, is failing or has rejected the request"
 
 // lacksRoom reports whether a status from a queue, a pod or another region says that the request did not get a slot.
 func lacksRoom(status int) bool {

@@ -18,6 +18,7 @@ func TestProviderSettings(t *testing.T) {
 		{keys, "name: a, url: https://a.test/v1", "providers[0].models: is missing"},
 		{keys, "url: https://a.test/v1, models: [{name: llama}]", "providers[0].name"},
 		{keys, "name: a, url: a.test/v1, models: [{name: llama}]", "providers[0].url"},
+		{keys, "name: a, url: https://a.test/v1/chat/completions, models: [{name: llama}]", "is the URL of one operation"},
 		{keys, `name: a, url: "https://u:hunter2@a.test", models: [{name: llama}]`, "providers[0].url"},
 		{keys + "\n  routes: [{name: chat, model: llama}]", "name: a, url: https://a.test, models: [{name: chat}]", "is an alias"},
 	} {

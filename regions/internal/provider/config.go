@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"path"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -40,8 +41,12 @@ func (c *Config) Validate() (setting string, err error) {
 	if regions.ID(c.Name).Validate() != nil {
 		return "name", fmt.Errorf("%q is not a valid name; use a-z, 0-9 and inner hyphens", c.Name)
 	}
-	if _, _, err := c.parseURL(); err != nil {
+	base, _, err := c.parseURL()
+	if err != nil {
 		return "url", err
+	}
+	if last := path.Base(base.Path); last == "completions" || last == "embeddings" {
+		return "url", errors.New("is the URL of one operation; write the API's base URL, like https://api.example.com/v1")
 	}
 	if err := regions.CheckGeographies(c.Geographies); err != nil {
 		return "geographies", err

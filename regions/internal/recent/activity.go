@@ -2,6 +2,7 @@ package recent
 
 import (
 	"math/bits"
+	"net/http"
 	"strings"
 	"time"
 
@@ -33,14 +34,27 @@ type causeKey struct {
 	status  int
 }
 
+// causeOfRetry returns the cause to count for an attempt, if it failed and the request went on.
+func causeOfRetry(try meter.Attempt, isLast bool) (_ causeKey, failed bool) {
+	cause := causeKey{outcome: retried, reason: try.End.String()}
+	if try.Status >= http.StatusMultipleChoices { // a loss before and during a response are one cause
+		cause.status = int(try.Status)
+	}
+	if try.Hosted && cause.status != 0 { // the request returns to the queue
+		cause.reason = "provider " + try.To
+		return cause, true
+	}
+	return cause, !isLast && (try.End.Resumable() || try.End == regions.EndTimeout)
+}
+
 func (m *minute) count(a *meter.Account, model string, hasRecord bool) {
 	if a.Aside && a.Outcome == usage.Served {
 		return // metadata and token counts would hide the latency of inference
 	}
 	t := m.tally(model)
 	for i, try := range a.Attempts {
-		if i < len(a.Attempts)-1 && (try.End.Resumable() || try.End == regions.EndTimeout) {
-			t.countCause(causeKey{retried, try.End.String(), int(try.Status)}, a, hasRecord)
+		if cause, failed := causeOfRetry(try, i == len(a.Attempts)-1); failed {
+			t.countCause(cause, a, hasRecord)
 		}
 	}
 	if a.SpilledFrom != "" {

@@ -153,6 +153,22 @@ func TestActivity(t *testing.T) {
 	}
 }
 
+func TestFailedAttemptsAreCountedByCause(t *testing.T) {
+	var l Log
+	a := unserved("id", usage.Served, "", 200)
+	a.AddAttempt(meter.Attempt{End: regions.EndPodLost})
+	a.AddAttempt(meter.Attempt{End: regions.EndPodLost, Status: 200})
+	a.AddAttempt(meter.Attempt{To: "acme", Hosted: true, End: regions.EndFailed, Status: 401})
+	l.Add(a, "m", true)
+	want := []usage.Cause{
+		{Region: "eu", Model: "m", Outcome: retried, Reason: "pod-lost", Count: 2, Last: noon, Example: "id"},
+		{Region: "eu", Model: "m", Outcome: retried, Reason: "provider acme", Status: 401, Count: 1, Last: noon, Example: "id"},
+	}
+	if got := l.Activity(filter(t, ""), "eu", noon).Causes; !reflect.DeepEqual(got, want) {
+		t.Errorf("got causes %+v", got)
+	}
+}
+
 func TestHistogramIsAccurate(t *testing.T) {
 	for d := 128 * time.Microsecond; d < 71*time.Minute; d += d / 50 {
 		var h histogram
