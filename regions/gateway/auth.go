@@ -21,7 +21,8 @@ func unauthenticated(text string) error {
 }
 
 // invalidKeyText is the error message for both a missing key and a wrong one.
-const invalidKeyText = "send a valid API key as Authorization: Bearer KEY. Most clients drop Authorization when they follow " +
+const invalidKeyText = "the API key is missing, wrong or revoked; send a valid API key as Authorization: Bearer KEY. " +
+	"Most clients drop Authorization when they follow " +
 	"a redirect to another host; if yours did, send X-Api-Key: KEY, which survives redirects, or use the service's DNS name"
 
 var errNoTickets = errors.New("this gateway does not accept tickets")
@@ -81,19 +82,24 @@ func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request
 	if err != nil {
 		return err
 	}
-	key, err := d.check(r.Context(), token, v.begun)
-	if err != nil && g.opts.DefaultKey != "" {
-		if standIn := d.keys.Named(g.opts.DefaultKey); standIn != nil {
-			key, err = standIn, nil
-		}
-	}
-	if v.key = key; err != nil {
+	if err := g.findKey(d, v, r, token); err != nil {
 		return err
 	}
-	if wait, ok := d.limiter.Admit(key, v.begun); !ok {
+	if wait, ok := d.limiter.Admit(v.key, v.begun); !ok {
 		return tooMany(wait)
 	}
 	return nil
+}
+
+// findKey sets the request's key to that of a token, or to the default key if the token is not valid.
+func (g *Gateway) findKey(d *accessPolicy, v *requestState, r *http.Request, token string) (err error) {
+	v.key, err = d.check(r.Context(), token, v.begun)
+	if err != nil && g.opts.DefaultKey != "" {
+		if standIn := d.keys.Named(g.opts.DefaultKey); standIn != nil {
+			v.key, err = standIn, nil
+		}
+	}
+	return err
 }
 
 // tokenOf returns the request's API key, or "" if it has none or conflicting ones.

@@ -46,5 +46,10 @@ func TestDefaultKeyStandsInOnlyIfItExists(t *testing.T) {
 		w := httptest.NewRecorder()
 		gateway.New(o).ServeHTTP(w, chatRequest("wrong"))
 		expectResponse(t, w, want)
+		terms := httptest.NewRecorder()
+		gateway.New(o).ServeHTTP(terms, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/rhumb/terms", http.NoBody))
+		if terms.Code != w.Code {
+			t.Errorf("default key %q: the terms have status %d, and a request %d", id, terms.Code, w.Code)
+		}
 	}
 }

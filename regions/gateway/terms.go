@@ -33,8 +33,7 @@ type recoverer interface {
 func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) {
 	v.route.name = routeTerms
 	if d.keys != nil {
-		var err error
-		if v.key, err = d.check(r.Context(), tokenOf(r), v.begun); err != nil {
+		if err := g.findKey(d, v, r, tokenOf(r)); err != nil {
 			writeError(v, r, err)
 			return
 		}

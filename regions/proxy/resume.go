@@ -145,7 +145,11 @@ func (s *stream) endWithError(cut, why error) {
 	if s.x.fleet != nil {
 		cut = regionError{cut}
 	}
-	s.out = append(s.out, s.Interrupt(interruptionMessage(cut))...)
+	message := interruptionMessage(cut)
+	if refused, ok := errors.AsType[*resume.RefusalError](why); ok && s.x.fleet != nil {
+		message += "; " + refused.Error()
+	}
+	s.out = append(s.out, s.Interrupt(message)...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
 		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
