@@ -72,7 +72,8 @@ type changer struct {
 func (c *changer) loadSigner() (err error) {
 	if c.as == "" {
 		return fmt.Errorf("%s: a change needs an operator's certificate, which joining a fleet does not grant; "+
-			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME", c.cmd.CommandPath())
+			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME. "+
+			"A gateway without a fleet has its routes in agent.routes", c.cmd.CommandPath())
 	}
 	if c.signer, err = c.identity(); err != nil {
 		return fmt.Errorf("--as %s: %w", c.as, err)

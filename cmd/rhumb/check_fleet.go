@@ -68,8 +68,11 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if (len(c.spec.Models) == 0) == (len(c.models) == 0) {
-		return errors.New("give --model if, and only if, rhumb init has recorded no models")
+	if len(c.spec.Models) == 0 && len(c.models) == 0 {
+		return errors.New("give --model, because rhumb init has recorded no models")
+	}
+	if len(c.spec.Models) > 0 && len(c.models) > 0 {
+		return errors.New("omit --model; the check uses the models that rhumb init has recorded")
 	}
 	for _, name := range c.models {
 		c.spec.Models = append(c.spec.Models, scaffold.Model{Name: name})
@@ -131,7 +134,7 @@ func (c *fleetCheck) run(ctx context.Context) fleetResults {
 				o.Resolver, o.Roots = resolver, o.Roots.Clone() // net/http modifies the TLS configuration
 				results[i] = o.Check(ctx, r.Region, r.Model)
 				if by := results[i].ServedBy; results[i].Spilled() {
-					results[i].Failed = "spilled over to " + by + ": the region has no free pod for the model"
+					results[i].Failed = "spilled over to " + by + ": the region has no free pod for the model, or its pods serve other APIs than those there"
 				}
 				return nil
 			})

@@ -18,6 +18,8 @@ func TestRequestsOnOneMachine(t *testing.T) {
 	expectOutput(t, "requests --errors", `OUTCOME\n.* refused: unauthorized \(401\)\n$`)
 	expectOutput(t, "requests --slowest --key alice", `OUTCOME\n.* alice +m +local +localhost:\d+ .* served\n$`)
 	expectOutput(t, "status latency --model m", `\nm +local +1 +0 +0 +- +- +- +[\d.]+m?s`)
+	expectOutput(t, "status errors --model m", `^no errors since`)
+	expectOutput(t, "status errors --model typo", `^no requests since`)
 	_, list, _ := rhumb(t, "requests", "--key", "alice")
 	id := strings.Fields(strings.Split(list, "\n")[1])[0]
 	expectOutput(t, "request "+id, `(?s)Key: +alice\n.*400 input.* receive .* first-output +localhost:\d+.* served\n$`)

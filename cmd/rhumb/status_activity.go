@@ -66,6 +66,9 @@ type causeTable usage.Activity
 
 // String formats a table with one row per cause.
 func (t causeTable) String() string {
+	if len(t.Causes) == 0 && len(t.Models) == 0 {
+		return latencyTable(t).String() // a mistyped filter must not look healthy
+	}
 	if len(t.Causes) == 0 {
 		return "no errors since " + t.Since.Local().Format(timeLayout)
 	}
