@@ -259,10 +259,13 @@ func (w *World) rollout(f *simulations.Fault, pods []*pod, i int) {
 	}
 	old := pods[i]
 	r := old.region
-	r.newPod(old.model, old.kind).load()
+	replacement := r.newPod(old.model, old.kind)
+	replacement.load()
 	r.syncPods()
 	w.clock.After(old.kind.Load, func() {
-		old.terminate(max(f.Grace, time.Second))
+		if !replacement.deleted { // scaling down may have removed it
+			old.terminate(max(f.Grace, time.Second))
+		}
 		w.clock.After(f.Every, func() { w.rollout(f, pods, i+1) })
 	})
 }
