@@ -70,10 +70,12 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 	if !drained || s == nil {
 		return
 	}
-	fit := slices.IndexFunc(s.Supply, func(x director.Supply) bool { return x.Tier == director.Fit })
-	if fit >= 0 {
-		a.fail(Drained, "director %d routed client %s for model %s to region %s, known to be drained since %s, although %s is healthy",
-			ns, q.Client.Unit, q.Model, to, since, h.table.Regions[fit].ID)
+	for i, x := range s.Supply {
+		if other := h.table.Regions[i].ID; x.Tier == director.Fit && other != to {
+			a.fail(Drained, "director %d routed client %s for model %s to region %s, known to be drained since %s, although %s is healthy",
+				ns, q.Client.Unit, q.Model, to, since, other)
+			return
+		}
 	}
 }
 
