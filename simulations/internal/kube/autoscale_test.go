@@ -65,8 +65,9 @@ func testAutoscale(t *testing.T, c *cluster) {
 }
 
 // testFailover has the HPA controller of an idle region start the pods that the loss of a busy region would need.
-func testFailover(t *testing.T, monitor prometheus, idle, busy *cluster) {
+func testFailover(t *testing.T, monitor prometheus, idle, busy, third *cluster) {
 	busy.upgradeWithSlots(t, "")
+	third.upgradeWithSlots(t, "") // with larger pods there, the load would be too small to be spread over three regions
 	// The figure is a moving average, which an earlier step's load may still keep above what two pods cover.
 	monitor.await(t, 5*time.Minute, `max(rhumb_scale_failover_pods) < 0.3`)
 	idle.startAutoscaler(t, 0.2)
