@@ -74,7 +74,8 @@ func testFailover(t *testing.T, monitor prometheus, idle, busy, third *cluster) 
 	idle.awaitPods(t, 2)
 	awaitDaemons(t, monitor)
 	// Each of the two other regions would take six requests. At 20% of 8 slots, those need four pods.
-	load := startLoad(t, 12, 100, busy.name+".route."+zone)
+	// They are as long as the earlier steps' requests, because directors take a longer service time for slower GPUs.
+	load := startLoad(t, 12, steadyTokens, busy.name+".route."+zone)
 	idle.awaitPods(t, 4)
 	monitor.await(t, time.Minute, `max(rhumb_director_failover_shortfall_slots) == 0`)
 	load.finish(t, busy.name)

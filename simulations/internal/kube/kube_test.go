@@ -62,8 +62,8 @@ func TestKubernetes(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) { testUpgrade(t, monitor) })
 	t.Run("director-restart", testDirectorRestart)
 	t.Run("renew-and-rotate", func(t *testing.T) { testRenewAndRotate(t, monitor) })
-	t.Run("autoscale", func(t *testing.T) { testAutoscale(t, clusters[0]) })
 	t.Run("failover", func(t *testing.T) { testFailover(t, monitor, clusters[0], clusters[1], clusters[2]) })
+	t.Run("autoscale", func(t *testing.T) { testAutoscale(t, clusters[0]) })
 	t.Run("lost-region", func(t *testing.T) { testLostRegion(t, monitor, clusters[2]) })
 }
 
