@@ -130,9 +130,12 @@ func gatewayNames() []string {
 	return names
 }
 
+// steadyTokens is the length of the steady load's responses.
+const steadyTokens = 10
+
 // startSteadyLoad starts clients of the gateways and of the redirector.
 func startSteadyLoad(t *testing.T) *load {
-	return startLoad(t, 3, 10, append(gatewayNames(), "route."+zone)...)
+	return startLoad(t, 3, steadyTokens, append(gatewayNames(), "route."+zone)...)
 }
 
 // testDryRun has the API server validate and admit the chart's variants and the plain manifests. Pod Security only
@@ -212,7 +215,7 @@ func testUpgrade(t *testing.T, monitor prometheus) {
 
 	// A director of the last release breaks its redirector's connections when it stops, so no client uses the redirector
 	// here. testDirectorRestart covers it.
-	load := startLoad(t, 3, 10, gatewayNames()...)
+	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
 	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz", 1))
 	awaitDaemons(t, monitor)
 	monitor.await(t, time.Minute, `count(`+memberExpiry+`) == count(up)`)
@@ -271,7 +274,7 @@ func testLostRegion(t *testing.T, monitor prometheus, c *cluster) {
 	c.disconnect(t)
 	monitor.await(t, 3*time.Minute, fmt.Sprintf(`ALERTS{alertname="RhumbRegionLost", alertstate="firing", region=%q}`, c.name))
 	t.Logf("RhumbRegionLost fired after %v", time.Since(began).Round(time.Second))
-	load := startLoad(t, 3, 10, zone, "route."+zone)
+	load := startLoad(t, 3, steadyTokens, zone, "route."+zone)
 	client.Pause(t.Context(), 20*time.Second)
 	load.finish(t)
 	if alerts := monitor.firedSince(t, began); len(alerts) != 1 {
