@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -47,7 +48,13 @@ func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
 
-	m := newMembers(t)
+	s.start(newMembers(t), server.URL, roots)
+	return s
+}
+
+func (s *hostedSite) start(m *members, providerURL string, roots *x509.CertPool) {
+	t := m.t
+	t.Helper()
 	m.count, m.slots = 1, 1
 	o, pods := m.options("eu-west", "llama")
 	o.resumes(t)
@@ -55,7 +62,7 @@ func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 	o.Admit.OverflowAbove, o.Admit.OverflowBelow = 0, 0
 	o.Routes = []modelroute.Route{alias("chat", "llama", "")}
 	o.Providers = []Provider{{
-		Name: "acme", URL: server.URL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
+		Name: "acme", URL: providerURL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
 		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
 	}}
 	pepper := make([]byte, keyring.HashSize)
@@ -65,7 +72,6 @@ func startHosted(t *testing.T, provider http.HandlerFunc) *hostedSite {
 		t.Fatal(err)
 	}
 	s.site = m.start(o, pods)
-	return s
 }
 
 // begin requests a stream, and returns when its headers have arrived.
@@ -168,6 +174,50 @@ func TestRequestReturnsToTheQueueIfTheProviderFails(t *testing.T) {
 			if release(); <-result != "200 eu-west" {
 				t.Error("the pod did not serve the request")
 			}
+		})
+	}
+}
+
+func TestStreamLeavesOnlyAStalledProvider(t *testing.T) {
+	const providerDelay = 50 * time.Second
+	for _, c := range []struct {
+		name, want       string
+		podDies, isAlive bool
+		takes            time.Duration
+	}{
+		{name: "the pod is free again", want: "200 eu-west", takes: 30 * time.Second},
+		{name: "the fleet has no pod", podDies: true, want: "200 acme", takes: providerDelay},
+		{name: "the provider serves others", isAlive: true, want: "200 acme", takes: providerDelay},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inVirtualTime(t, func(m *members) {
+				s := &hostedSite{model: "chat"}
+				s.start(m, "http://"+m.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(io.Discard, r.Body)
+					if s.calls.Add(1) == 1 {
+						select {
+						case <-time.After(providerDelay):
+						case <-r.Context().Done():
+						}
+					}
+					w.Header().Set("Content-Type", "text/event-stream")
+					_, _ = io.WriteString(w, hostedChunk+hostedEnd)
+				})).String(), nil)
+				release, began, result := s.occupy(), time.Now(), make(chan string, 1)
+				go func() {
+					got, _ := s.ask("paid", "20s")
+					result <- got
+				}()
+				if <-time.After(25 * time.Second); c.isAlive {
+					s.ask("paid", "20s")
+				}
+				if release(); c.podDies {
+					s.pods[0].Crash()
+				}
+				if got, took := <-result, time.Since(began); got != c.want || took < c.takes || took > c.takes+2*time.Second {
+					t.Errorf("got %s after %s, want %s after %s", got, took, c.want, c.takes)
+				}
+			})
 		})
 	}
 }

@@ -42,37 +42,48 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 // forwardOrResort forwards a request to the fleet, and to a provider if the fleet has no room. If the provider fails it,
 // the request returns to the fleet's queue, so that having a provider never costs a request.
 func (g *Gateway) forwardOrResort(d *accessPolicy, v *requestState, r *http.Request, req regions.Request, original *client.Body, discard func()) {
-	mayReplay := !g.recoveryOf(d, v, req.Model).NoReplay
 	for {
-		began, mayHaveRun := g.opts.Now(), false
-		w := &missFilter{ResponseWriter: v, header: http.Header{}, passed: discard, isMiss: func(status int, reason string) bool {
-			mayHaveRun = status == http.StatusBadGateway
-			return v.resort.Claimed() != nil || reason == "unknown-model" || (lacksRoom(status) || mayHaveRun && mayReplay) && v.resort.Claim(g.opts.Now())
-		}}
-		if req.LastResort = v.resort; v.resort.Exhausted() {
-			req.LastResort = nil
-		}
-		if g.forwardRewritten(d, v, w, r, req, original, func() {}); !w.missed {
+		began := g.opts.Now()
+		status, missed := g.forwardOrClaim(d, v, r, req, original, discard)
+		switch {
+		case !missed:
 			return
-		}
-		if v.resort.Claimed() == nil {
+		case v.resort.Claimed() == nil:
 			writeError(v, r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText})
 			return
-		}
-		if g.forwardToProvider(v, r, req, original, discard) {
+		case g.forwardToProvider(v, r, req, original, discard):
 			return
-		}
-		if mayHaveRun { // the request has used up its retries on pods, and may be what kills them
-			writeError(v, r, &refusal{status: http.StatusBadGateway, reason: "pod-lost", text: "the connection to the pod was lost, and the provider failed too; the request may have run"})
+		case status == http.StatusBadGateway: // the request has used up its retries on pods, and may be what kills them
+			writeError(v, r, &refusal{status: status, reason: "pod-lost", text: bothFailedText})
 			return
-		}
-		if req.MaxWait > 0 {
+		case req.MaxWait > 0:
 			req.MaxWait = max(1, req.MaxWait-g.opts.Now().Sub(began))
 		}
 	}
 }
 
-const noProviderText = "only a hosted provider has this model, and it is at its limit, is failing or has rejected the request"
+// forwardOrClaim forwards a request to the fleet. It withholds an error, and returns its status, if it has claimed a
+// provider instead or if the fleet does not know the model.
+func (g *Gateway) forwardOrClaim(d *accessPolicy, v *requestState, r *http.Request, req regions.Request, original *client.Body, discard func()) (status int, missed bool) {
+	mayReplay := !g.recoveryOf(d, v, req.Model).NoReplay
+	w := &missFilter{ResponseWriter: v, header: http.Header{}, passed: discard, isMiss: func(code int, reason string) bool {
+		if status = code; v.resort.Claimed() != nil || reason == "unknown-model" {
+			return true
+		}
+		mayMove := lacksRoom(status) || status == http.StatusBadGateway && mayReplay
+		return mayMove && v.resort.Claim(g.opts.Now())
+	}}
+	if !v.resort.Exhausted() {
+		req.LastResort = v.resort
+	}
+	g.forwardRewritten(d, v, w, r, req, original, func() {})
+	return status, w.missed
+}
+
+const (
+	noProviderText = "only a hosted provider has this model, and it is at its limit, is failing or has rejected the request"
+	bothFailedText = "the connection to the pod was lost, and the provider failed too; the request may have run"
+)
 
 // lacksRoom reports whether a status from a queue, a pod or another region says that the request did not get a slot.
 func lacksRoom(status int) bool {
@@ -103,6 +114,7 @@ func (g *Gateway) forwardToProvider(v *requestState, r *http.Request, req region
 	}()
 	g.opts.Forward.(relayer).Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
+		Only: req.Only, Residency: req.Residency,
 	}, claim)
 	if w.missed {
 		v.rec.Tokens = usage.Tokens{}

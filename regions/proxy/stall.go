@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -47,4 +48,22 @@ func (a *attempt) canLeave(now time.Time, stall pool.Stall) bool {
 // waitsInVain reports whether the attempt is a stream that has reached stallLimit.
 func (a *attempt) waitsInVain(now time.Time, stall pool.Stall) bool {
 	return a.events.Load() && !a.x.duplex() && min(stall.Silent, now.Sub(a.begun)) >= stallLimit && a.hasDestination(now, false, stall.Others)
+}
+
+// watchProvider takes a stream off a hosted provider that has not accepted it within stallLimit, once the provider is
+// not evidently at work and the fleet has pods for the stream. It watches until its result is called.
+func (a *attempt) watchProvider() (stop func()) {
+	ctx, stop := context.WithCancel(a.ctx)
+	go func() {
+		for wait := stallLimit; ctx.Err() == nil; wait = time.Second {
+			select {
+			case <-ctx.Done():
+			case <-time.After(wait):
+				if a.regionIsLost() && a.hasDestination(a.x.proxy.opts.Now(), false, true) {
+					a.stop(errFirstByteTimeout)
+				}
+			}
+		}
+	}()
+	return stop
 }

@@ -95,6 +95,8 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 	transport := a.x.provider()
 	if transport == nil {
 		transport = links.To(to)
+	} else if a.x.req.Streams {
+		defer a.watchProvider()()
 	}
 	// net/http redials by itself when it is sure that nothing was sent.
 	res, err := transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{

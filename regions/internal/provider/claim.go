@@ -39,8 +39,8 @@ func (c *Claim) Route() proxy.Route { return proxy.Route{NoReplay: true, NoResum
 // Regions implements [proxy.Fleet].
 func (c *Claim) Regions() []regions.ID { return []regions.ID{c.Region()} }
 
-// Lost implements [proxy.Fleet].
-func (c *Claim) Lost(context.Context, regions.ID) bool { return false }
+// Lost implements [proxy.Fleet]. Without probes, the only sign of life is a recently served request.
+func (c *Claim) Lost(context.Context, regions.ID) bool { return c.health.silent(c.set.opts.Now()) }
 
 // Lease implements [proxy.Fleet].
 func (c *Claim) Lease(context.Context, regions.Request, bool) (place.SpillLease, error) {
@@ -64,8 +64,11 @@ func (c *Claim) Done(now time.Time, out regions.Outcome) {
 		c.tries = maxTries
 	case c.status >= http.StatusMultipleChoices: // RoundTrip has recorded it
 	case out.End == regions.EndServed:
-		c.health.served()
+		c.health.served(now)
 	case out.End == regions.EndPodLost, out.End == regions.EndPodError, out.End == regions.EndTimeout:
+		if out.End == regions.EndTimeout { // another try would take as long
+			c.tries = maxTries
+		}
 		c.health.failed(now, 0)
 		c.warn(now, "end", out.End.String())
 	}

@@ -14,6 +14,8 @@ const (
 	firstPause, longestPause = time.Second, 30 * time.Second
 	// longestRetryAfter bounds the pause that a provider can ask for, in case it is wrong.
 	longestRetryAfter = time.Hour
+	// silentAfter is how long a served request shows that the provider works.
+	silentAfter = 30 * time.Second
 	// logEvery limits the warnings about one provider.
 	logEvery = 10 * time.Second
 )
@@ -24,20 +26,38 @@ type health struct {
 	failures    int // consecutive
 	pause       time.Duration
 	pausedUntil time.Time
+	lastBegan   time.Time
+	lastServed  time.Time
 	logged      time.Time
 }
 
+// paused reports whether the provider should get no request now. After a pause it gets one every firstPause until one
+// succeeds, because a stalled provider takes long to fail them.
 func (h *health) paused(now time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return now.Before(h.pausedUntil)
+	return now.Before(h.pausedUntil) || h.failures >= failuresToPause && now.Sub(h.lastBegan) < firstPause
+}
+
+// began records the start of a request.
+func (h *health) began(now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.lastBegan = now
 }
 
 // served records a success. It ends no pause, because the request began before that.
-func (h *health) served() {
+func (h *health) served(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.failures, h.pause = 0, 0
+	h.failures, h.pause, h.lastServed = 0, 0, now
+}
+
+// silent reports whether the provider has served nothing for silentAfter.
+func (h *health) silent(now time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return now.Sub(h.lastServed) >= silentAfter
 }
 
 // failed records a failure. asked is the provider's Retry-After, or 0.

@@ -83,6 +83,7 @@ func (r *Resort) Claim(now time.Time) bool {
 		}
 		if grant, _ := r.set.opts.Ledger.AdmitSized(now, c.account, c.limits(), r.size); grant != nil {
 			c.tries++
+			c.health.began(now)
 			r.claim = &Claim{set: r.set, choice: c, grant: grant}
 			r.set.addRunning(c.model, 1)
 		}
