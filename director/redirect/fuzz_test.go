@@ -89,6 +89,7 @@ func FuzzRoute(f *testing.F) {
 		{"client=fe80::1%25eth0", "", ""},
 		{"client=::ffff:8.8.8.0/120&client=1.1.1.1", "", "Bearer " + theToken},
 		{"a;b&%zz", "[::1]:80", "Basic eDp5"},
+		{"client=0.0.0.0", "", "BeArer " + theToken},
 	} {
 		f.Add(seed.query, seed.host, seed.auth)
 	}
@@ -115,7 +116,9 @@ func FuzzRoute(f *testing.F) {
 			t.Fatalf("%d %s: %v", w.Code, w.Body, err)
 		}
 		decided := regions.Unit(d.client)
-		if (w.Code == http.StatusOK) != decided.IsValid() || decided.IsValid() && decided != own && auth != "Bearer "+theToken {
+		scheme, token, _ := strings.Cut(auth, " ")
+		authorized := strings.EqualFold(scheme, "Bearer") && strings.TrimSpace(token) == theToken
+		if (w.Code == http.StatusOK) != decided.IsValid() || decided.IsValid() && decided != own && !authorized {
 			t.Fatalf("%d for client %s, which sent %q", w.Code, decided, auth)
 		}
 		for _, e := range got.Endpoints {
