@@ -175,15 +175,17 @@ var engines = []Engine{
 		},
 	},
 	{Name: SGLangRouter, Router: listingRouter(Generic, SGLang), HealthPath: readinessPath},
-	{
-		Name: VLLMRouter, Router: listingRouter(VLLM),
-		HealthPath: readinessPath,
-		Chat:       Generation{Continues: Always, Unlimited: true},
-		Completion: Generation{Continues: Always},
-		Messages:   Generation{Continues: Never},
-		Responses:  Generation{Continues: Always, Unlimited: true, HidesAborts: true},
-		Usage:      UsageContinuous,
-	},
+	frontingVLLM(Engine{Name: VLLMRouter, Router: listingRouter(VLLM), HealthPath: readinessPath}),
+}
+
+// frontingVLLM completes the row of a router that passes requests to vLLM unchanged.
+func frontingVLLM(e Engine) Engine {
+	e.Chat = Generation{Continues: Always, Unlimited: true}
+	e.Completion = Generation{Continues: Always}
+	e.Messages = Generation{Continues: Never}
+	e.Responses = Generation{Continues: Always, Unlimited: true, HidesAborts: true}
+	e.Usage = UsageContinuous
+	return e
 }
 
 // Named returns the engine with the given name, or the zero Engine.

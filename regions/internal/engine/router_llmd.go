@@ -39,18 +39,13 @@ var llmdRouter = &Router{
 
 // llmdRow returns the row for a picker whose gauges have the given names.
 func llmdRow(prefix, workers, held string) Engine {
-	return Engine{
+	return frontingVLLM(Engine{
 		Name: LLMD, Router: llmdRouter,
 		Metrics: Metrics{
 			Path: "/metrics", Running: prefix + "average_running_requests", Waiting: prefix + "average_queue_size",
 			KVCache: prefix + "average_kv_cache_utilization", Workers: prefix + workers, Held: held,
 		},
-		Chat:       Generation{Continues: Always, Unlimited: true},
-		Completion: Generation{Continues: Always},
-		Messages:   Generation{Continues: Never},
-		Responses:  Generation{Continues: Always, Unlimited: true, HidesAborts: true},
-		Usage:      UsageContinuous,
-	}
+	})
 }
 
 func llmdWorkers(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error) {
