@@ -34,8 +34,8 @@ type Inputs struct {
 	// Settled requests the plan that would apply once traffic has followed it. It turns off load shedding, which only
 	// corrects temporary overloads; see [planner.admitFractions].
 	Settled bool
-	// Undamped plans with the momentary load, and puts no limit on load shedding. It reproduces the plans that earlier
-	// releases have recorded.
+	// Undamped plans with the momentary load, puts no limit on load shedding, and sheds nothing from small regions. It
+	// reproduces the plans that earlier releases have recorded.
 	Undamped bool
 }
 

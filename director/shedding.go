@@ -16,13 +16,13 @@ const (
 	// cap, the backlog after a region loses most of its pods lasts a third longer.
 	shedWithin, shedMost = 2.65, 300_000
 
-	// shedSlots is the smallest capacity that sheds load. In smaller regions moving even one
-	// resolver's clients shifts too much of the load.
+	// shedSlots is the smallest capacity that sheds from its target load. In smaller regions moving even one resolver's
+	// clients shifts too much of the load, so they begin one standard deviation later, when they have a queue.
 	shedSlots = 40
 
 	// shedGain is how many times its excess a region may shed beyond that excess, at a service time of TurnEvery.
-	// That is above the whole ramp. It falls with the square of the service time.
-	shedGain = 5
+	// It falls with the square of the service time. With 5, shares oscillate under steady load if requests take 2 to 4 s.
+	shedGain = 2
 )
 
 // admitFractions returns the fraction of each region's capacity offered to new clients, in
@@ -45,18 +45,31 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 	from := max(supplyTarget, mulDiv(load, million, max(1, capacity)))
 	out := make([]int64, len(all))
 	for i, have := range all {
-		full := mulDiv(int64(have.Lasting), million, max(1, int64(have.Capacity)))
-		if out[i] = million; !p.in.Settled && have.Capacity >= regions.Slots(shedSlots) {
-			within := min(shedMost, int64(shedWithin*million/math.Sqrt(float64(have.Capacity)/float64(regions.Slots(1)))))
-			over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
-			shed := over * over / million
-			if !p.in.Undamped {
-				shed = min(shed, mostShed(full, from, have.Residence))
-			}
-			out[i] -= shed
-		}
+		out[i] = million - p.shedFraction(&have, from)
 	}
 	return out
+}
+
+// shedFraction returns the share of new clients that a region sheds, in millionths, if its utilization should be
+// target.
+func (p *planner) shedFraction(have *Supply, target int64) int64 {
+	isSmall := have.Capacity < regions.Slots(shedSlots)
+	if p.in.Settled || have.Capacity <= 0 || isSmall && p.in.Undamped {
+		return 0
+	}
+	sigma := math.Sqrt(float64(have.Capacity) / float64(regions.Slots(1)))
+	from := target
+	if isSmall {
+		from += int64(million / sigma)
+	}
+	full := mulDiv(int64(have.Lasting), million, int64(have.Capacity))
+	within := min(shedMost, int64(shedWithin*million/sigma))
+	over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
+	shed := over * over / million
+	if p.in.Undamped {
+		return shed
+	}
+	return min(shed, mostShed(full, target, have.Residence))
 }
 
 // mostShed returns the largest share of new clients that a region sheds, in millionths, when its utilization is full
