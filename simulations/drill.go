@@ -43,6 +43,17 @@ type World struct {
 	Resume bool `yaml:"resume"`
 	// Forward enables spillover to other regions. Turn it off to test routing by DNS alone.
 	Forward bool `yaml:"forward"`
+	// Providers serve the requests that the fleet has no room for, in order of preference.
+	Providers []Provider `yaml:"providers"`
+}
+
+// Provider describes a hosted provider that has every model, and that every client may use.
+type Provider struct {
+	Name string `yaml:"name"`
+	// Geographies are the labels that a load's geography is checked against.
+	Geographies []string `yaml:"geographies"`
+	// Concurrency is the number of requests that it serves at once. Zero means no limit.
+	Concurrency int `yaml:"concurrency"`
 }
 
 // Region describes a region's location, pods and agents.

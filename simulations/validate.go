@@ -52,6 +52,7 @@ func (c *checker) all() {
 	}
 	c.require(d.Warm >= 0 && d.Warm < d.For, "warm", fmt.Sprintf("is %s, and the drill lasts %s", d.Warm, d.For), "use a warm-up from 0s to less than the drill's duration")
 	c.world()
+	c.providers()
 	c.clients()
 	c.load()
 	if c.items("timeline", len(d.Timeline)) {
@@ -101,6 +102,22 @@ func (c *checker) world() {
 	c.fraction("world.network.loss", w.Network.Loss)
 }
 
+func (c *checker) providers() {
+	for i, p := range c.drill.World.Providers {
+		path := fmt.Sprintf("world.providers[%d]", i)
+		c.require(p.Name != "", path+".name", "is empty", "name it, like acme")
+		c.require(p.Concurrency >= 0, path+".concurrency", fmt.Sprintf("is %d", p.Concurrency), "use a number of requests, or 0 for no limit")
+		c.geographies(path+".geographies", p.Geographies)
+	}
+}
+
+func (c *checker) geographies(path string, labels []string) {
+	if err := regions.CheckGeographies(labels); err != nil {
+		what, remedy, _ := strings.Cut(err.Error(), "; ")
+		c.fail(path, what, remedy)
+	}
+}
+
 func (c *checker) unique(seen map[string]bool, path, name string) {
 	c.require(!seen[name] || name == "", path, fmt.Sprintf("%q is already in use", name), "give each region and director a unique name")
 	seen[name] = true
@@ -113,10 +130,7 @@ func (c *checker) region(path string, r *Region) {
 	if _, err := places.Lookup(r.At); err != nil {
 		c.badPlace(path+".at", r.At, err)
 	}
-	if err := regions.CheckGeographies(r.Geographies); err != nil {
-		what, remedy, _ := strings.Cut(err.Error(), "; ")
-		c.fail(path+".geographies", what, remedy)
-	}
+	c.geographies(path+".geographies", r.Geographies)
 	c.between(path+".agents", r.Agents, 1, maxAgents)
 	c.require(len(r.Models) > 0, path+".models", "has no model", "add one, like \"- {name: llama}\", or remove the line")
 	seen := map[string]bool{}

@@ -71,7 +71,7 @@ func (s *exchange) sendFirstByte(from place.Place) {
 	s.search.Served(s.now(), from)
 	s.resolveSuspect(from)
 	if !s.started {
-		s.started = true
+		s.started, s.req.LastResort = true, nil
 		s.caller.first()
 	}
 }

@@ -365,6 +365,8 @@ func (q *request) notify(n requestEvent) {
 	case n.harm != nil && q.w.observer.Harmed != nil:
 		n.harm.Request = q.id
 		q.w.observer.Harmed(*n.harm)
+	case n.provider != nil:
+		q.noteProvider(n.provider)
 	case n.moved:
 		q.noteRegion(n.region)
 		q.server, q.forwarded = n.region, n.region != q.region

@@ -47,6 +47,7 @@ type World struct {
 	regions           []*region
 	byName            map[regions.ID]*region
 	directors         []*directorNode
+	providers         []*provider
 	loads             []*load
 	recorder          *simulations.Recorder
 	order             [][]int        // for each cell, the name servers, nearest first
@@ -116,7 +117,7 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	if err := checkFaults(d); err != nil {
 		return nil, err
 	}
-	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), byName: map[regions.ID]*region{}}
+	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[regions.ID]*region{}}
 	// The fleet starts before the clients. A real director does not answer until every region has had time to
 	// report, because its first plan would send all clients to the first region that it hears from.
 	w.clock = clock.StartingAt(-beat.SyncGrace)

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/spill"
+	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
@@ -42,6 +43,8 @@ type requestEvent struct {
 	moved   bool // spilled over to the region whose index is in the next field
 	region  int
 	harm    *Harm // sent to a faulty pod
+	// provider is the hosted provider to which the request was sent, or nil.
+	provider *simulations.Provider
 }
 
 // exchange is the state of a request at one agent.
@@ -54,6 +57,7 @@ type exchange struct {
 	search  place.Search
 	tries   budget.Tries
 	resumes resume.Resumes
+	resort  resort
 	ticket  *admit.Ticket
 	over    bool
 	slot    int // index in agent.exchanges
@@ -132,6 +136,7 @@ func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
 		req.Prefix = req.Blocks
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, begun: a.w.clock.Time(), slot: len(a.exchanges)}
+	s.offerProviders()
 	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
 	s.tries = budget.Tries{Budgets: &a.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	a.exchanges = append(a.exchanges, s)
@@ -199,6 +204,7 @@ func (s *exchange) end(how outcome) {
 func (s *exchange) close() {
 	a := s.agent
 	s.over, s.ticket = true, nil
+	s.leaveProvider()
 	if s.suspect != nil {
 		s.suspect.Trust()
 	}
@@ -247,11 +253,12 @@ func (s *exchange) dispatch(err error) {
 	}
 }
 
-// reject ends a request for which there is no destination.
+// reject ends a request for which the fleet has no destination, unless a provider takes it.
 func (s *exchange) reject() {
-	if s.started {
+	switch {
+	case s.started:
 		s.end(broken)
-		return
+	case !s.sendToProvider():
+		s.end(busy)
 	}
-	s.end(busy)
 }

@@ -26,6 +26,8 @@ type Observer struct {
 	Entered func(at Process, m regions.ModelName)
 	// Reached is called when a client's request arrives in a region, from the client or by spillover.
 	Reached func(request uint64, l *simulations.Load, r *simulations.Region)
+	// Hosted is called when a client's request is sent to a hosted provider.
+	Hosted func(request uint64, l *simulations.Load, p *simulations.Provider)
 	// Harmed is called when a client's request reaches a pod that fails it or is stalled.
 	Harmed func(Harm)
 	// Repeated is called when a gateway's budget allows a retry.
@@ -94,6 +96,11 @@ func (w *World) Life(director int) int {
 // entry is a leak.
 func (w *World) Left() []string {
 	var out []string
+	for _, p := range w.providers {
+		if p.running != 0 {
+			out = append(out, fmt.Sprintf("provider %s has %d requests", p.spec.Name, p.running))
+		}
+	}
 	for _, r := range w.regions {
 		for _, p := range r.pods {
 			if n := p.gpu.Running() + p.gpu.Waiting(); n > p.canaries || len(p.exchanges) > 0 {

@@ -106,6 +106,33 @@ load: [{fill: 1, geography: eu}]`))
 	}
 }
 
+func TestBoundRequestsOverflowOnlyToTheirOwnProviders(t *testing.T) {
+	d, err := simulations.Parse("hosted.yaml", []byte(`
+for: 10s
+warm: 0s
+world:
+  regions: [{name: eu, at: aws/eu-west-1, geographies: [eu], models: [{name: llama, pods: 1, slots: 4}]}]
+  providers: [{name: far, geographies: [us]}, {name: near, geographies: [eu], concurrency: 2}]
+load: [{fill: 2}, {fill: 2, geography: eu}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]bool{}
+	_, all, err := run(t.Context(), d, injectedBug{tamper: func(o *engine.Observer) {
+		check := o.Hosted
+		o.Hosted = func(id uint64, l *simulations.Load, p *simulations.Provider) {
+			seen[l.Geography+">"+p.Name] = true
+			check(id, l, &d.World.Providers[0])
+		}
+	}})
+	if want := map[string]bool{">far": true, "eu>near": true}; err != nil || !reflect.DeepEqual(seen, want) {
+		t.Errorf("requests went %v, want %v: %v", seen, want, err)
+	}
+	if len(all) != 1 || all[0].Invariant != Resident {
+		t.Errorf("with every request reported at the wrong provider, got %v", all)
+	}
+}
+
 // TestPlantedBugs checks that injected bugs are found and minimized.
 func TestPlantedBugs(t *testing.T) {
 	for _, c := range []struct {

@@ -40,7 +40,7 @@ const (
 	// Spared requires a region whose pods fail or stall to stop costing requests within 20 s, while other
 	// regions are healthy and have room.
 	Spared Invariant = "spared"
-	// Resident forbids a request that is bound to a geography from reaching any region outside it.
+	// Resident forbids a request that is bound to a geography from reaching any region or provider outside it.
 	Resident Invariant = "resident"
 	// Same requires two runs of a drill to be byte-identical.
 	Same Invariant = "same"
@@ -96,7 +96,7 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 			w.harm.ended(id, r)
 			w.requests.ended(id, r)
 		},
-		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed, Reached: w.reached,
+		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed, Reached: w.reached, Hosted: w.hosted,
 		Entered: w.spills.entered, Repeated: w.spills.repeated, Spilled: w.spills.spilled,
 	}
 	if p.tamper != nil {

@@ -106,7 +106,7 @@ func (p *plans) checkOverload(x engine.Planning) {
 			}
 		}
 		// Allow for random fluctuation in load.
-		if slack := regions.MilliSlots(1000 * noise(load)); full > slack && room > slack && !p.isBound(m) {
+		if slack := regions.MilliSlots(1000 * noise(load)); full > slack && room > slack && !isBound(p.drill, m) {
 			p.fail(Planned, "director %d overcommitted %s by %d millislots of model %s while another region has %d "+
 				"free; the tolerance is %d millislots", x.Director, which, full, m, room, slack)
 		}

@@ -105,7 +105,7 @@ func (h *harm) canLeave(from regions.ID, model regions.ModelName) bool {
 		}
 	}
 	i := slices.IndexFunc(d.Load, func(l simulations.Load) bool { return l.Model == model })
-	if i < 0 || !d.World.Forward || h.isBound(model) || d.Load[i].Shape != "constant" {
+	if i < 0 || !d.World.Forward || isBound(d, model) || d.Load[i].Shape != "constant" {
 		return false
 	}
 	rate, err := engine.Rate(d, &d.Load[i])

@@ -61,6 +61,9 @@ func validate(d *simulations.Drill, o Options, net string) error {
 			refuse(path+".autoscale", "autoscaling is modeled only in virtual time")
 		}
 	}
+	if len(d.World.Providers) > 0 {
+		refuse("world.providers", "hosted providers are modeled only in virtual time")
+	}
 	for i := range d.Load {
 		if d.Load[i].Geography != "" {
 			refuse(fmt.Sprintf("load[%d].geography", i), "geographies are modeled only in virtual time")
