@@ -149,6 +149,14 @@ func TestSmallRegionShedsOnlyABacklog(t *testing.T) {
 	}
 }
 
+func TestDoubtedRegionIsNotTakenForFull(t *testing.T) {
+	w := newWorld().region("a", 0, model("llama", 100, 80, 0)).region("b", 4, model("llama", 400, 0, 0))
+	a := w.probe("a", failedProbes, 5).plan(epoch).Services["llama"].Supply[0]
+	if a.Capacity != regions.Slots(50) || a.Home == 0 || a.Given < a.Home {
+		t.Errorf("got %+v, want half of its slots, and all of its own clients", a)
+	}
+}
+
 // TestDrainOverTime checks that a gradual drain ends with no clients, not even overflow.
 func TestDrainOverTime(t *testing.T) {
 	w := regionsOnALine(10).orders(override.Override{Do: override.Drain, Region: "a", Over: 10 * time.Second})

@@ -45,6 +45,10 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 	from := max(supplyTarget, mulDiv(load, million, max(1, capacity)))
 	out := make([]int64, len(all))
 	for i, have := range all {
+		// A region whose health is in doubt already gets fewer clients, and is no fuller for it.
+		if confidence := p.places[i].Verdict.Confidence; confidence > 0 && !p.in.Undamped {
+			have.Capacity = have.Capacity * regions.MilliSlots(regions.Whole) / regions.MilliSlots(confidence)
+		}
 		out[i] = million - p.shedFraction(&have, from)
 	}
 	return out
