@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,12 +45,13 @@ func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // virtualRig is a proxy in front of vLLM pods a, b, c …, for use in virtual time. Only a is ready at first.
 type virtualRig struct {
-	t     *testing.T
-	pool  *pool.Pool
-	proxy *proxy.Proxy
-	pods  []regions.Pod
-	dials atomic.Int32
-	check func(regions.PodID) // stands for a round of health checks; may be nil
+	t      *testing.T
+	pool   *pool.Pool
+	proxy  *proxy.Proxy
+	pods   []regions.Pod
+	dials  atomic.Int32
+	engine string              // of the pods; empty for vLLM
+	check  func(regions.PodID) // stands for a round of health checks; may be nil
 }
 
 func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc) *virtualRig {
@@ -65,7 +67,7 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc) *virtualRig {
 	g.pool.SetPods(time.Now(), g.pods)
 	g.admit("a")
 	o := proxy.DefaultOptions("here", g.pool)
-	o.Engine = func(regions.PodID) string { return engine.VLLM }
+	o.Engine = func(regions.PodID) string { return cmp.Or(g.engine, engine.VLLM) }
 	o.Check = func(_ context.Context, pod regions.PodID) {
 		if g.check != nil {
 			g.check(pod)

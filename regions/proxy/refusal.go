@@ -45,7 +45,7 @@ func (a *attempt) inspectError(res *http.Response) {
 		return
 	}
 	if res.StatusCode == http.StatusNotFound && a.dest.Pod != nil && !a.x.req.Aside {
-		router := engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Router
+		router := a.router()
 		a.erred = a.erred || router != nil && router.ForgetsModels // its last worker may just have left
 	}
 	full, bad := meansFull(res.StatusCode), res.StatusCode == http.StatusBadRequest && a.x.generates()

@@ -87,6 +87,9 @@ func (x *exchange) retryResponse(a *attempt, res *http.Response) (to place.Place
 func (x *exchange) avoid(a *attempt) {
 	if a.stalled.Load() {
 		x.search.Stalled(x.proxy.opts.Now(), x.outputSent(a))
+		if a.router() != nil { // the other frontends have the same stalled worker
+			x.search.Leave(x.outputSent(a))
+		}
 	}
 	switch {
 	// Only pods, and regions that lack the request's API or have broken off its response, are excluded here.
@@ -168,7 +171,9 @@ func (x *exchange) retryError(a *attempt) (to place.Place, asked bool) {
 		failure.How = budget.Failed
 	}
 	now, first := x.proxy.opts.Now(), !x.retriedError && x.suspect == nil
-	if first && !x.tries.Again(now, failure) || a.lostSecondPod() {
+	// A router responds so when it loses a worker. All of that worker's requests fail at once, far beyond the budget.
+	lostWorker := failure.How == budget.Ailing && a.router() != nil
+	if first && !lostWorker && !x.tries.Again(now, failure) || a.lostSecondPod() {
 		return place.Place{}, false
 	}
 	if to, asked = x.search.AfterError(now, a.dest, first); !asked {

@@ -18,17 +18,15 @@ const stallLimit = 30 * time.Second
 // waiting. Call it several times a second.
 func (p *Proxy) MoveStalled() {
 	stalls, now := p.opts.Pool.Stalls(), p.opts.Now()
+	p.moveOffStalledWorkers(now)
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
 	for _, stall := range stalls {
 		for a := range p.inFlight.at[stall.Seat] {
 			switch {
 			case a.stalled.Load() || !a.watchdog.Waiting():
-			case a.canLeave(now, stall):
-				// The stall is confirmed, so the retry is not charged to a budget.
-				a.paid.Store(true)
-				a.stalled.Store(true)
-				a.stop(vigil.ErrAbandoned)
+			case a.canLeave(now, stall.Others):
+				a.leaveStall()
 			case !a.waitsInVain(now, stall):
 			case a.x.outputSent(a):
 				a.stop(errStalled)
@@ -39,10 +37,17 @@ func (p *Proxy) MoveStalled() {
 	}
 }
 
-// canLeave reports whether the attempt can move off its stalled pod.
-func (a *attempt) canLeave(now time.Time, stall pool.Stall) bool {
+// leaveStall ends the attempt so that its request moves. The retry is not charged to a budget.
+func (a *attempt) leaveStall() {
+	a.paid.Store(true)
+	a.stalled.Store(true)
+	a.stop(vigil.ErrAbandoned)
+}
+
+// canLeave reports whether the attempt can move off its stalled pod. local means that other pods may work.
+func (a *attempt) canLeave(now time.Time, local bool) bool {
 	resumes := a.resumes()
-	return (resumes || a.repeatable && !a.x.outputSent(a)) && a.hasDestination(now, resumes, stall.Others)
+	return (resumes || a.repeatable && !a.x.outputSent(a)) && a.hasDestination(now, resumes, local)
 }
 
 // waitsInVain reports whether the attempt is a stream that has reached stallLimit.

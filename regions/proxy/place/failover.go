@@ -115,9 +115,14 @@ func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, b
 // prefers another region, or returns to the region that it came from.
 func (s *Search) Stalled(now time.Time, begun bool) {
 	judge, ok := s.Places.Pool.(healthJudge)
-	s.leaves = ok && !judge.Working(now, s.Request.Model) && (s.Request.From == "" || !begun)
+	if s.leaves = false; ok && !judge.Working(now, s.Request.Model) {
+		s.Leave(begun)
+	}
 	s.failedOn = nil // the pool knows of the stall already
 }
+
+// Leave makes the request prefer another region, or return to the one that it came from unless its response has begun.
+func (s *Search) Leave(begun bool) { s.leaves = s.Request.From == "" || !begun }
 
 // Failed records that the request failed at a destination that had received it. output means that the response
 // had begun.

@@ -82,6 +82,16 @@ func (v *Vigil) Waiting() bool {
 	return v.waits
 }
 
+// Silence returns how long the current wait has lasted, or 0 if the proxy is not waiting for the pod.
+func (v *Vigil) Silence() time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.waits {
+		return 0
+	}
+	return time.Since(v.since)
+}
+
 // Rest ends the current wait and stops the timer.
 func (v *Vigil) Rest() {
 	v.mu.Lock()
