@@ -145,7 +145,9 @@ func (o *Options) probeTimeouts() inventory.Timeouts {
 func (a *Agent) assembleGateway(parts *slog.Logger) {
 	o := &a.opts
 	to := proxy.DefaultOptions(o.Region, a.pool)
+	to.Dial = o.Dial
 	if !o.Standalone {
+		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
 		a.spill = spill.New(spill.Options{
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
@@ -163,7 +165,6 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Prioritize = a.inventory.Prioritize
 	to.Engine = a.engine
 	to.AskUsage = o.Usage.AskEngine
-	to.Dial = o.Dial
 	to.Limits = o.Limits
 	to.Admit = o.Admit
 	to.Now = o.Now
