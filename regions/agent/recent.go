@@ -72,7 +72,7 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 	}
 	for _, p := range a.catalog.Load().Pods {
 		if !listed[string(p.ID)] {
-			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: "it has not listed a model yet"})
+			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: a.whyNoModel(p.ID)})
 		}
 	}
 	out := []regionPod{}
@@ -85,4 +85,15 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 		}
 	}
 	return map[string]any{"pods": out}
+}
+
+func (a *Agent) whyNoModel(pod regions.PodID) string {
+	switch server := a.inventory.Server(pod); {
+	case server.Engine.Router != nil:
+		return "the router lists no model; start its workers"
+	case server.KServe || server.Engine.Name != "":
+		return "it lists no model that the agent serves"
+	default:
+		return "it has not returned a model list; check its address and port, and the agent's log"
+	}
 }

@@ -67,7 +67,7 @@ func ParseModels(body []byte) (List, error) {
 	// The error is ignored: invalid JSON leaves all fields empty, and any other error is a type mismatch in
 	// an optional field, which an unknown server may define differently. Ollama's empty list has null data.
 	if _ = json.Unmarshal(body, &response); response.Data == nil && response.Object != "list" {
-		return List{}, errors.New(`the response is not a model list: want {"data": [...]}`)
+		return List{}, errors.New(`the response is not a model list: want {"data": [...]}; check that the port is that of the OpenAI API`)
 	}
 	list := List{Engine: Named(Generic)}
 	for _, m := range response.Data {
@@ -78,7 +78,7 @@ func ParseModels(body []byte) (List, error) {
 	seen := map[regions.ModelName]bool{}
 	details := parseDetails(body)
 	for n, m := range response.Data {
-		if m.Parent == m.ID {
+		if m.Parent == m.ID || slices.Contains(m.Aliases, m.Parent) {
 			m.Parent = ""
 		}
 		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
@@ -92,7 +92,7 @@ func ParseModels(body []byte) (List, error) {
 			seen[name] = true
 		}
 	}
-	if len(response.Data) > 0 && response.Data[0].Owner == "nvidia" { // Dynamo's order is arbitrary, which must not look like a change
+	if len(response.Data) > 0 && response.Data[0].Owner == dynamoOwner { // Dynamo's order is arbitrary, which must not look like a change
 		slices.SortFunc(list.Models, func(a, b Model) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	return list, nil

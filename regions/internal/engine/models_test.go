@@ -6,6 +6,7 @@ func FuzzParseModels(f *testing.F) {
 	f.Add(`{"data":[{"id":"a/b:c","aliases":["a/b:c","*"],"meta":1},{"id":"x","parent":"x"},{"id":"a\nb"},null]}`)
 	f.Add(`{"data":[{"id":"m","owned_by":"sglang"},{"id":"","parent":"m"},{"id":"sql","parent":"m"},{"id":"m:sql"}]}`)
 	f.Add(`<html>`)
+	f.Add(`{"data":[{"id":"a","aliases":["x"],"parent":"x"}]}`)
 	f.Fuzz(func(t *testing.T, body string) {
 		list, err := ParseModels([]byte(body))
 		e, models := list.Engine, list.Models

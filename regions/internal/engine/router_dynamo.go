@@ -9,6 +9,7 @@ import (
 )
 
 const (
+	dynamoOwner          = "nvidia" // in its model list
 	dynamoPriority       = "X-Dynamo-Request-Priority"
 	dynamoStrictPriority = "X-Dynamo-Request-Strict-Priority"
 )

@@ -36,7 +36,7 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	if parseErr != nil {
 		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, parseErr)
 	}
-	if len(models) == 0 {
+	if len(models) == 0 && (err != nil || e.Metrics.ModelLabel == "" || e.Router == nil) { // a router's series begin with a model's first request
 		v.noticeRouter(&s, at, page)
 		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", at, e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
