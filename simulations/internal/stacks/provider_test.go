@@ -70,6 +70,7 @@ func TestProvider(t *testing.T) {
 		&region{name: "stockholm", location: "aws/eu-north-1"})
 	f.fillFleet()
 	f.killAllPods()
+	f.loseRegions()
 	f.exhaustCap()
 	if log := f.file("access.log"); strings.ReplaceAll(log, accessLine, "") != "" {
 		t.Errorf("the provider got a probe, or a client's key or address:\n%s", strings.ReplaceAll(log, accessLine, ""))
@@ -82,6 +83,7 @@ func startFleetWithProvider(t *testing.T, regions ...*region) *fleet {
 	t.Setenv("RHUMB_HOME", t.TempDir())
 	f := &fleet{T: t, cluster: cluster.New(*rhumb, t.TempDir()), regions: regions, tokens: map[string]string{}}
 	f.must(f.cluster.GenerateKeys(t.Context(), []string{"ns1"}, nil))
+	f.run("keygen", "operator", "operator")
 	f.tokens["free"] = f.run("keys", "create", "free", "--keys", "keys.yaml")
 	f.tokens["paid"] = f.run("keys", "create", "paid", "--keys", "keys.yaml", "--provider", "acme")
 	f.tokens["eu"] = f.run("keys", "create", "eu", "--keys", "keys.yaml", "--provider", "acme", "--geography", "eu")
@@ -156,11 +158,40 @@ func (f *fleet) fillFleet() {
 		f.Errorf("the provider got requests while a region had a slot:\n%s", log)
 	}
 	regionstest.Eventually(f, patience, func() bool { return f.chat(ctx, at, "paid", true, "20s") == "200 acme" }, "the provider serves when the fleet is full")
-	for _, key := range []string{"free", "eu"} {
-		if got := f.chat(ctx, at, key, true, "1s"); got != "429 paris" {
-			f.Errorf("key %s got %s from a full fleet", key, got)
-		}
+	if got := f.chat(ctx, at, "free", true, "1s"); got != "429 paris" {
+		f.Errorf("a key without providers got %s from a full fleet", got)
 	}
+	f.expectBoundRefused("overload", senders)
+}
+
+// expectBoundRefused sends marked prompts of keys that list the provider, which is in another geography.
+func (f *fleet) expectBoundRefused(when string, from []sender) {
+	f.expectOnly("bound requests in "+when, "(429|503) [a-z]*", len(from), func(ctx context.Context, i int) string {
+		s := from[i]
+		s.key = strings.Replace(s.key, "any", "paid", 1)
+		body := fmt.Sprintf(`{"model":"llama","messages":[{"role":"user","content":%q}],"stream":true,"max_tokens":8}`, marker)
+		res, err := f.post(ctx, s, "/v1/chat/completions", body)
+		if err != nil {
+			return err.Error()
+		}
+		_ = res.Body.Close()
+		return fmt.Sprint(res.StatusCode, " ", res.Header.Get("Rhumb-Region"))
+	}, len(from))
+}
+
+// loseRegions drains one region and kills another, while no region has pods.
+func (f *fleet) loseRegions() {
+	drained, lost := f.regions[0], f.regions[1]
+	f.operate("drain", drained.name, "--reason", "check", "--force")
+	f.expectBoundRefused("a drain", senders)
+	f.operate("undrain", drained.name)
+	f.must(lost.agent.Kill())
+	regionstest.Eventually(f, patience, func() bool {
+		return strings.Contains(f.file("ns1.log"), "to=lost")
+	}, "the director notices the loss")
+	f.expectBoundRefused("region loss", senders)
+	f.must(lost.agent.Start())
+	regionstest.Eventually(f, patience, func() bool { return f.chat(f.Context(), lost.url(), "paid", true, "7s") == "200 acme" }, lost.name+" is back")
 }
 
 // killAllPods sends requests in every way, from the moment that the pods die until after the fleet has noticed.
@@ -176,9 +207,7 @@ func (f *fleet) killAllPods() {
 		return f.chat(ctx, ways[i], "paid", i%2 == 1, "20s")
 	}
 	f.expectOnly("as the pods die", "200 acme", 3*len(ways), send, len(ways))
-	if got := f.chat(f.Context(), ways[0], "eu", true, "5s"); !strings.HasPrefix(got, "503") {
-		f.Errorf("a key of another geography than the provider's got %s", got)
-	}
+	f.expectBoundRefused("pod failure", senders)
 	f.expectOnly("five seconds later", "200 acme", 2*len(ways), send, len(ways))
 }
 

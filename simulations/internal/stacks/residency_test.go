@@ -177,13 +177,22 @@ func (r result) String() string {
 
 // send requests a short stream.
 func (f *fleet) send(ctx context.Context, s sender, prompt string) result {
+	res, err := f.post(ctx, s, "/v2/models/llama/generate_stream", fmt.Sprintf(`{"text_input":%q,"stream":true,"max_tokens":12}`, prompt))
+	if err != nil {
+		return result{}
+	}
+	defer func() { _ = res.Body.Close() }()
+	text, err := io.ReadAll(res.Body)
+	return result{res.StatusCode, res.Header.Get("Rhumb-Reason"), err == nil && !strings.Contains(string(text), `"error"`)}
+}
+
+func (f *fleet) post(ctx context.Context, s sender, path, body string) (*http.Response, error) {
 	if s.url == "" {
 		s.url = "http://" + lookUp(ctx, s.host) + ":8080"
 	}
-	body := fmt.Sprintf(`{"text_input":%q,"stream":true,"max_tokens":12}`, prompt)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url+"/v2/models/llama/generate_stream", strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url+path, strings.NewReader(body))
 	if err != nil {
-		return result{}
+		return nil, err
 	}
 	req.Host = s.host
 	req.Header.Set("X-Api-Key", f.tokens[s.key])
@@ -191,13 +200,7 @@ func (f *fleet) send(ctx context.Context, s sender, prompt string) result {
 	if s.header {
 		req.Header.Set(regions.GeographyHeader, "eu")
 	}
-	res, err := direct.Do(req)
-	if err != nil {
-		return result{}
-	}
-	defer func() { _ = res.Body.Close() }()
-	text, err := io.ReadAll(res.Body)
-	return result{res.StatusCode, res.Header.Get("Rhumb-Reason"), err == nil && !strings.Contains(string(text), `"error"`)}
+	return direct.Do(req)
 }
 
 var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations/client"
@@ -48,12 +49,19 @@ func (f *fleet) startDynamo(at netip.Addr) stack {
 				"--speedup-ratio", "0.5")
 		},
 		killGroup: func(i int) { f.must(groups[i].Kill()) },
+		stall: func(stalled bool) {
+			_, err := groups[0].Signal(map[bool]syscall.Signal{true: syscall.SIGSTOP, false: syscall.SIGCONT}[stalled], false)
+			f.must(err)
+		},
 	}
 }
+
+func (f *fleet) startSGLangRouter(at netip.Addr) stack { return f.startListingRouter(at, "sglang") }
 
 // startListingRouter runs sglang-router or vllm-router over mock workers. Each frontend responds with 429 beyond three requests.
 func (f *fleet) startListingRouter(at netip.Addr, owner string) stack {
 	var groups [2][]*http.Server
+	var stalled atomic.Bool
 	urls := []string{"--worker-urls"}
 	for i := range allWorkers {
 		urls = append(urls, "http://"+netip.AddrPortFrom(at, uint16(9000+i)).String())
@@ -71,9 +79,16 @@ func (f *fleet) startListingRouter(at netip.Addr, owner string) stack {
 		startGroup: func(i int) {
 			groups[i] = nil
 			for j := range 1 + i {
-				groups[i] = append(groups[i], f.serve(at, 9000+i+j, mockWorker(owner)))
+				worker := mockWorker(owner)
+				groups[i] = append(groups[i], f.serve(at, 9000+i+j, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					for i == 0 && r.Method == http.MethodPost && stalled.Load() && r.Context().Err() == nil { // its health check still passes
+						client.Pause(r.Context(), 100*time.Millisecond)
+					}
+					worker.ServeHTTP(w, r)
+				})))
 			}
 		},
+		stall: stalled.Store,
 		killGroup: func(i int) {
 			for _, s := range groups[i] {
 				f.must(s.Close())

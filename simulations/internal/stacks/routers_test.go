@@ -45,6 +45,7 @@ type stack struct {
 	engine                string
 	modelKeys, podKeys    string
 	startGroup, killGroup func(group int)
+	stall                 func(stalled bool) // the worker of the first group
 }
 
 // routedRegion is a region whose pods are the frontends of a stack.
@@ -54,23 +55,47 @@ type routedRegion struct {
 }
 
 func TestDynamoAndSGLangRouter(t *testing.T) {
-	checkRouters(t, (*fleet).startDynamo, func(f *fleet, at netip.Addr) stack { return f.startListingRouter(at, "sglang") })
+	checkRouters(t, (*fleet).startDynamo, (*fleet).startSGLangRouter)
 }
 
 func TestVLLMRouterAndMockLLMD(t *testing.T) {
 	checkRouters(t, func(f *fleet, at netip.Addr) stack { return f.startListingRouter(at, "vllm") }, (*fleet).startMockLLMD)
 }
 
-// checkRouters overloads each of two regions and kills its workers, while the other has room.
-func checkRouters(t *testing.T, stacks ...func(*fleet, netip.Addr) stack) {
+// TestStalledWorker has fewer clients than would get stuck on the worker during the requests that it waits for.
+func TestStalledWorker(t *testing.T) {
+	f, a, b := startRouters(t, (*fleet).startDynamo, (*fleet).startSGLangRouter)
+	for _, r := range []*routedRegion{a, b} {
+		f.underLoad(r, stalledWorker, 4, func(served *tally) {
+			served.await(f, r.name, 4)
+			r.stall(true)
+			defer r.stall(false)
+			total := func() int { return served.add(a.name, 0) + served.add(b.name, 0) }
+			want := total() + 24
+			regionstest.Eventually(f, patience, func() bool { return total() >= want }, "requests go on")
+		})
+	}
+	f.must(f.cluster.PollExit())
+}
+
+// stalledWorker names the step in which all clients ask for streams.
+const stalledWorker = "stalled worker"
+
+func startRouters(t *testing.T, stacks ...func(*fleet, netip.Addr) stack) (f *fleet, a, b *routedRegion) {
 	if *rhumb == "" || *engines == "" {
 		t.Skip("run make test-stacks")
 	}
-	f := startFleet(t)
-	a, b := f.addRoutedRegion("paris", "aws/eu-west-3", 1, stacks[0]), f.addRoutedRegion("dublin", "aws/eu-west-1", 2, stacks[1])
+	f = startFleet(t)
+	a, b = f.addRoutedRegion("paris", "aws/eu-west-3", 1, stacks[0]), f.addRoutedRegion("dublin", "aws/eu-west-1", 2, stacks[1])
 	for _, r := range []*routedRegion{a, b} {
 		f.awaitWorkers(r, allWorkers)
 	}
+	return f, a, b
+}
+
+// checkRouters overloads each of two regions and kills its workers, while the other has room.
+func checkRouters(t *testing.T, stacks ...func(*fleet, netip.Addr) stack) {
+	f, a, b := startRouters(t, stacks...)
 	for _, pair := range [][2]*routedRegion{{a, b}, {b, a}} {
 		r, other := pair[0], pair[1]
 		f.underLoad(r, "overload", 24, func(served *tally) {
@@ -174,7 +199,7 @@ func (f *fleet) underLoad(r *routedRegion, name string, clients int, step func(*
 	for i := range clients {
 		running.Go(func() {
 			for ; ctx.Err() == nil; client.Pause(ctx, 20*time.Millisecond) {
-				results.add(f.complete(r.url(), i%2 == 0), 1)
+				results.add(f.complete(r.url(), i%2 == 0 || name == stalledWorker), 1)
 			}
 		})
 	}
