@@ -62,7 +62,7 @@ func TestVLLMRouterAndMockLLMD(t *testing.T) {
 	checkRouters(t, func(f *fleet, at netip.Addr) stack { return f.startListingRouter(at, "vllm") }, (*fleet).startMockLLMD)
 }
 
-// TestStalledWorker has fewer clients than would get stuck on the worker during the requests that it waits for.
+// TestStalledWorker checks that streams go on without errors while one worker of each router does not respond.
 func TestStalledWorker(t *testing.T) {
 	f, a, b := startRouters(t, (*fleet).startDynamo, (*fleet).startSGLangRouter)
 	for _, r := range []*routedRegion{a, b} {
