@@ -62,11 +62,11 @@ func (p *planner) shedFraction(have *Supply, target int64) int64 {
 		return 0
 	}
 	sigma := math.Sqrt(float64(have.Capacity) / float64(regions.Slots(1)))
-	from := target
+	from, load := target, have.Lasting
 	if isSmall {
-		from += int64(million / sigma)
+		from, load = target+int64(million/sigma), min(have.Lasting, have.Load) // Lasting outlasts the queue
 	}
-	full := mulDiv(int64(have.Lasting), million, int64(have.Capacity))
+	full := mulDiv(int64(load), million, int64(have.Capacity))
 	within := min(shedMost, int64(shedWithin*million/sigma))
 	over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
 	shed := over * over / million
