@@ -21,8 +21,9 @@ const (
 	shedSlots = 40
 
 	// shedGain is how many times its excess a region may shed beyond that excess, at a service time of TurnEvery.
-	// It falls with the square of the service time. With 5, shares oscillate under steady load if requests take 2 to 4 s.
-	shedGain = 2
+	// That is above the whole ramp. It falls with the square of the service time. With 2, shares swing less under steady
+	// load, but surges queue longer.
+	shedGain = 5
 )
 
 // admitFractions returns the fraction of each region's capacity offered to new clients, in

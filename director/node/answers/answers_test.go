@@ -208,7 +208,11 @@ func TestAnswersIncludeFallbacks(t *testing.T) {
 		}
 	}
 	for key, n := range most {
-		if want := max(0, key.Places-1); n != want {
+		want := max(0, key.Places-1)
+		if key.Host != "" { // its overloaded region gets no clients, which leaves two
+			want = 1
+		}
+		if n != want {
 			t.Errorf("%v: at most %d more regions, want %d", key, n, want)
 		}
 	}
