@@ -81,6 +81,8 @@ func askEngine(r *answer.UsageRequest, name string) {
 		r.Option, r.AllByDefault = true, true
 	case engine.UsageLikeOpenAI:
 		r.Option, r.AddsNull = true, true
+	case engine.UsageOrZeros:
+		r.Option, r.AddsNull, r.DropsZeros = true, true, true
 	case engine.UsageOnRequest:
 		r.Option = true
 	}

@@ -224,6 +224,33 @@ func TestOtherFormsOfUsageAreInvisible(t *testing.T) {
 	}
 }
 
+// The events are those of LiteLLM 1.108, without their IDs and times.
+func TestLiteLLMCompletionKeepsItsZeroCounts(t *testing.T) {
+	const (
+		text   = `{"object":"text_completion","choices":[{"index":0,"text":" the"}]`
+		finish = `{"object":"text_completion","choices":[{"finish_reason":"length","index":0}]`
+		counts = `{"object":"text_completion","choices":[{"index":0}],"usage":{"completion_tokens":4,"prompt_tokens":9}}`
+		zeros  = `,"usage":{"completion_tokens":0,"prompt_tokens":0,"total_tokens":0}}`
+		asking = `{"model":"llama","stream":true,"prompt":"Hi","stream_options":{"include_usage":true}}`
+	)
+	asked := eventsOf(text+"}", text+"}", text+"}", text+"}", finish+"}", counts, "[DONE]")
+	unasked := eventsOf(text+zeros, text+zeros, text+zeros, text+zeros, finish+zeros, "[DONE]")
+	chat := eventsOf(tokenChunk, finishChunk, `{"choices":[{"index":0,"delta":{}}],"usage":{"completion_tokens":4,"prompt_tokens":9}}`, "[DONE]")
+	for name, c := range map[string]struct{ path, request, sent, want string }{
+		"completion":           {"/v1/completions", `{"model":"llama","stream":true,"prompt":"Hi"}`, asked, unasked},
+		"completion that asks": {"/v1/completions", asking, asked, asked},
+		"chat":                 {"/v1/chat/completions", streamRequest, chat, plainStream},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newRecordingRig(t, engine.LiteLLM, nil, startPod(t, respondWith(c.sent)))
+			if _, got, _ := g.post(c.path, c.request); got != c.want {
+				t.Errorf("the client got %q, want %q", got, c.want)
+			}
+			g.want(usage.Served, exact(9, 0, 4))
+		})
+	}
+}
+
 func TestEngineThatRejectsUsageOption(t *testing.T) {
 	for _, c := range []struct {
 		engine           string

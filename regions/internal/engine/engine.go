@@ -85,6 +85,7 @@ const (
 	UsageContinuous              // also in every event, with continuous_usage_stats
 	UsageInAll                   // on request, and then in every event unless that is declined
 	UsageInTimings               // always, in "timings"
+	UsageOrZeros                 // like OpenAI, but the events of a completion have counts of 0 unless it asks
 )
 
 // Engine names.
@@ -188,6 +189,7 @@ var engines = []Engine{
 		// /health sends a paid completion to every model. The servers behind it may load their models on demand.
 		Name: LiteLLM, KnownByHealthPath: true, HealthText: "I'm alive!",
 		HealthPath: "/health/liveliness", UnreadyMeansPaused: true, LoadsOnDemand: true,
+		Usage: UsageOrZeros,
 	},
 	{
 		// It responds to every unknown path with 200 and an error text.

@@ -27,6 +27,7 @@ type Events struct {
 	body       []byte // request for the current pod
 	asking     []byte // body with the option that asks for token counts; nil if it is not added
 	hidesNull  bool   // "usage": null is removed from events
+	addsZeros  bool   // counts of 0 are added to the events of a completion
 	last       lastChunk
 	split      *sse.Splitter
 	errorEvent []byte // the pod's error event
@@ -125,7 +126,7 @@ func (e *Events) Repeat(p []byte) (out, rest []byte) {
 		if n == 0 {
 			break
 		}
-		if len(out) == 0 && n == len(p) && &event[0] == &p[0] && !e.hidesNull {
+		if len(out) == 0 && n == len(p) && &event[0] == &p[0] && !e.hidesNull && !e.addsZeros {
 			return event, nil // one unchanged event needs no copy
 		}
 		if out, p = e.appendEvent(out, event), p[n:]; cap(out) <= maxSpare {

@@ -19,6 +19,8 @@ type UsageRequest struct {
 	AllByDefault bool
 	// AddsNull is for an engine that responds to the option by adding "usage": null to every chunk.
 	AddsNull bool
+	// DropsZeros is for an engine that puts counts of 0 in every chunk of a completion, but not if it has the option.
+	DropsZeros bool
 	// Peer is for a peer region, which is asked by a header instead.
 	Peer bool
 	// Shape describes the response, and says how to ask for running counts.
@@ -33,7 +35,7 @@ func (e *Events) AskUsage(r UsageRequest) bool {
 	if lacks && r.Option {
 		e.asking = e.session.AskUsage(e.body, r.AllByDefault)
 	}
-	e.hidesNull = e.asking != nil && r.AddsNull
+	e.hidesNull, e.addsZeros = e.asking != nil && r.AddsNull, e.asking != nil && r.DropsZeros
 	e.session.HideUsage(e.asking != nil || lacks && r.Peer)
 	if e.last.unfinished = 0; e.asking != nil && r.Shape.Running == meter.RunningUsage {
 		e.last.unfinished = r.Shape.Choices()
@@ -67,7 +69,21 @@ func (e *Events) appendEvent(out, event []byte) []byte {
 	if e.hidesNull {
 		from, to = nullUsage(event)
 	}
-	return append(append(slices.Grow(out, len(event)), event[:from]...), event[to:]...)
+	start := len(out)
+	out = append(append(slices.Grow(out, len(event)), event[:from]...), event[to:]...)
+	if e.addsZeros && isUncountedCompletion(out[start:]) {
+		return slices.Insert(out, bytes.LastIndexByte(out, '}'), []byte(zeroUsage)...)
+	}
+	return out
+}
+
+// zeroUsage is the last member of each chunk in LiteLLM's completions, unless they ask for counts.
+const zeroUsage = `,"usage":{"completion_tokens":0,"prompt_tokens":0,"total_tokens":0}`
+
+// isUncountedCompletion reports whether an event is a whole chunk of a completion, and has no usage.
+func isUncountedCompletion(event []byte) bool {
+	return bytes.HasSuffix(event, []byte("}\n\n")) && bytes.Contains(event, []byte(`"object":"text_completion"`)) &&
+		!bytes.Contains(event, []byte(`"usage":`))
 }
 
 // nullUsage locates the member "usage": null, with one adjacent comma, in an event. Both offsets are 0
