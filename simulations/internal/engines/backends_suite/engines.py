@@ -55,8 +55,12 @@ class LlamaServer(Pod):
         )
 
     def generations(self) -> Generations:
-        lengths = re.findall(r"new prompt, .* task\.n_tokens = (\d+)", self.read_log())
-        return Generations.of_prompts(list(map(int, lengths)))
+        """Also counts generations that ended with their first token as probes. They precede a resumed stream."""
+        log = self.read_log()
+        lengths = dict(re.findall(r"task (\d+) \| new prompt, .* task\.n_tokens = (\d+)", log))
+        checks = re.findall(r"task (\d+) \| \nprompt eval time .*\n +eval time .* ms / +1 tokens", log)
+        others = Generations.of_prompts([int(length) for task, length in lengths.items() if task not in checks])
+        return Generations(others.requests, others.probes + len(checks))
 
 
 class LlamaCppPython(Pod):
