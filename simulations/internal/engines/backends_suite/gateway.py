@@ -60,7 +60,11 @@ class Gateway:
         """Checks that a request is recorded as served, with the token counts that its client got."""
         record = self.record(exchange)
         billed = record["input_tokens"], record["output_tokens"]
-        if record["outcome"] != "served" or exchange.answer.tokens not in (None, billed):
+        if exchange.answer.tokens == (0, 0):  # LiteLLM's placeholder, which must not be what is billed
+            is_billed = all(billed) and not record["estimated"]
+        else:
+            is_billed = exchange.answer.tokens in (None, billed)
+        if record["outcome"] != "served" or not is_billed:
             raise Failure(f"the {exchange.request} got {exchange.answer}, but its record is {record}")
 
     def check_never_failing(self) -> None:
