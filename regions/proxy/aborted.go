@@ -82,7 +82,7 @@ func (a *attempt) checkAborted(res *http.Response) error {
 	if err == nil && isAborted(b.buf) {
 		inspectedBodies.Put(b)
 		_ = res.Body.Close()
-		a.erred = true
+		a.note(toldError)
 		a.first.Store(0) // the client has none of it
 		return resume.ErrAborted
 	}

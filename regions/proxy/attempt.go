@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
@@ -27,6 +28,7 @@ import (
 type attempt struct {
 	x        *exchange
 	dest     place.Place
+	kind     retry.Kind
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
 	stop     context.CancelCauseFunc
@@ -34,58 +36,47 @@ type attempt struct {
 
 	scheme, host string // of the destination
 
-	conn      *link.Conn   // nil before connecting, and with TLS
-	connected bool         // a connection was obtained
-	reused    bool         // the connection had served an earlier request
-	wrote     int64        // bytes written to conn before this request
-	answered  atomic.Bool  // response headers have arrived
-	first     atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
+	conn       *link.Conn // nil before connecting, and with TLS
+	connection connection
+	wrote      int64 // bytes written to conn before this request
+	resent     bool  // the request was also written to an earlier connection
+	reading    atomicEnum[reading]
+	first      atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then
 
-	// sent is the request body. repeatable means that the request may be resent
-	// even if it has started to run. paid means that the retry budget was already
-	// charged. events means that the response is being read as a stream.
-	sent         payload
-	repeatable   bool
-	bound        bool            // the request must stay on this pod, or takes no slot on it
-	allowed      []regions.PodID // the pods that may serve the request; nil for all
-	size         int             // of the body, in bytes
-	paid, events atomic.Bool
-	hold         atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
-	stalled      atomic.Bool  // the attempt was canceled because its pod has stalled
-	// moves asks the stream to leave its pod. stranded means that the attempt was reported for having stayed.
-	moves, stranded atomic.Bool
+	sent       payload         // the request body
+	repeatable bool            // the request may be resent even if it has started to run
+	bound      bool            // the request must stay on this pod, or takes no slot on it
+	allowed    []regions.PodID // the pods that may serve the request; nil for all
+	size       int             // of the body, in bytes
+	hold       atomic.Int64    // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
+	departure  atomicEnum[departure]
+	stranded   atomic.Bool // it was reported for having stayed on a pod that is being stopped
+
+	cause retry.Cause // why it has ended
+	fate  retry.Fate  // of its destination after that
 
 	// awake is held by the request's goroutine, except while that waits for the destination. Whoever else holds it may
 	// read all of the request's state, and start a copy.
 	awake    sync.Mutex
 	copy     *copyRun
 	relaying bool // the retry loop has returned the response
-	// copyDemanded means that the peer has asked for a copy; see peercopy.go.
-	copyDemanded atomic.Bool
 
 	offer atomic.Pointer[offer.Offer] // of a region that has made one
 
-	res             *http.Response // upstream response; has trailers once its body ends
-	clientRes       *http.Response // copy of a gRPC response for the client
-	status          int
-	body            io.ReadCloser // upstream response body
-	bodyErr         error         // error that ended body; io.EOF on success
-	errorScanner    answer.Told   // finds errors in a gRPC stream that is relayed unparsed
-	failedMidStream bool          // the pod reported an error after some output
-	erred           bool          // the pod reported an error, possibly caused by the request
-	full            bool          // the pod reported a full queue
-	refused         bool          // and that shows its capacity
-	refusedBefore   bool          // the same pod had refused the request already
-	busyText        bool          // in the words of Triton's queue
-	checked         bool          // the pod had a health check after the failure
-	resuming        bool          // the attempt resumes an interrupted response
-	read            int           // response bytes read
-	streamed        bool          // the response is streamed, or is expected to be
-	whole           bool          // the request body was complete when the attempt began
-	settled         bool
-	heardComment    bool // the latest read had only a keep-alive
-	midLine         bool // the latest read ended inside an event's line, so a colon does not begin a comment
-	halfClosed      bool // the slot is released and the pod is left to end the stream
+	res          *http.Response // upstream response; has trailers once its body ends
+	clientRes    *http.Response // copy of a gRPC response for the client
+	status       int
+	body         io.ReadCloser // upstream response body
+	bodyErr      error         // error that ended body; io.EOF on success
+	errorScanner answer.Told   // finds errors in a gRPC stream that is relayed unparsed
+	told         told
+	resuming     bool // the attempt resumes an interrupted response
+	read         int  // response bytes read
+	streamed     bool // the response is streamed, or is expected to be
+	whole        bool // the request body was complete when the attempt began
+	settled      bool
+	lastRead     lastRead
+	halfClosed   bool // the slot is released and the pod is left to end the stream
 
 	asksUsage bool        // the request asks for token counts that the client did not
 	meter     meter.Meter // counts the tokens of a response that is not streamed
@@ -93,11 +84,6 @@ type attempt struct {
 
 	producing atomic.Bool // firstToken was called
 	tokenDue  time.Time   // deadline for the first token, by time.Now rather than Options.Now
-	// aborted means that the connection was lost in a way that may be the engine's rejection of the
-	// request; see mayBeRejected.
-	aborted bool
-	noPort  bool // the peer region cannot serve this request, as when it lacks the API
-	resent  bool // the request was also written to an earlier connection
 
 	// These fields are used for pods that keep working after a disconnect; see
 	// outlivesClient.
@@ -108,13 +94,14 @@ type attempt struct {
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a := &attempt{x: x, dest: to, begun: x.proxy.opts.Now(), sent: body}
+	a.kind = a.destinationKind()
 	a.scheme, a.host = to.Address(x.req.Frontend)
 	a.resuming = x.stream != nil && x.stream.begun.Load()
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
 	a.allowed, a.size = x.req.Pods, x.prompt
 	a.bound = x.req.Aside || pool.Pinned(x.req)
-	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.tries.Repeatable() && a.whole
+	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Repeatable() && a.whole
 	x.series().inFlight.Inc()
 	if x.req.From != "" && to.Pod != nil {
 		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
@@ -122,6 +109,21 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.watchdog = a.newWatchdog()
 	a.awake.Lock()
 	return a
+}
+
+func (a *attempt) destinationKind() retry.Kind {
+	switch {
+	case a.router() != nil:
+		return retry.Router
+	case a.dest.Pod != nil:
+		return retry.Pod
+	case a.x.fleet == nil:
+		return retry.Peer
+	case a.x.provider() == nil:
+		return retry.Region
+	default:
+		return retry.Provider
+	}
 }
 
 // seat returns the attempt's pod or region, and its model.
@@ -187,8 +189,10 @@ func (a *attempt) send() (*http.Response, error) {
 	if err != nil {
 		return nil, link.Begun(a.withCause(err))
 	}
-	attemptTrace{a}.GotFirstByte() // in case a peer's demand for a copy came first
-	a.answered.Store(true)
+	if a.departure.Load() == copyDemanded { // the demand came first, and does not count
+		attemptTrace{a}.GotFirstByte()
+	}
+	a.reading.Store(readingBody)
 	a.watchdog.Pause()
 	a.status = res.StatusCode
 	a.streamed = a.x.duplex() || a.x.stream != nil && a.x.stream.accepts(res)
@@ -230,7 +234,7 @@ func (a *attempt) firstToken() {
 	if awaited {
 		a.first.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)) + 1)
 		a.reportOutput()
-		a.x.resolveSuspect(a)
+		a.resolveSuspicion()
 	}
 }
 
@@ -268,12 +272,13 @@ func (a *attempt) checkResponse(res *http.Response) error {
 		return a.checkWeights(res)
 	case a.dest.Region != nil && res.Header.Get(NotStartedHeader) != "":
 		reason := res.Header.Get(ReasonHeader)
-		a.noPort = reason == pool.NoPort.String() || reason == stalledReason
+		if reason == pool.NoPort.String() || reason == stalledReason {
+			return errUnfit
+		}
 		return errNoRoom
 	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model):
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
-		a.noPort = true
-		return errNoRoom
+		return errUnfit
 	case a.x.req.Frontend == regions.GRPC:
 		return a.checkGRPCResponse(res)
 	default:
@@ -292,7 +297,7 @@ func (a *attempt) openBody() io.ReadCloser {
 		return a.sent.Open(a.onInput)
 	}
 	return a.sent.Open(func() {
-		if !a.answered.Load() {
+		if !a.answered() {
 			a.watchdog.Again()
 		}
 	})
@@ -307,7 +312,7 @@ func (a *attempt) reopenBody() io.ReadCloser {
 
 // onInput starts the timeout for the response to new input on a gRPC stream.
 func (a *attempt) onInput() {
-	if a.answered.Load() {
+	if a.answered() {
 		a.watchdog.Wait(a.x.limits.Token, errStalled)
 	} else {
 		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
@@ -345,7 +350,7 @@ func (b answerBody) Read(p []byte) (int, error) {
 // await starts the timeout for a read.
 func (b answerBody) await() {
 	switch {
-	case b.a.heardComment: // the wait goes on
+	case b.a.lastRead == onlyComments: // the wait goes on
 	case b.a.awaitsToken():
 		b.a.watchdog.Wait(time.Until(b.a.tokenDue), errFirstByteTimeout)
 	case b.a.x.awaitsPod():
@@ -357,16 +362,15 @@ func (b answerBody) await() {
 func (b answerBody) received(p []byte, err error) error {
 	b.a.read += len(p)
 	// A keep-alive shows that the server runs, not that its engine does.
-	if b.a.heardComment = b.a.streamed && !b.a.x.duplex() && !b.a.midLine && isComment(p); !b.a.heardComment {
+	if b.a.streamed && !b.a.x.duplex() && b.a.lastRead != midLine && isComment(p) {
+		b.a.lastRead = onlyComments
+		b.a.hearComment(p)
+	} else {
 		b.a.watchdog.Pause()
 		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
 			b.a.dest.Pod.Progress().Mark()
 		}
-	} else {
-		b.a.hearComment(p)
-	}
-	if len(p) > 0 {
-		b.a.midLine = p[len(p)-1] != '\n' && p[len(p)-1] != '\r' && !b.a.heardComment
+		b.a.lastRead = b.a.lastRead.after(p)
 	}
 	b.a.scanErrors(p)
 	b.a.meterBody(p)
@@ -389,7 +393,7 @@ func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Loa
 
 // nothingWritten reports whether it is certain that no byte of the request was sent.
 func (a *attempt) nothingWritten() bool {
-	return !a.resent && a.first.Load() == 0 && (!a.connected || a.conn != nil && a.conn.Wrote() == a.wrote)
+	return !a.resent && a.first.Load() == 0 && (a.connection == noConn || a.conn != nil && a.conn.Wrote() == a.wrote)
 }
 
 // observe reports a passive health observation. It does nothing for a peer region.
@@ -406,7 +410,7 @@ func (a *attempt) settle(end regions.End) {
 	}
 	a.settled = true
 	x := a.x
-	x.end, x.written = end, x.written || a.answered.Load() || !a.nothingWritten()
+	x.end, x.written = end, x.written || a.answered() || !a.nothingWritten()
 	now := x.proxy.opts.Now()
 	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
 	// Record the time to first token (TTFT) only for inference. Metadata requests and rejections
@@ -422,7 +426,7 @@ func (a *attempt) settle(end regions.End) {
 	}
 	a.addCacheReport(&outcome)
 	a.addToAccount(&outcome)
-	if a.aborted || a.noPort {
+	if a.cause == retry.Aborted || a.cause == retry.Unfit {
 		// The request itself may be at fault, or may need an API that the region lacks, so do not
 		// count the failure against the pod or region.
 		outcome.End = regions.EndFailed

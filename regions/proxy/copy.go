@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -78,8 +79,8 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 		proxy: x.proxy, limits: x.limits, in: x.in, path: x.path, w: x.w, req: x.req, route: x.route, body: x.body,
 		prompt: x.prompt, begun: x.begun, continued: x.continued, known: true, produced: x.produced, final: true,
 		account: &meter.Account{Shape: x.account.Shape, Arrived: x.account.Arrived},
-		tries:   budget.Tries{Budgets: x.tries.Budgets, Model: x.req.Model, Misses: x.limits.Misses},
 	}
+	y.policy = retry.Policy{Search: &y.search, Tries: budget.Tries{Budgets: &x.proxy.budgets, Model: x.req.Model, Misses: x.limits.Misses}}
 	y.account.ID = x.account.ID
 	y.req.State = regions.State{}
 	y.req.Prefix = nil // or the pool may choose a full pod that has the prompt cached
@@ -147,7 +148,7 @@ func (c *copyRun) run(first *attempt) {
 		first.stop(errOvertaken)
 		return
 	}
-	y.clearSuspect()
+	y.policy.Acquit()
 	b := y.current
 	if b == nil || b.settled {
 		return
@@ -198,10 +199,10 @@ func (c *copyRun) send() (res *http.Response, err error) {
 	}
 	// A continuation may begin with output that the client has already, and depart from it.
 	hasNews := func() bool { return len(s.out) > 0 || s.object != nil && b.producing.Load() }
-	for b.events.Load() && !hasNews() && s.cut == nil && s.end == nil {
+	for b.readsEvents() && !hasNews() && s.cut == nil && s.end == nil {
 		s.step()
 	}
-	if !b.events.Load() || s.cut != nil || b.erred {
+	if !b.readsEvents() || s.cut != nil || b.told != toldNothing {
 		return nil, errNotDelivered
 	}
 	return res, nil
@@ -290,12 +291,9 @@ func (x *exchange) adopt(c *copyRun) {
 
 // leaveStalled keeps the request from ever returning to the attempt's destination.
 func (x *exchange) leaveStalled(a *attempt, why evict.Reason) {
-	x.search.Shun(a.dest)
-	x.leftStalled = true
-	switch shown := a.x.outputSent(a); {
-	case a.router() != nil: // the other frontends have the same worker
-		x.search.Leave(shown)
-	case a.dest.Pod != nil && why != evict.ProbesFail: // probes do not vouch for the other pods
-		x.search.Stalled(x.proxy.opts.Now(), shown)
+	stage := retry.Sent
+	if a.x.outputSent(a) {
+		stage = retry.Shown
 	}
+	x.policy.Shun(x.proxy.opts.Now(), retry.Result{Dest: a.dest, At: a.kind, Stage: stage}, why != evict.ProbesFail)
 }

@@ -92,7 +92,7 @@ func (x *exchange) markKnown() {
 		return
 	}
 	x.known = true
-	x.tries.Begin(x.begun, &x.req)
+	x.policy.Tries.Begin(x.begun, &x.req)
 	if x.req.From != "" {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "in").Inc()
 	}

@@ -33,6 +33,8 @@ var (
 	errIdle             = errors.New("the stream was idle for too long; open a new one")
 	errDraining         = errors.New("the pod is shutting down")
 	errNoRoom           = errors.New("the peer region has no free capacity")
+	errUnfit            = fmt.Errorf("%w for this kind of request", errNoRoom)
+	errPodDied          = errors.New("the pod died before any output")
 	errAborted          = errors.New("the pod dropped the request before any output")
 	errDeadline         = errors.New("the client's deadline was exceeded")
 	errNotJSON          = errors.New("the request body is not JSON")

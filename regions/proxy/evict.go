@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -24,7 +25,7 @@ func (p *Proxy) MoveStalled() {
 	now := p.opts.Now()
 	for _, attempts := range p.inFlight.list() {
 		at := attempts[0].condition(now)
-		if at.Health == evict.Working && at.Kind == evict.Pod {
+		if sound := at.Kind == evict.Pod && at.Health == evict.Working; sound || at.Kind == evict.Remote {
 			continue
 		}
 		for _, a := range attempts {
@@ -55,12 +56,11 @@ func (a *attempt) review(now time.Time) {
 		r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
 	}
 	switch do, why := evict.Decide(at, r); {
-	case do == evict.Stay, a.stalled.Load():
+	case do == evict.Stay, a.departure.Load() == abandoned:
 	case do == evict.Copy:
 		a.startCopy(now, why)
 	case do == evict.Move && why == evict.CounterStill, do == evict.Move && a.hasFreeSlot(now):
-		a.paid.Store(true) // the pod does no work that a retry would double
-		a.stalled.Store(true)
+		a.departure.Store(abandoned)
 		a.stop(vigil.ErrAbandoned)
 	case why == evict.SlotWanted:
 		a.x.copyOf.giveUp()
@@ -81,13 +81,13 @@ func (a *attempt) condition(now time.Time) evict.Destination {
 	switch judge, judges := a.x.proxy.opts.Spill.(peerJudge); {
 	case a.dest.Pod != nil:
 		at := a.dest.Pod.Condition(now)
-		if a.router() != nil {
+		if a.kind == retry.Router {
 			at.Kind = evict.Router
 		}
 		return at
-	case a.copyDemanded.Load():
+	case a.departure.Load() == copyDemanded:
 		return evict.Destination{Kind: evict.Peer, Health: evict.Unanswering}
-	case a.x.fleet == nil && judges:
+	case a.kind == retry.Peer && judges:
 		return evict.Destination{Kind: evict.Peer, Health: judge.HealthOf(a.dest.Region.Region(), a.x.req.Model)}
 	default:
 		return evict.Destination{Kind: evict.Remote}
@@ -120,7 +120,7 @@ func (a *attempt) describe(now time.Time) evict.Request {
 	case x.copied.Load(), a.copyIsElsewhere():
 		r.Role = evict.First
 	}
-	if !a.answered.Load() {
+	if !a.answered() {
 		r.Hold = time.Duration(a.hold.Load()) - now.Sub(a.begun)
 	}
 	return r
@@ -130,7 +130,7 @@ func (a *attempt) stage() evict.Stage {
 	switch {
 	case a.lingering.Load():
 		return evict.Orphaned
-	case !a.events.Load():
+	case !a.readsEvents():
 		return evict.Unanswered
 	case a.producing.Load():
 		return evict.Flowing
@@ -145,7 +145,7 @@ func (a *attempt) mobility() evict.Mobility {
 		return evict.Stateful
 	case a.lingering.Load():
 		return evict.Unique
-	case a.events.Load() && s.begun.Load() && !s.spent.Load() && s.movable(a):
+	case a.readsEvents() && s.begun.Load() && !s.spent.Load() && s.movable(a):
 		return evict.Resumable
 	case a.repeatable && !a.x.outputSent(a):
 		return evict.Restartable
@@ -192,7 +192,7 @@ func holdCauses(running map[*attempt]struct{}) {
 	var attempts []*attempt
 	var requests []vigil.Unanswered
 	for a := range running {
-		if !a.answered.Load() && a.whole && !a.bound {
+		if !a.answered() && a.whole && !a.bound {
 			attempts = append(attempts, a)
 			requests = append(requests, vigil.Unanswered{Bytes: a.size, Sent: a.begun})
 		}

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -36,25 +36,20 @@ type exchange struct {
 	offered   regions.Fingerprint
 	continued offer.Offer
 
-	search      place.Search // chooses destinations for req
-	tries       budget.Tries // counts failed attempts
-	known       bool         // some region has the model
-	resumed     int          // number of resumptions
-	current     *attempt
-	claimed     place.Place // destination of the next attempt, if it has been claimed
-	copyOf      *copyRun    // nil unless the exchange is the fork that runs this copy
-	copied      atomic.Bool // the request has a copy, or has had one that did not win
-	leftStalled bool        // it has left a destination as stalled
+	search  place.Search // chooses destinations for req
+	policy  retry.Policy // decides what follows a failed attempt
+	known   bool         // some region has the model
+	resumed int          // number of resumptions
+	current *attempt
+	claimed place.Place // destination of the next attempt, if it has been claimed
+	copyOf  *copyRun    // nil unless the exchange is the fork that runs this copy
+	copied  atomic.Bool // the request has a copy, or has had one that did not win
 	// candidates are the untried pods that may hold req.State, such as a stored response.
-	candidates   []regions.PodID
-	refusedBy    []regions.PodID // pods that had no room for the request
-	retriedError bool            // an error response was already retried
-	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
-	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
-	stream       *stream         // nil unless the response is streamed
-	beat         heartbeat
-	end          regions.End
-	modelSeries  *modelSeries // nil until series is called
+	candidates  []regions.PodID
+	stream      *stream // nil unless the response is streamed
+	beat        heartbeat
+	end         regions.End
+	modelSeries *modelSeries // nil until series is called
 
 	// headMu orders 1xx responses, which a transport's goroutine relays, before the final response.
 	headMu sync.Mutex
@@ -76,7 +71,8 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
-	x.tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
+	x.policy.Search = &x.search
+	x.policy.Tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x
 }
 
@@ -120,7 +116,7 @@ func (x *exchange) fail(err error) {
 	case x.fleet != nil:
 		f.text = "the connection to the region was lost before it responded; the request may have run"
 	}
-	if x.leftStalled && x.req.From != "" && f.notStarted {
+	if x.policy.LeftStalled() && x.req.From != "" && f.notStarted {
 		f.reason = stalledReason
 	}
 	x.failure = f
@@ -150,6 +146,9 @@ func (x *exchange) finish() {
 		a.copy.giveUp()
 		a.yieldToCopy(nil)
 	}
+	if !x.claimed.None() {
+		x.claimed.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+	}
 	x.body.Release()
 	x.trackRunning("")
 	if x.stream != nil && x.stream.calls != nil {
@@ -165,7 +164,7 @@ func (x *exchange) finish() {
 			}
 		}
 	}
-	x.clearSuspect()
+	x.policy.Acquit()
 	if x.end != regions.EndServed {
 		x.search.End(x.proxy.opts.Now())
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
@@ -67,41 +66,12 @@ func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 	}
 }
 
-// regionIsLost reports whether the attempt's region is down. Every request there must then move, which doubles no
-// work, so the retry budget does not apply.
-func (a *attempt) regionIsLost() bool {
-	return a.x.fleet != nil && a.x.fleet.Lost(a.x.ctx, a.dest.Region.Region())
-}
-
 // checkWeights returns an error if a region has begun a continuation with weights that may differ.
 func (a *attempt) checkWeights(res *http.Response) error {
 	if same := a.x.req.Same; same == (regions.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
 		return nil
 	}
-	a.noPort = true
-	return errors.Join(errNoRoom, errOtherWeights)
-}
-
-// retryInFleet claims another region for a request that a region has refused, or whose load balancer has found no
-// gateway. Other errors are final, because the region has already retried and spilled over. Without another region,
-// the client gets the response.
-func (x *exchange) retryInFleet(a *attempt, res *http.Response) (to place.Place, again bool) {
-	h, status := res.Header, res.StatusCode
-	switch {
-	case h.Get(NotStartedHeader) != "", status == http.StatusMisdirectedRequest:
-		again = a.resendable()
-	case !a.repeatable:
-	case h.Get(ReasonHeader) == "no-pod":
-		again = true
-	case h.Get(RegionHeader) == "" && status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
-		again = a.regionIsLost() || x.tries.Again(x.proxy.opts.Now(), budget.Attempt{How: budget.Ailing, Repeatable: true})
-	}
-	if !again || !x.tries.Miss() {
-		return place.Place{}, false
-	}
-	x.search.Exclude(a.dest.Region.Region())
-	to, err := x.chooseRegion(false)
-	return to, err == nil
+	return errors.Join(errUnfit, errOtherWeights)
 }
 
 // pinRegion restricts a stateful request to the region that holds its state. If that is not known, the regions are

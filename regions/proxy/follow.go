@@ -31,7 +31,7 @@ func (s *stream) follow() bool {
 			s.cut = errOvertaken
 			return false
 		}
-		if events != nil && !a.moves.Load() {
+		if events != nil && a.departure.Load() != moving {
 			if out, rest := events.Repeat(p); len(out) > 0 {
 				watchdog.Pause()
 				progress.Mark()

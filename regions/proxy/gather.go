@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -24,7 +25,7 @@ func (s *stream) gather() (*http.Response, error) {
 			return nil, err
 		}
 		s.head = x.current
-		if !x.current.events.Load() {
+		if !x.current.readsEvents() {
 			return s.handleErrorResponse(res)
 		}
 		for s.end == nil {
@@ -43,12 +44,8 @@ func (s *stream) gather() (*http.Response, error) {
 // startOver prepares to retry a request from the beginning if its response was being assembled from
 // events and could not be resumed. It reports whether that retry is allowed.
 func (s *stream) startOver() bool {
-	x := s.x
-	if s.lost == nil || !x.shouldRetry(x.current, x.end, s.lost) {
-		return false
-	}
-	x.avoid(x.current)
-	return s.restartObject()
+	a := s.x.current
+	return s.lost != nil && s.x.decide(a, a.reached(), retry.NotResuming).Do != retry.Fail && s.restartObject()
 }
 
 // restartObject discards the events that have been assembled. It reports false if the body cannot be read again.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -26,11 +27,13 @@ func (a *attempt) checkGRPCResponse(res *http.Response) error {
 		return nil
 	}
 	message := res.Header.Get(rpc.MessageHeader)
-	a.status, a.full = codeStatus(code), isBusy(message)
+	if a.status = codeStatus(code); isBusy(message) {
+		a.cause = retry.Busy
+	}
 	switch {
 	case code != rpc.Unavailable:
 		return nil
-	case strings.Contains(message, "shutting down") && a.resendable():
+	case strings.Contains(message, "shutting down") && a.rerun() != retry.Never:
 		return errDraining
 	case strings.Contains(message, "shutting down"):
 		a.observe(regions.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
@@ -67,7 +70,9 @@ func (a *attempt) scanErrors(p []byte) {
 	}
 	errs := a.errorScanner.Hear(p)
 	x.proxy.metrics.countInBandErrors(x.req.Model, len(errs))
-	a.erred = a.erred || len(errs) > 0
+	if len(errs) > 0 {
+		a.note(toldError)
+	}
 }
 
 // trailers returns the response's trailers, or its headers if it is trailers-only.
@@ -167,16 +172,13 @@ func (s *stream) routeNextRequest() {
 	}
 	s.begun.Store(false)
 	x.begun = x.proxy.opts.Now()
-	x.tries.Renew()
-	x.search.Renew()
-	x.retriedError, x.refusedBy = false, nil
-	x.clearSuspect()
+	x.policy.Renew()
 	if s.calls.Leaves() {
-		x.avoid(x.current)
+		x.policy.Avoid(x.begun, x.current.result(retry.Sent))
 	}
 	res, err := x.sendWithRetries(s)
 	switch {
-	case err == nil && x.current.events.Load():
+	case err == nil && x.current.readsEvents():
 		s.idle = false
 	case err == nil:
 		_ = res.Body.Close()

@@ -49,9 +49,9 @@ const maxResends = 3
 // time. That is no failure, so a call that it refuses on a used connection goes to it again.
 func (a *attempt) call(req *http.Request) (*http.Response, error) {
 	for resends := 0; ; resends++ {
-		a.connected, a.reused = false, false
+		a.connection = noConn
 		res, err := a.x.proxy.links.Calls().Do(a.ctx, req, attemptTrace{a})
-		if !errors.Is(err, unary.ErrRefused) || a.connected && !a.reused || resends == maxResends {
+		if !errors.Is(err, unary.ErrRefused) || a.connection == newConn || resends == maxResends {
 			return res, err
 		}
 		req.Body = a.reopenBody()

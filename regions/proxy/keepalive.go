@@ -20,7 +20,7 @@ func (a *attempt) usesKeepAlive() bool {
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
 func (a *attempt) needsNewConn() bool {
-	return a.x.tries.Replayed() && a.x.fleet == nil || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
+	return a.x.policy.Tries.Replayed() && a.x.fleet == nil || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
 }
 
 // maxIdle returns the longest that the attempt's connection may have been idle, or 0 for no limit.
@@ -34,9 +34,10 @@ func (a *attempt) maxIdle() time.Duration {
 // lostKeptConn reports whether a failed round trip should be retried on a new connection to the
 // same pod. Such a retry counts against neither the pod nor the retry budgets.
 func (a *attempt) lostKeptConn() bool {
-	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || !a.connected || a.first.Load() != 0 {
+	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || a.connection != keptConn || a.first.Load() != 0 {
 		return false
 	}
 	harmless := a.repeatable || a.x.in.Method == http.MethodGet
-	return a.reused && (a.nothingWritten() || harmless && a.x.proxy.opts.Now().Sub(a.begun) < quickClose)
+	closedAtOnce := harmless && a.x.proxy.opts.Now().Sub(a.begun) < quickClose
+	return a.nothingWritten() || closedAtOnce
 }

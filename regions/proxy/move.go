@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -79,7 +80,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 		r := a.describe(now)
 		r.Returned = a.begun.After(p.emptyingSince)
 		do, why := evict.Decide(at, r)
-		if do == evict.Move && !a.moves.Load() {
+		if do == evict.Move && a.departure.Load() != moving {
 			able = append(able, a)
 		}
 		if !now.Before(deadline) && !a.x.req.Aside && !a.stranded.Swap(true) {
@@ -102,7 +103,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 		// being emptied takes a stream back if its peers are full.
 		leavesRegion := lease == nil && (emptying || !p.opts.Pool.HasOther(a.elsewhere(true), a.dest.PodID()))
 		if lease != nil || leavesRegion && a.hasDestination(now, true, false) {
-			a.moves.Store(true)
+			a.departure.CompareAndSwap(staying, moving)
 			due--
 		}
 	}
@@ -113,7 +114,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 func (p *Proxy) reportStranded(a *attempt, why evict.Reason) {
 	switch {
 	case why != evict.Deadline:
-	case a.moves.Load(): // it is finishing, or waits for its next token
+	case a.departure.Load() == moving: // it is finishing, or waits for its next token
 		why = "pending"
 	default:
 		why = evict.NoDestination
@@ -133,6 +134,6 @@ func (s *stream) leavePod() {
 	a := s.x.current
 	_ = s.from.Close()
 	a.settle(regions.EndClientGone)
-	s.x.end = regions.EndPodLost
+	a.cause, s.x.end = retry.Lost, regions.EndPodLost
 	s.x.proxy.metrics.moves.WithLabelValues(string(s.x.req.Model), "moved").Inc()
 }

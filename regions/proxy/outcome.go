@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -19,14 +20,11 @@ import (
 // returns 500 for many invalid requests, and 501 for the wrong kind of request for a model.
 func (a *attempt) classifyResponse() regions.End {
 	switch {
-	case a.failedMidStream && (a.x.req.Frontend != regions.OpenAI || a.producing.Load() && errors.As(a.bodyErr, new(*resume.PodError))):
-		// OpenAI servers also report errors caused by the request in mid-stream, such as a full
-		// context. For them, only a known engine failure interrupts the stream and counts against the
-		// pod.
+	case a.told == toldSick && a.engineFailed():
 		return regions.EndPodError
-	case a.full:
+	case a.cause.Refusal():
 		return regions.EndNotStarted
-	case a.erred || a.status == http.StatusInternalServerError:
+	case a.told != toldNothing || a.status == http.StatusInternalServerError:
 		return regions.EndFailed
 	case a.status > http.StatusNotImplemented:
 		return regions.EndPodError
@@ -35,12 +33,33 @@ func (a *attempt) classifyResponse() regions.End {
 	}
 }
 
+// engineFailed reports whether an error in mid-stream counts against the pod. OpenAI servers also report errors there
+// that the request has caused, such as a full context. For them, only a known engine failure interrupts the stream.
+func (a *attempt) engineFailed() bool {
+	if a.x.req.Frontend != regions.OpenAI {
+		return true
+	}
+	return a.producing.Load() && errors.As(a.bodyErr, new(*resume.PodError))
+}
+
+// classifyDiscarded classifies a response that is dropped in favor of another attempt.
+func (a *attempt) classifyDiscarded() regions.End {
+	switch {
+	case a.cause == retry.NoState, a.kind == retry.Region:
+		return regions.EndNotStarted
+	case a.fate == retry.Dead:
+		return regions.EndPodLost
+	default:
+		return a.classifyResponse()
+	}
+}
+
 // quickClose is the threshold for classifying a closed connection. A close
 // within this time suggests a draining pod, which closes new connections
 // immediately; a later one suggests a failure during generation.
 const quickClose = time.Second
 
-// classifyFailure classifies a failure before the response began, reports the health observation, and
+// classifyFailure classifies a failure before the response began, sets its cause, reports the health observation, and
 // returns the error for the client.
 func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	took := a.x.proxy.opts.Now().Sub(a.begun)
@@ -54,32 +73,45 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, errOvertaken):
 		return regions.EndClientGone, err
 	case errors.As(err, new(*resume.PodError)):
+		a.cause = retry.Told
 		return regions.EndFailed, &lostError{a.dest, err}
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, &lostError{a.dest, err}
 	case errors.Is(err, errDraining):
 		a.observe(regions.SawClosed, took)
+		fallthrough
+	case errors.Is(err, link.ErrNotBegun):
+		a.cause = retry.NotBegun
 		return regions.EndNotStarted, &lostError{a.dest, err}
-	case errors.Is(err, errNoRoom), errors.Is(err, link.ErrNotBegun):
+	case errors.Is(err, errUnfit):
+		a.cause = retry.Unfit
+		return regions.EndNotStarted, &lostError{a.dest, err}
+	case errors.Is(err, errNoRoom):
+		a.cause = retry.NoRoom
 		return regions.EndNotStarted, &lostError{a.dest, err}
 	case errors.Is(err, errFirstByteTimeout):
 		// Report nothing about the pod's health, because some requests are just slow.
 		return regions.EndTimeout, &lostError{a.dest, err}
 	case errors.Is(err, vigil.ErrAbandoned): // nothing to report: the pod is already out of rotation
-	case !a.connected && link.Scarce(err):
+		a.cause = retry.Stalled
+	case a.connection == noConn && link.Scarce(err):
 		return regions.EndNotStarted, fmt.Errorf("%w: %w", errLocalResources, err)
-	case !a.connected && link.TimedOut(err):
+	case a.connection == noConn && link.TimedOut(err):
+		a.cause = retry.Unreached
 		a.observe(regions.SawTimeout, took)
 		err = fmt.Errorf("%w: %w", errNoConnection, err)
-	case !a.connected:
+	case a.connection == noConn:
+		a.cause = retry.Lost
 		a.observe(regions.SawRefused, took)
 	case a.mayBeRejected():
-		a.aborted = true
+		a.cause = retry.Aborted
 		a.observe(regions.SawAborted, took)
 		err = fmt.Errorf("%w: %w", errAborted, err)
-	case !a.reused && a.first.Load() == 0 && took < quickClose:
+	case a.connection == newConn && a.first.Load() == 0 && took < quickClose:
+		a.cause = retry.Lost
 		a.observe(regions.SawClosed, took)
 	default:
+		a.cause = retry.Lost
 		a.observe(regions.SawLost, took)
 	}
 	return regions.EndPodLost, &lostError{a.dest, err}
@@ -93,10 +125,12 @@ func (a *attempt) mayBeRejected() bool {
 	switch {
 	case a.dest.Pod == nil, a.x.req.Frontend == regions.GRPC:
 		return false
-	case !a.answered.Load():
+	case !a.answered():
 		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
 	default:
-		return isEventStream(a.res) && !a.producing.Load() || a.read == 0 || a.erred || a.status >= http.StatusBadRequest && a.status <= http.StatusNotImplemented
+		beforeToken := isEventStream(a.res) && !a.producing.Load()
+		rejects := a.status >= http.StatusBadRequest && a.status <= http.StatusNotImplemented
+		return beforeToken || rejects || a.read == 0 || a.told != toldNothing
 	}
 }
 
@@ -111,7 +145,7 @@ func (a *attempt) classifyTimeout(took time.Duration) regions.End {
 	return regions.EndOverdue
 }
 
-// classifyEnd classifies an attempt whose response had begun.
+// classifyEnd classifies an attempt whose response had begun, and sets the cause of an interruption.
 func (a *attempt) classifyEnd() regions.End {
 	switch callErr, _ := errors.AsType[*answer.CallError](a.bodyErr); {
 	case errors.Is(a.bodyErr, io.EOF):
@@ -121,9 +155,14 @@ func (a *attempt) classifyEnd() regions.End {
 	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errFirstByteTimeout):
 		return regions.EndTimeout
 	case errors.Is(a.bodyErr, vigil.ErrAbandoned):
+		a.cause = retry.Stalled
 		return regions.EndPodLost
 	case errors.As(a.bodyErr, new(*resume.PodError)):
-		return a.classifyResponse()
+		end := a.classifyResponse()
+		if a.cause = retry.Told; end == regions.EndPodError {
+			a.cause = retry.Ailing
+		}
+		return end
 	case callErr != nil && callErr.Code == rpc.Internal: // for example, a malformed message
 		return regions.EndFailed
 	case callErr != nil:
@@ -133,10 +172,11 @@ func (a *attempt) classifyEnd() regions.End {
 	case a.bodyErr == nil, errors.Is(a.bodyErr, errOvertaken), a.x.w.Failed() != nil, a.x.cause() != nil, a.x.body.Failure() != nil:
 		return regions.EndClientGone
 	case a.mayBeRejected():
-		a.aborted = true
+		a.cause = retry.Aborted
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	default:
+		a.cause = retry.Lost
 		a.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	}

@@ -29,7 +29,7 @@ func (x *exchange) shareCopy(h http.Header) {
 // copyIsElsewhere reports whether another region has, or is in charge of, the attempt's copy.
 func (a *attempt) copyIsElsewhere() bool {
 	if a.dest.Region != nil {
-		return !a.copyDemanded.Load()
+		return a.departure.Load() != copyDemanded
 	}
 	// A copy that has output has won, and is the only attempt again.
 	return a.x.req.From != "" && a.x.in.Header.Get(copyHeader) == isCopy && !a.producing.Load()
@@ -52,7 +52,7 @@ func (a *attempt) demandCopy(resumes bool) {
 // hearComment notes a peer's demand for a copy among the comments of its stream.
 func (a *attempt) hearComment(p []byte) {
 	if a.dest.Region != nil && bytes.Contains(p, []byte(copyDemand)) {
-		a.copyDemanded.Store(true)
+		a.departure.CompareAndSwap(staying, copyDemanded)
 	}
 }
 
@@ -63,6 +63,6 @@ func (a *attempt) hear1xx(status int, h http.Header) {
 		a.x.relay1xx(status, h)
 	case a.dest.Region != nil:
 		a.first.Store(0) // the client has none of it
-		a.copyDemanded.Store(true)
+		a.departure.CompareAndSwap(staying, copyDemanded)
 	}
 }

@@ -4,11 +4,11 @@
 // Read the files in this order:
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
-//   - retry.go: the retry loop. The rules and budgets are in package budget.
+//   - retry.go: the retry loop. The rules are in internal/retry.
 //   - evict.go, copy.go, move.go: requests whose destination is silent, or is about to be stopped.
 //   - destination.go: queueing for a pod, or spilling over by one hop.
 //   - fleet.go: running beside a client, with whole regions as the destinations.
-//   - attempt.go, upstream.go, outcome.go: sending once, and reporting the outcome exactly once.
+//   - attempt.go, upstream.go, outcome.go, cause.go: sending once, and reporting the outcome exactly once.
 //   - relay.go, headers.go: copying the response to the client.
 //   - stream.go, resume.go: relaying a stream, and continuing it on another pod. follow.go is the loop
 //     that most tokens take.

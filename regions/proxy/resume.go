@@ -8,10 +8,10 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
 // movable reports whether the attempt's response could be resumed. That requires the pod's model
@@ -50,7 +50,6 @@ func (s *stream) resumeOrFail() {
 			_ = s.from.Close()
 			a.settle(a.classifyEnd())
 		}
-		x.markSuspect(a)
 		if a.copy != nil && s.goOnWithCopy(a) {
 			return
 		}
@@ -112,7 +111,7 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 func (s *stream) sendContinuation(lost *attempt) error {
 	x := s.x
 	x.needWeightsOf(lost, s)
-	x.avoid(lost)
+	x.decide(lost, lost.reached(), retry.Interrupted)
 	err := s.launch()
 	if x.current != lost { // a destination was found
 		x.resumed++
@@ -229,17 +228,13 @@ func (s *stream) relaunch() error {
 	x := s.x
 	last := x.current
 	res, err := x.sendWithRetries(s)
-	for ; err != nil; res, err = x.sendWithRetries(s) {
-		if x.current == last {
-			return fmt.Errorf("%w: %w", errNoDestination, err)
-		}
-		if !errors.Is(err, vigil.ErrAbandoned) || !x.tries.Miss() {
-			return err
-		}
-		last = x.current
-		x.avoid(last)
+	switch {
+	case err != nil && x.current == last:
+		return fmt.Errorf("%w: %w", errNoDestination, err)
+	case err != nil:
+		return err
 	}
-	if a := x.current; !a.events.Load() {
+	if a := x.current; !a.readsEvents() {
 		_ = res.Body.Close()
 		a.settle(a.classifyResponse())
 		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
@@ -273,5 +268,5 @@ func (s *stream) release() {
 		_ = s.from.Close()
 		a.settle(a.classifyEnd())
 	}
-	s.x.end = regions.EndPodLost
+	s.x.current.cause, s.x.end = retry.Lost, regions.EndPodLost
 }

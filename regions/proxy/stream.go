@@ -151,7 +151,7 @@ func (s *stream) accepts(res *http.Response) bool {
 // It fails if res ends first. If that event is an error with a server's status code, the result is a response
 // with that status.
 func (s *stream) open(res *http.Response) (*http.Response, error) {
-	s.x.current.events.Store(true)
+	s.x.current.reading.Store(readingEvents)
 	decodeResponse(res)
 	s.noteEngine()
 	s.from, s.cut = res.Body, nil
@@ -300,11 +300,15 @@ func (s *stream) hear(p []byte, err error) {
 	if h.Output {
 		a.firstToken()
 	}
-	a.failedMidStream, a.erred = a.failedMidStream || h.Sick, a.erred || h.Told > 0
+	if h.Sick {
+		a.note(toldSick)
+	} else if h.Told > 0 {
+		a.note(toldError)
+	}
 	s.x.proxy.metrics.countInBandErrors(s.x.req.Model, h.Told)
 	s.reportProgress()
 	s.gotEvent = s.gotEvent || h.Some
-	if a.heardComment && s.hasComments() && (!s.gotEvent || len(h.Out) == 0) {
+	if a.lastRead == onlyComments && s.hasComments() && (!s.gotEvent || len(h.Out) == 0) {
 		s.x.beat.ping(p) // pass the pod's keep-alive on
 	}
 	s.out, s.cut, s.end = h.Out, h.Cut, h.End
@@ -312,7 +316,7 @@ func (s *stream) hear(p []byte, err error) {
 		a.bodyErr = io.EOF // the response is complete, even if the pod is still generating
 	}
 	s.resumable.Store(!s.x.route.NoResume && s.Refusal() == "")
-	if h.Output && a.moves.Load() && s.movesNow() {
+	if h.Output && a.departure.Load() == moving && s.movesNow() {
 		s.cut = errMoved
 	}
 }

@@ -86,7 +86,7 @@ func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, 
 func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, error) {
 	links, t := a.x.proxy.links, attemptTrace{a}
 	if a.usesKeepAlive() {
-		a.connected, a.conn = false, nil
+		a.connection, a.conn = noConn, nil
 		return links.Pods().Do(a.ctx, req, http1.Options{Fresh: to.Fresh, MaxIdle: a.maxIdle(), Trace: t})
 	}
 	if to.GRPC && !to.Region && !to.Fresh && to.Whole && !a.x.duplex() && unary.Fits(req) {
@@ -101,7 +101,7 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 	}
 	// net/http redials by itself when it is sure that nothing was sent.
 	res, err := transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
-		GetConn:              func(string) { a.connected, a.conn = false, nil },
+		GetConn:              func(string) { a.connection, a.conn = noConn, nil },
 		GotConn:              func(info httptrace.GotConnInfo) { t.GotConn(info.Conn, info.Reused) },
 		WroteRequest:         func(info httptrace.WroteRequestInfo) { t.WroteRequest(info.Err) },
 		GotFirstResponseByte: t.GotFirstByte,
@@ -121,7 +121,9 @@ func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, e
 type attemptTrace struct{ a *attempt }
 
 func (t attemptTrace) GotConn(conn net.Conn, reused bool) {
-	t.a.connected, t.a.reused = true, reused
+	if t.a.connection = newConn; reused {
+		t.a.connection = keptConn
+	}
 	if c, ok := conn.(*link.Conn); ok {
 		t.a.conn, t.a.wrote = c, c.Wrote()
 	}

@@ -151,7 +151,7 @@ func (x *exchange) reportedTokens() usage.Tokens {
 		}
 	}
 	t := a.meter.Tokens()
-	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.events.Load()) { // withheld tool calls count too
+	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
 		if streamed, ok := s.Answer.(interface{ Usage() usage.Tokens }); ok {
 			t = streamed.Usage()
 		}
@@ -195,7 +195,7 @@ func (a *attempt) addToAccount(outcome *regions.Outcome) {
 	account := a.x.account
 	try := meter.Attempt{
 		To: string(a.dest.PodID()), Start: a.begun.Sub(account.Arrived), FirstOutput: outcome.TTFT, Took: outcome.Took, Status: int16(a.status), End: outcome.End,
-		Moved: a.moves.Load() && outcome.End == regions.EndClientGone && a.x.cause() == nil,
+		Moved: a.departure.Load() == moving && outcome.End == regions.EndClientGone && a.x.cause() == nil,
 	}
 	if a.dest.Region != nil {
 		try.To, try.Spilled = string(a.dest.Region.Region()), true

@@ -1,0 +1,147 @@
+package proxy
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// readCause classifies a response that the client has none of yet. Its body stays readable.
+func (a *attempt) readCause(res *http.Response) retry.Cause {
+	switch {
+	case a.x.lacksState(res):
+		return retry.NoState
+	case a.kind == retry.Provider: // the gateway chooses among providers
+		return retry.Final
+	case a.kind == retry.Region:
+		return regionCause(res)
+	case a.kind == retry.Peer && (a.x.req.Frontend == regions.GRPC || res.Header.Get(ReasonHeader) != ""):
+		return retry.Final // an error of the peer's gateway means that it has used up the request's retries
+	case a.kind.Local():
+		if cause := a.refusal(res); cause != retry.Final {
+			return cause
+		}
+	}
+	a.cause = retry.Final
+	switch end := a.classifyResponse(); {
+	case isAiling(a.status):
+		return retry.Ailing
+	case end == regions.EndServed:
+		return retry.Final
+	case end == regions.EndFailed && a.x.req.Frontend != regions.GRPC && a.status >= http.StatusBadRequest:
+		return retry.Erred
+	default:
+		return retry.Lost
+	}
+}
+
+// regionCause classifies a region's response to a client's proxy. Most errors are final, because the region has already
+// retried and spilled over.
+func regionCause(res *http.Response) retry.Cause {
+	switch h := res.Header; {
+	case h.Get(NotStartedHeader) != "", res.StatusCode == http.StatusMisdirectedRequest:
+		return retry.NoRoom
+	case h.Get(ReasonHeader) == "no-pod":
+		return retry.Unserved
+	case h.Get(RegionHeader) == "" && isAiling(res.StatusCode): // its load balancer has found no gateway
+		return retry.Ailing
+	default:
+		return retry.Final
+	}
+}
+
+func isAiling(status int) bool {
+	return status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
+}
+
+// meansFull reports whether a pod's status says that it has no room for the request.
+func meansFull(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == engine.StatusOverloaded
+}
+
+// Triton's messages for requests that never left its queue. They are needed where its status says nothing: over gRPC,
+// and from generate. The second is caused by the request's own timeout, so it says nothing about the pod's capacity.
+const (
+	queueFullMessage    = "Exceeds maximum queue size"
+	queueTimeoutMessage = "Request timeout expired"
+)
+
+// isBusy reports whether an error message is a rejection by Triton's queue.
+func isBusy(message string) bool {
+	return strings.Contains(message, queueFullMessage) || strings.Contains(message, queueTimeoutMessage)
+}
+
+// maxBusy bounds how many bytes of an error response are inspected.
+const maxBusy = 4 << 10
+
+// refusal returns how a pod's response says that it had no room, or retry.Final if it does not. It also notes an error
+// that hides behind a client's status: Triton returns 400 for any generation that fails before its first response.
+func (a *attempt) refusal(res *http.Response) retry.Cause {
+	x := a.x
+	if a.cause == retry.Busy { // see checkGRPCResponse
+		if a.status == http.StatusServiceUnavailable && strings.Contains(res.Header.Get(rpc.MessageHeader), queueFullMessage) {
+			return retry.QueueFull
+		}
+		return retry.Busy
+	}
+	if res.StatusCode == http.StatusNotFound && a.kind == retry.Router && !x.req.Aside && a.router().ForgetsModels {
+		a.note(toldError) // its last worker may just have left
+	}
+	if res.StatusCode == http.StatusBadRequest && x.in.URL.Path == responsesPath {
+		a.restoreStatus(res)
+	}
+	full := meansFull(res.StatusCode)
+	mayHideError := res.StatusCode == http.StatusBadRequest && x.generates()
+	if !full && !mayHideError {
+		return retry.Final
+	}
+	start, _ := peekError(res) // a part may be enough
+	switch text := string(start); {
+	case !full && isBusy(text):
+		return retry.BusyTold
+	case !full:
+		if resume.NewPodError(text).Retryable {
+			a.note(toldError)
+		}
+		return retry.Final
+	case x.req.Aside, strings.Contains(text, queueTimeoutMessage):
+		return retry.Busy
+	case isBusy(text):
+		return retry.QueueFull
+	case a.status == http.StatusServiceUnavailable && a.rerun() < retry.IfRefused && a.dest.Pod.Alone(x.proxy.opts.Now()):
+		// An idle pod has cost a client its request, and would go on doing so if that did not count against it.
+		return retry.Final
+	default:
+		return retry.Full
+	}
+}
+
+// peekError returns the start of an error response's body, which stays readable.
+func peekError(res *http.Response) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxBusy))
+	res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
+	return text, err
+}
+
+// restoreStatus corrects the status of a response in which SGLang reports its full queue as an invalid request.
+func (a *attempt) restoreStatus(res *http.Response) {
+	text, _ := peekError(res) // a partial body does not parse
+	if podErr := resume.ParsePodError(text); podErr != nil && podErr.Code == http.StatusServiceUnavailable {
+		a.status, res.StatusCode = podErr.Code, podErr.Code
+	}
+}
+
+// asErrorResponse turns a stream that began with an error event into the response that the event's code stands for.
+func (a *attempt) asErrorResponse(res *http.Response, podErr *resume.PodError) *http.Response {
+	a.reading.Store(readingBody)
+	a.status, a.bodyErr = podErr.Code, io.EOF
+	a.streamed, a.told = false, toldNothing
+	return withJSONBytes(res, podErr.Code, []byte(podErr.JSON))
+}
