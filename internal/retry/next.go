@@ -1,9 +1,12 @@
 package retry
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
@@ -12,37 +15,62 @@ import (
 const askAgainAfter = 250 * time.Millisecond
 
 // Next says what follows an attempt, and charges the request's limits and its model's budgets. For a result at stage
-// [Answered], call it before the destination's lease is released.
+// [Answered], call it before the destination's lease is released. ARCHITECTURE.md has these rules as a table.
 func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
+	if f.Fate == Unchecked && r.mayBeDeath() {
+		return Step{Do: Check}
+	}
+	p.kills.note(r, f.Fate)
+	step := p.choose(now, r, f)
+	if step.Do == Fail && r.Cause.failure() {
+		p.Futility.record(now, p.Tries.Model, p.retriedAfter)
+	}
+	return step
+}
+
+// choose holds the rules, in their order.
+func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	switch {
-	case f.Stream == Interrupted:
+	case r.Cause != Final && p.Kills() >= MaxKills:
+		return Step{Do: Fail}
+	case f.Stream == Interrupted: // the resume limits apply instead of the budgets
 		p.suspectPod(r)
-		p.Avoid(now, r)
+		p.Avoid(now, r, f)
 		return Step{Do: Resume}
-	case r.Cause == Final:
+	case r.Cause == Final, r.Stage == Shown, f.Held:
 		return Step{Do: Fail}
 	case r.Cause == NoState:
 		return Step{Do: Queue}
-	case r.Stage == Answered && r.At >= Region:
-		return p.afterRegionsResponse(now, r, f)
-	case r.Cause == NoRoom, r.Cause == Unfit:
-		return p.queueIf(now, r, f.Rerun >= IfUnsent)
-	case r.Cause == NotBegun:
-		return p.queueIf(now, r, f.Rerun >= IfUnsent && p.Tries.Miss())
 	case r.Cause == Full, r.Cause == QueueFull:
 		return p.afterRefusal(now, r, f)
-	case r.Cause == Busy:
-		return p.queueIf(now, r, p.charge(now, budget.Busy, f))
-	case r.Cause == BusyTold:
-		return p.queueIf(now, r, p.charge(now, budget.BusyTold, f))
-	case r.Stage == Unsent && r.Cause != Stalled:
+	case f.Rerun == Never:
+		return Step{Do: Fail}
+	case r.Cause == NoRoom && r.At == Peer, r.Cause == Unfit: // the search bounds these
+		return p.goOn(now, r, f)
+	case r.Cause == NoRoom, r.Cause == NotBegun:
+		return p.goOnIf(now, r, f, p.Tries.Miss())
+	case r.Stage == Unsent:
 		return p.afterFailedConnection(now, r, f)
-	case f.Fate == Unchecked && r.Cause != Stalled:
-		return Step{Do: Check}
-	case r.Stage == Answered:
-		return p.afterError(now, r, f)
-	default:
+	case r.Cause == Stalled && f.Stream == Continuing: // this does not count toward the resume limit
+		return p.goOnIf(now, r, f, p.Tries.Miss())
+	case f.Rerun < Always, p.copyFailed:
+		return p.afterLastReplay(now, r, f)
+	case r.Cause == Unserved:
+		return p.goOnIf(now, r, f, p.Tries.Miss())
+	case r.Cause == Busy, r.Cause == BusyTold:
+		return p.goOnIf(now, r, f, p.charge(now, r.Cause.how()))
+	case r.Cause == Crowded:
+		first := !p.crowded
+		p.crowded = true
+		return p.goOnIf(now, r, f, first && p.charge(now, budget.Busy))
+	case r.Cause == Stalled, r.Cause == Moved, f.Fate == Dead, f.Fate == Paused, r.Cause == Lost && r.At == Peer:
 		return p.afterLoss(now, r, f)
+	case r.Cause == Lost, r.Cause == Aborted:
+		return p.afterDrop(now, r, f)
+	case r.Cause == Broken:
+		return Step{Do: Fail}
+	default:
+		return p.afterError(now, r, f)
 	}
 }
 
@@ -77,139 +105,149 @@ func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 
 // afterFailedConnection decides about a request of which nothing was written.
 func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
-	how := budget.Unwritten
-	if r.Cause == Unreached {
-		how = budget.Unreached
+	if r.Cause == Unreached && p.Search.Expired(r.Begun) {
+		// The queue deadline had passed before the attempt began. A short deadline thus still allows one failover.
+		return Step{Do: Fail}
 	}
-	if r.At == Region && f.Fate == Unchecked {
+	switch missed := p.Tries.Miss(); {
+	case missed && (r.Cause != Unreached || f.Fate == Dead):
+		return p.goOn(now, r, f)
+	case !missed && f.Fate == Unchecked:
 		return Step{Do: Check}
-	}
-	// Give up after a connect timeout only if the queue deadline had passed before the attempt began, so that a short
-	// deadline still allows one failover.
-	late := r.Cause == Unreached && p.Search.Expired(r.Begun)
-	paid := r.At == Region && f.Fate == Dead
-	if f.Fate == Unchecked || !r.At.Local() {
-		if !late && p.again(now, budget.Attempt{How: how, Resendable: f.Rerun >= IfUnsent, Paid: paid}) {
-			return p.queue(now, r)
+	case !missed && f.Fate != Dead:
+		return Step{Do: Fail}
+	default: // a connect timeout, or more dead pods than a request may miss
+		p.Avoid(now, r, f)
+		if to := p.vacancy(now, r); !to.None() {
+			return Step{Do: Send, To: to}
 		}
+		return queueIf(missed && p.Tries.Budgets.Error(now, p.Tries.Model))
 	}
-	if r.At.Local() && f.Fate == Unchecked {
-		return Step{Do: Check}
-	}
-	return p.beyondBudget(now, r, f)
 }
 
-func (p *Policy) afterRegionsResponse(now time.Time, r Result, f Facts) Step {
-	again := false
-	switch {
-	case r.At == Provider:
-	case r.Cause == NoRoom:
-		again = f.Rerun >= IfUnsent
-	case f.Rerun < Always:
-	case r.Cause == Unserved:
-		again = true
-	case f.Fate == Unchecked:
-		return Step{Do: Check}
-	default:
-		again = f.Fate == Dead || p.charge(now, budget.Ailing, f)
-	}
-	if !again || !p.Tries.Miss() {
-		return Step{Do: Fail}
-	}
-	p.Search.Exclude(r.Dest.Region.Region())
-	return Step{Do: Elsewhere}
-}
-
-func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
-	if f.Rerun < Always || p.lostSecondPod(r, f) {
-		return Step{Do: Fail}
-	}
-	how := budget.Failed
-	if r.Cause == Ailing {
-		how = budget.Ailing
-	}
-	first := !p.erred && p.suspect == nil
-	lostWorker := r.Cause == Ailing && r.At == Router
-	if r.Cause != Lost && (!first || lostWorker || p.charge(now, how, f)) {
-		if to, asked := p.Search.AfterError(now, r.Dest, first); asked {
-			p.erred = true
-			p.doubting = p.doubting || first && how == budget.Failed
-			p.suspectPod(r)
-			return sendOrQueue(to)
-		}
-	}
-	if !r.At.Local() || f.Held || f.Fate != Dead {
-		return Step{Do: Fail}
-	}
-	if p.charge(now, budget.Lost, f) {
-		p.Search.Avoid(r.Dest.PodID(), false)
-		return Step{Do: Queue}
-	}
-	return p.beyondBudget(now, r, f)
-}
-
+// afterLoss decides about a request whose destination is gone, or does no work. That is not the request's fault. The
+// budget protects busy pods, so it applies only if the request has to wait for one.
 func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
-	p.suspectPod(r)
-	failure := budget.Attempt{
-		How: budget.Lost, Resendable: f.Rerun >= IfUnsent, Repeatable: f.Rerun == Always, Shown: r.Stage == Shown, Doubted: p.suspect != nil && p.suspect != r.Dest.Pod,
-		Paid: r.Cause == Stalled || r.At == Region && f.Fate == Dead,
+	p.Avoid(now, r, f)
+	// A guest does not wait here, but returns to its region. A lost region's requests double no work.
+	free := r.Cause == Stalled || r.Cause == Moved || r.At == Region || p.Search.Request.From != ""
+	var to place.Place
+	if !free {
+		to = p.vacancy(now, r)
 	}
-	switch {
-	case r.Cause == Told, r.Cause == Ailing:
-		failure.How = budget.Told
-	case r.Cause == Aborted:
-		failure.How = budget.Aborted
-	case r.Stage == Unsent:
-		failure.How = budget.Unwritten
-	}
-	if !f.Held && !p.lostSecondPod(r, f) && p.again(now, failure) {
-		p.doubting = p.doubting || failure.How == budget.Told
-		return p.queue(now, r)
-	}
-	if step := p.beyondBudget(now, r, f); step.Do != Fail {
-		return step
-	}
-	erred := failure.How == budget.Told && p.doubting && f.Rerun == Always && !p.lostSecondPod(r, f)
-	dropped := r.Cause == Aborted && f.Whole && f.Rerun < Always && p.Tries.Replayed() && f.Fate == Alive
-	if r.At.Local() && r.Stage != Shown && (erred || dropped) {
-		if to, asked := p.Search.AfterError(now, r.Dest, false); asked {
-			return sendOrQueue(to)
-		}
-	}
-	return p.queueIf(now, r, r.Cause == Stalled && f.Stream == Continuing && p.Tries.Miss())
-}
-
-func (p *Policy) beyondBudget(now time.Time, r Result, f Facts) Step {
-	if !r.At.Local() || r.Stage == Shown || f.Rerun < Always || f.Held || p.lostSecondPod(r, f) || f.Fate < Paused {
+	if !p.again(now, budget.Attempt{How: budget.Lost, Repeatable: true, Paid: free || !to.None()}) {
 		return Step{Do: Fail}
 	}
-	if to, ok := p.Search.Another(now, r.Dest.PodID()); ok {
-		return Step{Do: Send, To: to}
+	return next(r, to)
+}
+
+// afterDrop decides about a request whose connection broke although its destination passes a health check.
+func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
+	p.suspectPod(r)
+	allowed := p.charge(now, r.Cause.how())
+	if allowed && r.Cause == Aborted {
+		p.doubting = true
+	}
+	if r.At == Region { // one of its gateways may have died
+		allowed = allowed || p.Futility.none(now, p.Tries.Model, budget.Lost)
+		p.retriedAfter = budget.Lost
+	}
+	return p.goOnIf(now, r, f, allowed)
+}
+
+// afterLastReplay decides about a request that may have run, and must not run again for that reason alone. If two
+// healthy pods have dropped it, another region shows whether they or the request are at fault.
+func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
+	if r.Cause == Aborted && f.Fate == Alive && f.Whole && p.Tries.Replayed() {
+		if to, ok := p.Search.AfterError(now, r.Dest, false); ok {
+			return next(r, to)
+		}
 	}
 	return Step{Do: Fail}
 }
 
-func (p *Policy) lostSecondPod(r Result, f Facts) bool {
-	other := p.suspect != nil && r.At.Local() && p.suspect.Pod().ID != r.Dest.PodID()
-	return other && r.Stage != Unsent && f.Fate == Dead && p.suspect.Lost()
+// afterError decides about an error from a destination that passes a health check. The result of a retry shows whether
+// the destination or the request was at fault. Only the first retry is charged. It needs no budget while all such
+// retries succeed, as they do when a destination is broken.
+func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
+	first, how := p.errors == 0 && p.suspect == nil, r.Cause.how()
+	charged := first && p.charge(now, how)
+	if first && !charged && !p.Futility.none(now, p.Tries.Model, how) {
+		return Step{Do: Fail}
+	}
+	var step Step
+	switch {
+	case r.At == Region && p.errors < regionsAfterError:
+		step = p.goOn(now, r, f)
+	case r.At == Region:
+	case r.Cause == Told && first && r.At.Local(): // unlike a status, this is rarely the request's own error
+		step = p.goOn(now, r, f)
+	default:
+		if to, ok := p.Search.AfterError(now, r.Dest, first); ok {
+			step = next(r, to)
+		}
+	}
+	if step.Do != Fail {
+		p.errors++
+		p.retriedAfter = cmp.Or(p.retriedAfter, how)
+		p.suspectPod(r)
+		if charged && how == budget.Failed {
+			p.doubting = true
+		}
+	}
+	return step
 }
 
-// queue sends the request back to the queue, to find another destination.
-func (p *Policy) queue(now time.Time, r Result) Step {
-	p.Avoid(now, r)
-	return Step{Do: Queue}
+// regionsAfterError is how many more regions a client's proxy tries after errors.
+const regionsAfterError = 2
+
+// vacancy claims a slot that is free at once, in this region or another.
+func (p *Policy) vacancy(now time.Time, r Result) place.Place {
+	if r.At == Region || r.At == Provider {
+		return place.Place{}
+	}
+	req := p.Search.Request
+	resort := req.LastResort
+	req.LastResort = nil
+	p.Search.Begin(now)
+	// A stored response would be out of the reach of follow-up requests in another region.
+	p.Search.Try(now, admit.Line{Overflow: req.State.Kind != regions.StateResponse})
+	req.LastResort = resort
+	to, _ := p.Search.Found()
+	return to
 }
 
-func (p *Policy) queueIf(now time.Time, r Result, allowed bool) Step {
+// goOn sends the request to another destination than the attempt's.
+func (p *Policy) goOn(now time.Time, r Result, f Facts) Step {
+	hasResponse := r.Stage == Answered && !r.At.Local()
+	if other := p.Avoid(now, r, f); hasResponse && !other {
+		return Step{Do: Fail} // the response is better than a wait for nothing
+	}
+	return next(r, place.Place{})
+}
+
+func (p *Policy) goOnIf(now time.Time, r Result, f Facts, allowed bool) Step {
 	if !allowed {
 		return Step{Do: Fail}
 	}
-	return p.queue(now, r)
+	return p.goOn(now, r, f)
 }
 
-func sendOrQueue(to place.Place) Step {
-	if to.None() {
+// next returns the step to the next attempt, whose destination is to if that has been claimed.
+func next(r Result, to place.Place) Step {
+	switch {
+	case !to.None():
+		return Step{Do: Send, To: to}
+	case r.At == Region && r.Stage == Answered:
+		return Step{Do: Elsewhere}
+	default:
 		return Step{Do: Queue}
 	}
-	return Step{Do: Send, To: to}
+}
+
+func queueIf(allowed bool) Step {
+	if allowed {
+		return Step{Do: Queue}
+	}
+	return Step{Do: Fail}
 }

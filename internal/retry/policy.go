@@ -1,6 +1,7 @@
 package retry
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -14,40 +15,68 @@ type Policy struct {
 	// Search finds the request's destinations, and Tries counts its attempts against the limits and budgets.
 	Search *place.Search
 	Tries  budget.Tries
+	// Futility is shared by all requests of the proxy.
+	Futility *Futility
+	// Charged, if set, is called for each retry that the limits and budgets allow, and for each refund.
+	Charged func(how budget.How, refund bool)
 
-	refusedBy   []regions.PodID // pods that had no room for the request
-	suspect     *pool.Lease     // pod that returned an error; either the pod or the request is at fault
-	erred       bool            // an error response was retried
-	doubting    bool            // a retry is charged to the budget for errors that the request may have caused
-	leftStalled bool
+	kills        kills
+	refusedBy    []regions.PodID // pods that had no room for the request
+	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
+	errors       int             // errors that were retried
+	retriedAfter budget.How      // the first of them
+	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
+	crowded      bool            // a region's queue has turned the request away
+	copyFailed   bool            // a copy of the request has failed on a pod, which counts as its replay
+	leftStalled  bool
 }
 
 // again reports whether the limits and budgets allow a retry, and charges them.
 func (p *Policy) again(now time.Time, failure budget.Attempt) bool {
-	return p.Tries.Again(now, failure)
+	allowed := p.Tries.Again(now, failure)
+	if allowed && !failure.Paid && p.Charged != nil {
+		p.Charged(failure.How, false)
+	}
+	return allowed
 }
 
-func (p *Policy) charge(now time.Time, how budget.How, f Facts) bool {
-	return p.again(now, budget.Attempt{How: how, Resendable: f.Rerun >= IfUnsent, Repeatable: f.Rerun == Always})
+// charge is like again, for a request that may run twice.
+func (p *Policy) charge(now time.Time, how budget.How) bool {
+	return p.again(now, budget.Attempt{How: how, Resendable: true, Repeatable: true})
 }
 
-// Avoid excludes an attempt's destination from the next choice.
-func (p *Policy) Avoid(now time.Time, r Result) {
+// Avoid excludes an attempt's destination from the next choice. It reports false if that is a region, and is kept
+// because nothing else could serve the request.
+func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 	if r.Cause == Stalled {
 		p.Shun(now, r, true)
 	}
-	guestErred := p.Search.Request.From != "" && (r.Cause == Told || r.Cause == Erred || r.Cause == Ailing)
-	brokeOff := r.At == Peer && r.Stage == Shown
+	guestErred := p.Search.Request.From != "" && r.Cause.failure() && r.Cause != Lost
 	switch {
 	case r.At.Local() && (r.Cause == Aborted || guestErred):
 		// The request itself may have caused the failure. If it cannot spill over, allow an immediate retry on the same
 		// pod, so that the client gets the request's own error instead of a queue timeout or a capacity error.
-		p.Search.Avoid(r.Dest.PodID(), !p.Search.CanSpill(now))
+		p.Search.Avoid(r.Dest.PodID(), f.Fate != Dead && !p.Search.CanSpill(now))
 	case r.At.Local():
 		p.Search.Avoid(r.Dest.PodID(), r.Reused)
-	case r.Cause == Unfit, brokeOff: // a region's other failures are recorded when its lease is released
+	case r.Cause == Unfit:
+		p.Search.Exclude(r.Dest.Region.Region())
+	case r.Cause == NoRoom && r.At == Peer, r.Stage == Unsent: // the lease's release pauses the region
+	case r.At == Region && r.Cause == Lost: // it is marked as down, or has another gateway
+	case r.At == Peer && p.isLastPeer(now, r), r.At != Peer && f.LastRegion:
+		return false
+	default:
 		p.Search.Exclude(r.Dest.Region.Region())
 	}
+	return true
+}
+
+// isLastPeer reports whether neither a pod nor another peer could take the request.
+func (p *Policy) isLastPeer(now time.Time, r Result) bool {
+	req := *p.Search.Request
+	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
+	rest := p.Search.Fork(&req)
+	return !rest.CanSpill(now) && !rest.Places.Pool.Takes(req.Model)
 }
 
 // Shun keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the
@@ -66,9 +95,6 @@ func (p *Policy) Shun(now time.Time, r Result, answersProbes bool) {
 // LeftStalled reports whether the request has left a destination as stalled.
 func (p *Policy) LeftStalled() bool { return p.leftStalled }
 
-// Suspect returns the pod whose error is not yet explained, or nil.
-func (p *Policy) Suspect() *pool.Lease { return p.suspect }
-
 // suspectPod marks a pod after an error that either it or the request may have caused. The error counts against the pod
 // only if another pod then serves the request.
 func (p *Policy) suspectPod(r Result) {
@@ -86,10 +112,13 @@ func (p *Policy) Served(now time.Time, at place.Place) {
 	if p.suspect != nil && at.Pod != nil { // another region proves less: its limits, such as context length, may differ
 		p.suspect.Blame(now)
 	}
-	if p.suspect != nil || p.doubting {
-		p.doubting = false
+	if p.doubting {
 		p.Tries.Right(now)
+		if p.Charged != nil {
+			p.Charged(budget.Failed, true)
+		}
 	}
+	p.doubting, p.copyFailed, p.retriedAfter = false, false, budget.Ended
 	p.Acquit()
 }
 
@@ -106,5 +135,21 @@ func (p *Policy) Renew() {
 	p.Acquit()
 	p.Tries.Renew()
 	p.Search.Renew()
-	*p = Policy{Search: p.Search, Tries: p.Tries}
+	*p = Policy{Search: p.Search, Tries: p.Tries, Futility: p.Futility, Charged: p.Charged}
+}
+
+// Fork returns the policy of a copy of the request, which has the given search. A copy retries only what has not started.
+func (p *Policy) Fork(search *place.Search) Policy {
+	return Policy{
+		Search:   search,
+		Tries:    budget.Tries{Budgets: p.Tries.Budgets, Model: p.Tries.Model, Misses: p.Tries.Misses},
+		Futility: p.Futility,
+		kills:    kills{elsewhere: p.Kills()},
+	}
+}
+
+// Join adds what a copy of the request has been through. won means that the copy goes on in its place.
+func (p *Policy) Join(fork *Policy, won bool) {
+	p.kills.failures = append(p.kills.failures, fork.kills.failures...)
+	p.copyFailed = !won && len(fork.kills.failures) > 0
 }

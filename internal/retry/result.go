@@ -5,6 +5,7 @@ package retry
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
@@ -37,7 +38,7 @@ const (
 // Cause is why an attempt ended.
 type Cause uint8
 
-// Causes, in three groups.
+// Causes, in groups.
 const (
 	// Final means that no other attempt could do better: the response is valid, the request is invalid, a timeout has
 	// passed, or the client has left.
@@ -53,18 +54,45 @@ const (
 	QueueFull // Triton's queue refused it
 	Busy      // Triton's queue dropped it, but earlier steps of an ensemble may have run
 	BusyTold  // like Busy, but inferred from a text that may quote the client's input
+	Crowded   // a region's queue turned it away
 	Unreached // connecting timed out
+
+	// The request left the destination.
+
+	Stalled  // the destination does no work
+	Moved    // the proxy ended the attempt, as before a pod is stopped
+	Unserved // a region's gateway found no pod, perhaps after some had failed
 
 	// The destination failed, or the request made it fail.
 
-	Lost     // the connection failed
-	Aborted  // the pod dropped the request before any output: it died, or rejected the request
-	Stalled  // the request was taken off a destination that does no work
-	Told     // a stream had an error event
-	Ailing   // status 502, 503 or 504, or an engine's report of its own failure
-	Erred    // another error response that the pod or the request may have caused
-	Unserved // a region's gateway found no pod, perhaps after some had failed
+	Lost    // the connection failed
+	Aborted // the pod dropped the request before any output: it died, or rejected the request
+	Told    // a stream had an error event
+	Ailing  // status 502, 503 or 504, or an engine's report of its own failure
+	Erred   // another error response that the pod or the request may have caused
+	Broken  // an error that is the request's own unless the pod turns out to be dead
 )
+
+// failure reports whether the destination failed, or the request made it fail.
+func (c Cause) failure() bool { return c >= Lost }
+
+// how names the limit and budget for a retry after the cause.
+func (c Cause) how() budget.How {
+	switch c {
+	case Busy:
+		return budget.Busy
+	case BusyTold:
+		return budget.BusyTold
+	case Lost:
+		return budget.Lost
+	case Aborted:
+		return budget.Aborted
+	case Ailing:
+		return budget.Ailing
+	default:
+		return budget.Failed
+	}
+}
 
 // Refusal reports whether the cause is that a pod had no room.
 func (c Cause) Refusal() bool { return c == Full || c == QueueFull || c == Busy || c == BusyTold }
@@ -79,6 +107,18 @@ type Result struct {
 	Begun time.Time
 	// Reused means that its connection had served an earlier request.
 	Reused bool
+	// Flowed is how long it streamed output, or 0 if it had none.
+	Flowed time.Duration
+	// Kills is the region's count for [Policy.Kills], if it has reported one.
+	Kills int
+}
+
+// mayBeDeath reports whether the decision depends on a health check.
+func (r Result) mayBeDeath() bool {
+	if r.At == Region {
+		return r.Cause == Lost || r.Cause == Unreached || r.Cause == Ailing
+	}
+	return r.At.Local() && r.Stage != Unsent && r.Cause.failure()
 }
 
 // Rerun says when a request may be sent again. Each value allows what the one before it does.
@@ -122,6 +162,8 @@ type Facts struct {
 	Whole bool
 	// Held means that the request is huge, and that its pod paused after receiving it.
 	Held bool
+	// LastRegion means that a client's proxy knows no other region for the request.
+	LastRegion bool
 }
 
 // Action is what to do after an attempt.

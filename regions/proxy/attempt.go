@@ -52,8 +52,10 @@ type attempt struct {
 	departure  atomicEnum[departure]
 	stranded   atomic.Bool // it was reported for having stayed on a pod that is being stopped
 
-	cause retry.Cause // why it has ended
-	fate  retry.Fate  // of its destination after that
+	cause  retry.Cause   // why it has ended
+	flowed time.Duration // how long it had streamed output by then
+	kills  int           // the count in a region's response headers; see kills.go
+	fate   retry.Fate    // of its destination after that
 
 	// awake is held by the request's goroutine, except while that waits for the destination. Whoever else holds it may
 	// read all of the request's state, and start a copy.
@@ -198,6 +200,7 @@ func (a *attempt) send() (*http.Response, error) {
 	a.streamed = a.x.duplex() || a.x.stream != nil && a.x.stream.accepts(res)
 	if a.dest.Region != nil {
 		a.takeOffer(res.Header)
+		a.kills = parseKills(res.Header.Get(killsHeader))
 	}
 	if err := a.checkResponse(res); err != nil {
 		_ = res.Body.Close()
@@ -417,6 +420,9 @@ func (a *attempt) settle(end regions.End) {
 	// say nothing about the pod's load.
 	if a.hasOutput() && !x.req.Aside {
 		outcome.TTFT = a.ttft()
+		if a.producing.Load() {
+			a.flowed = max(outcome.Took-outcome.TTFT, time.Nanosecond)
+		}
 		if !x.produced {
 			x.produced, x.account.TTFT = true, usage.Duration(a.begun.Sub(x.begun)+a.ttft())
 		}

@@ -22,8 +22,8 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		return retry.Final
 	case a.kind == retry.Region:
 		return regionCause(res)
-	case a.kind == retry.Peer && (a.x.req.Frontend == regions.GRPC || res.Header.Get(ReasonHeader) != ""):
-		return retry.Final // an error of the peer's gateway means that it has used up the request's retries
+	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
+		return gatewayCause(res.Header)
 	case a.kind.Local():
 		if cause := a.refusal(res); cause != retry.Final {
 			return cause
@@ -38,20 +38,37 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 	case end == regions.EndFailed && a.x.req.Frontend != regions.GRPC && a.status >= http.StatusBadRequest:
 		return retry.Erred
 	default:
-		return retry.Lost
+		return retry.Broken
 	}
 }
 
-// regionCause classifies a region's response to a client's proxy. Most errors are final, because the region has already
-// retried and spilled over.
+// regionCause classifies a region's response to a client's proxy.
 func regionCause(res *http.Response) retry.Cause {
-	switch h := res.Header; {
+	switch h, reason := res.Header, res.Header.Get(ReasonHeader); {
 	case h.Get(NotStartedHeader) != "", res.StatusCode == http.StatusMisdirectedRequest:
 		return retry.NoRoom
-	case h.Get(ReasonHeader) == "no-pod":
-		return retry.Unserved
-	case h.Get(RegionHeader) == "" && isAiling(res.StatusCode): // its load balancer has found no gateway
+	case strings.HasPrefix(reason, "queue-"):
+		return retry.Crowded
+	case reason != "":
+		return gatewayCause(h)
+	case isAiling(res.StatusCode): // its pods fail, or its load balancer has found no gateway
 		return retry.Ailing
+	case res.StatusCode == http.StatusInternalServerError:
+		return retry.Erred
+	default:
+		return retry.Final
+	}
+}
+
+// gatewayCause classifies an error that another region's gateway has generated.
+func gatewayCause(h http.Header) retry.Cause {
+	switch reason := h.Get(ReasonHeader); {
+	case reason == "no-pod", reason == "connect-timeout":
+		return retry.Unserved
+	case reason == "pod-lost" && h.Get(killsHeader) != "": // without that count, two pods may have died
+		return retry.Unserved
+	case reason == "pod-error":
+		return retry.Erred
 	default:
 		return retry.Final
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -80,7 +79,7 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 		prompt: x.prompt, begun: x.begun, continued: x.continued, known: true, produced: x.produced, final: true,
 		account: &meter.Account{Shape: x.account.Shape, Arrived: x.account.Arrived},
 	}
-	y.policy = retry.Policy{Search: &y.search, Tries: budget.Tries{Budgets: &x.proxy.budgets, Model: x.req.Model, Misses: x.limits.Misses}}
+	y.policy = x.policy.Fork(&y.search)
 	y.account.ID = x.account.ID
 	y.req.State = regions.State{}
 	y.req.Prefix = nil // or the pool may choose a full pod that has the prompt cached
@@ -235,6 +234,7 @@ func (a *attempt) joinCopy() *copyRun {
 	c, x := a.copy, a.x
 	a.copy = nil
 	<-c.done
+	x.policy.Join(&c.fork.policy, c.res != nil)
 	for _, try := range c.fork.account.Attempts {
 		x.account.AddAttempt(try)
 	}
@@ -264,11 +264,6 @@ func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 	a.x.leaveStalled(a, c.why)
 	a.x.adopt(c)
 	return c, true
-}
-
-// lost reports whether the copy was lost with its destination. c may be nil.
-func (c *copyRun) lost() bool {
-	return c != nil && c.fork.written && c.fork.end == regions.EndPodLost && !c.fork.current.nothingWritten()
 }
 
 // adopt makes a copy's attempt the current one.

@@ -23,6 +23,9 @@ import (
 // response.
 const statusClientGone = 499
 
+// shouldRetryHeader can keep the OpenAI and Anthropic SDKs from retrying, as they otherwise do after every 5xx.
+const shouldRetryHeader = "X-Should-Retry"
+
 // Causes of a missing or incomplete response.
 var (
 	errFirstByteTimeout = errors.New("timed out waiting for the pod's first output")
@@ -211,7 +214,7 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 		h.Set(NotStartedHeader, "1")
 	}
 	if f.status == http.StatusNotImplemented {
-		h.Set("X-Should-Retry", "false") // the OpenAI and Anthropic SDKs retry every 5xx otherwise
+		h.Set(shouldRetryHeader, "false")
 	}
 	if f.retry > 0 {
 		// Whole seconds (RFC 9110 section 10.2.3), rounded up.

@@ -71,15 +71,16 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
-	x.policy.Search = &x.search
+	x.policy.Search, x.policy.Futility = &x.search, &p.futility
 	x.policy.Tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x
 }
 
 // roundTrip makes attempts until a response begins or no retry is allowed.
-func (x *exchange) roundTrip() (*http.Response, error) {
+func (x *exchange) roundTrip() (res *http.Response, err error) {
 	defer x.end1xx()
 	x.pin()
+	x.carryKill()
 	var body payload = x.body
 	if x.stream = x.newStream(); x.stream != nil {
 		body = x.stream
@@ -91,9 +92,14 @@ func (x *exchange) roundTrip() (*http.Response, error) {
 		defer func() { x.search.Rest = x.limits.Rest }()
 	}
 	if x.stream != nil && x.stream.object != nil {
-		return x.stream.gather()
+		res, err = x.stream.gather()
+	} else {
+		res, err = x.sendWithRetries(body)
 	}
-	return x.sendWithRetries(body)
+	if err != nil || res.StatusCode >= http.StatusBadRequest {
+		x.rememberKill()
+	}
+	return res, err
 }
 
 // awaitsPod reports whether the proxy is waiting for the pod rather than for the client.
@@ -113,6 +119,7 @@ func (x *exchange) fail(err error) {
 	case f.reason != "pod-lost":
 	case !x.written:
 		f.text = "failed to connect to a pod or to another region; the request did not run"
+		f.notStarted = true
 	case x.fleet != nil:
 		f.text = "the connection to the region was lost before it responded; the request may have run"
 	}
@@ -136,6 +143,7 @@ func (x *exchange) fail(err error) {
 		x.failInStream(f.text)
 		return
 	}
+	x.reportKills(x.w.Header())
 	f.write(x.w, x.in, x)
 }
 

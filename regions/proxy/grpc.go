@@ -109,7 +109,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 		case errors.Is(lost, errStalled), errors.Is(lost, errFirstByteTimeout), errors.Is(lost, errIdle), a.x.cause() != nil:
 			code = rpc.DeadlineExceeded
 		}
-		return rpc.Trailer(code, "stream_interrupted: "+interruptionMessage(lost))
+		return rpc.Trailer(code, "stream_interrupted: "+interruptionMessage(lost)+a.x.killsNote())
 	case !hasStatus, a.halfClosed && code != rpc.OK: // the proxy closed the stream after its last response
 		return rpc.Trailer(rpc.OK, "")
 	default:
@@ -174,7 +174,7 @@ func (s *stream) routeNextRequest() {
 	x.begun = x.proxy.opts.Now()
 	x.policy.Renew()
 	if s.calls.Leaves() {
-		x.policy.Avoid(x.begun, x.current.result(retry.Sent))
+		x.policy.Avoid(x.begun, x.current.result(retry.Sent), retry.Facts{})
 	}
 	res, err := x.sendWithRetries(s)
 	switch {

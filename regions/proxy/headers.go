@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/header"
@@ -133,6 +134,9 @@ func (x *exchange) editResponse(res *http.Response) {
 		}
 	}
 	x.makeOffer(a, res.Header)
+	if a.cause != retry.Final {
+		x.reportKills(res.Header)
+	}
 	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) {
 		x.adoptStream(res)
 	}

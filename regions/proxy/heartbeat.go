@@ -151,7 +151,7 @@ func (h *heartbeat) send(out []byte) (err error) {
 
 // failInStream reports a failure to a client that has had only headers and keep-alives.
 func (x *exchange) failInStream(message string) {
-	_ = x.beat.send(x.stream.Interrupt(message)) // the Writer records any error
+	_ = x.beat.send(x.stream.Interrupt(message + x.killsNote())) // the Writer records any error
 }
 
 // errorMessage returns the message of a response that is not the expected stream.

@@ -20,7 +20,9 @@ func (a *attempt) usesKeepAlive() bool {
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
 func (a *attempt) needsNewConn() bool {
-	return a.x.policy.Tries.Replayed() && a.x.fleet == nil || a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
+	afterLoss := a.x.policy.Tries.Replayed() || a.x.policy.Wary()
+	unique := a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
+	return a.kind.Local() && (afterLoss || unique)
 }
 
 // maxIdle returns the longest that the attempt's connection may have been idle, or 0 for no limit.

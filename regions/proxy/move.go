@@ -134,6 +134,6 @@ func (s *stream) leavePod() {
 	a := s.x.current
 	_ = s.from.Close()
 	a.settle(regions.EndClientGone)
-	a.cause, s.x.end = retry.Lost, regions.EndPodLost
+	a.cause, s.x.end = retry.Moved, regions.EndPodLost
 	s.x.proxy.metrics.moves.WithLabelValues(string(s.x.req.Model), "moved").Inc()
 }

@@ -73,7 +73,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, errOvertaken):
 		return regions.EndClientGone, err
 	case errors.As(err, new(*resume.PodError)):
-		a.cause = retry.Told
+		a.cause, a.bodyErr = retry.Told, err
 		return regions.EndFailed, &lostError{a.dest, err}
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, &lostError{a.dest, err}

@@ -27,6 +27,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
@@ -62,6 +63,8 @@ type Proxy struct {
 	links     *link.Links
 	admission *admit.Admission
 	budgets   budget.Models
+	futility  retry.Futility
+	killers   *killers
 	inFlight  inFlight
 	evicting  sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange
 	spilledIn place.Guests // counts requests from other regions that run on local pods
@@ -85,6 +88,7 @@ func New(o Options) *Proxy {
 	p := &Proxy{
 		opts:      o,
 		owners:    newOwnerTable(),
+		killers:   newKillers(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
 		log:       o.Logger.With("component", "proxy"),

@@ -75,7 +75,7 @@ func firstThen(n int32, first, rest http.HandlerFunc) http.HandlerFunc {
 // vllmRig is a rig whose pods are vLLM servers with the same weights.
 type vllmRig struct {
 	*rig
-	dead atomic.Bool // a health check finds the pod down
+	dead atomic.Bool // the next health check finds its pod down
 }
 
 func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFunc) *vllmRig {
@@ -89,7 +89,7 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 		o.Admit.MaxWait = patience
 		o.Engine = func(regions.PodID) string { return engine.VLLM }
 		o.Check = func(_ context.Context, pod regions.PodID) {
-			if g.dead.Load() {
+			if g.dead.Swap(false) {
 				g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
 			}
 		}
@@ -283,8 +283,12 @@ func TestFailuresOfLivePodsAreRetriedInAnotherRegion(t *testing.T) {
 
 func TestRequestThatKillsTwoPodsStaysInItsRegion(t *testing.T) {
 	t.Parallel()
-	g := openAIRegions(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	g.dead.Store(true)
+	var rig atomic.Pointer[vllmRig]
+	g := openAIRegions(t, func(http.ResponseWriter, *http.Request) {
+		rig.Load().dead.Store(true)
+		panic(http.ErrAbortHandler)
+	})
+	rig.Store(g)
 	if status, text := g.chat(chatURL, streamChat); status != http.StatusBadGateway {
 		t.Errorf("got %d %s", status, text)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -61,13 +62,21 @@ func (s *stream) resumeOrFail() {
 			s.cut, s.end = nil, io.EOF
 			return
 		case err != nil:
+			if s.object == nil { // an assembled response may yet start over
+				x.decide(a, retry.Shown, retry.NotResuming) // it fails, but its pod's death must be counted
+			}
 			x.proxy.metrics.resumed(x.req.Model, err)
 			s.endWithError(cut, err)
 			return
 		case len(s.out) > 0:
 			return // deliver the pending output first: the next pod may be slow to start
 		}
-		if cut = s.sendContinuation(a); cut == nil {
+		err = s.sendContinuation(a)
+		if errors.Is(err, errKillsPods) {
+			s.endWithError(cut, err)
+			return
+		}
+		if cut = err; cut == nil {
 			return
 		}
 		if s.cut = cut; errors.Is(cut, errNoDestination) {
@@ -80,6 +89,7 @@ func (s *stream) resumeOrFail() {
 var (
 	errNoResume      = errors.New("not resumed: resumption is disabled, or the pod did not fail")
 	errNoDestination = errors.New("not resumed: no compatible pod has a free slot")
+	errKillsPods     = errors.New("not resumed: two pods in a row have died while running the request")
 	errNoFingerprint = errors.New("not resumed: the model's fingerprint (a hash of its version and configuration) is not known")
 )
 
@@ -111,7 +121,9 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 func (s *stream) sendContinuation(lost *attempt) error {
 	x := s.x
 	x.needWeightsOf(lost, s)
-	x.decide(lost, lost.reached(), retry.Interrupted)
+	if x.decide(lost, lost.reached(), retry.Interrupted).Do != retry.Resume {
+		return errKillsPods
+	}
 	err := s.launch()
 	if x.current != lost { // a destination was found
 		x.resumed++
@@ -178,7 +190,11 @@ func (s *stream) endWithError(cut, why error) {
 	if refused, ok := errors.AsType[*resume.RefusalError](why); ok && s.x.fleet != nil {
 		message += "; " + refused.Error()
 	}
-	s.out = append(s.out, s.Interrupt(message)...)
+	callerDecides := errors.Is(why, errNoDestination) || errors.Is(why, resume.ErrSpent) || s.x.policy.Kills() >= retry.MaxKills
+	if callerDecides && s.x.wantsOffer() {
+		message += "; " + offer.HandBack
+	}
+	s.out = append(s.out, s.Interrupt(message+s.x.killsNote())...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
 		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
@@ -268,5 +284,5 @@ func (s *stream) release() {
 		_ = s.from.Close()
 		a.settle(a.classifyEnd())
 	}
-	s.x.current.cause, s.x.end = retry.Lost, regions.EndPodLost
+	s.x.current.cause, s.x.end = retry.Moved, regions.EndPodLost
 }

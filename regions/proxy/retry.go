@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
@@ -24,6 +25,11 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
+		if to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod) {
+			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+			x.search.Avoid(to.PodID(), false)
+			continue
+		}
 		a := newAttempt(x, to, body)
 		x.current = a
 		x.trackRunning(x.holder(to))
@@ -34,12 +40,9 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			a.settle(end)
 		}
 		if a.copy != nil && (err != nil || a.classifyResponse() != regions.EndServed || !a.outrunCopy()) {
-			switch c, adopted := a.yieldToCopy(err); {
-			case adopted:
+			if c, adopted := a.yieldToCopy(err); adopted {
 				x.countRetry()
 				a, res, err = x.current, c.res, nil
-			case err != nil && c.lost(): // the request may be what kills its destinations
-				return nil, a.explain(err)
 			}
 		}
 		stage := retry.Answered
@@ -110,13 +113,17 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 
 // result describes the attempt, which has got as far as stage.
 func (a *attempt) result(stage retry.Stage) retry.Result {
-	return retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.connection == keptConn}
+	r := retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.connection == keptConn}
+	if a.cause != retry.Final {
+		r.Flowed, r.Kills = a.flowed, a.reportedKills()
+	}
+	return r
 }
 
 // reached returns how far an attempt got that has no response in hand.
 func (a *attempt) reached() retry.Stage {
 	switch {
-	case a.cause == retry.NoRoom, a.cause == retry.Unfit: // the response was a refusal, and is gone
+	case a.cause == retry.NoRoom, a.cause == retry.Unfit, a.cause == retry.NotBegun: // any response was a refusal, and is gone
 		return retry.Sent
 	case a.x.outputSent(a):
 		return retry.Shown
@@ -129,7 +136,13 @@ func (a *attempt) reached() retry.Stage {
 
 func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	held := time.Duration(a.hold.Load()) == vigil.Forever && !a.answered()
-	return retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.whole, Held: held}
+	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.whole, Held: held}
+	if x := a.x; x.fleet != nil && a.cause != retry.Final {
+		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id regions.ID) bool {
+			return id != a.dest.Region.Region() && !slices.Contains(x.req.Not, id)
+		})
+	}
+	return f
 }
 
 func (a *attempt) streamState() retry.Stream {
@@ -169,8 +182,8 @@ func (a *attempt) checkHealth() {
 	case !a.kind.Local():
 	case x.isDead(a.dest.Pod):
 		a.fate = retry.Dead
-		if first := x.policy.Suspect(); first != nil {
-			x.isDead(first)
+		for _, earlier := range x.policy.FailedOn() { // it may have been dying when it was checked
+			x.isDead(earlier)
 		}
 	case a.podIsPaused():
 		a.fate = retry.Paused

@@ -12,21 +12,40 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
-func TestRequestsOfALostWorkerAreRetriedBeyondTheBudget(t *testing.T) {
+// TestErrorsAreRetriedBeyondTheBudgetWhileThatHelps fails many requests at once, as a router does that loses a worker.
+func TestErrorsAreRetriedBeyondTheBudgetWhileThatHelps(t *testing.T) {
 	const requests = 6
-	for name, want := range map[string]int32{engine.Dynamo: requests, engine.VLLM: 3} {
+	for _, c := range []struct {
+		status int
+		futile bool // a request has just failed although it was retried
+		want   int32
+	}{
+		{http.StatusGatewayTimeout, false, requests},
+		{http.StatusInternalServerError, false, requests},
+		{http.StatusGatewayTimeout, true, 2},
+		{http.StatusInternalServerError, true, 2},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
+				if r.Header.Get("Invalid") != "" {
+					http.Error(w, "{}", c.status)
+					return
+				}
 				if podOf(r) != "a" {
+					<-time.After(time.Second) // no retry is refunded before all have begun
 					healthyChat(t)(w, r)
 					return
 				}
 				_, _ = io.Copy(io.Discard, r.Body)
 				<-time.After(5 * time.Second)
-				http.Error(w, `{"message":"Request deadline exceeded"}`, http.StatusGatewayTimeout)
+				http.Error(w, `{"message":"Request deadline exceeded"}`, c.status)
 			})
-			g.engine = name
-			time.AfterFunc(time.Second, func() { g.admit("b") })
+			g.engine = engine.Dynamo
+			time.AfterFunc(time.Second, func() {
+				if g.admit("b"); c.futile {
+					g.stream(streamChat, "Invalid", "yes")
+				}
+			})
 			var served atomic.Int32
 			var clients sync.WaitGroup
 			for range requests {
@@ -36,8 +55,8 @@ func TestRequestsOfALostWorkerAreRetriedBeyondTheBudget(t *testing.T) {
 					}
 				})
 			}
-			if clients.Wait(); served.Load() != want {
-				t.Errorf("%s: %d of %d requests were served, want %d", name, served.Load(), requests, want)
+			if clients.Wait(); served.Load() != c.want {
+				t.Errorf("%+v: %d of %d requests were served", c, served.Load(), requests)
 			}
 		})
 	}

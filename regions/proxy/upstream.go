@@ -8,6 +8,7 @@ import (
 	"net/textproto"
 	"net/url"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
@@ -39,6 +40,9 @@ func (a *attempt) request() *http.Request {
 		if a.asksUsage {
 			req.Header.Set(usageHeader, runningUsage)
 		}
+	}
+	if x.policy.Wary() && (a.kind == retry.Peer || a.kind == retry.Region) {
+		req.Header.Set(killsHeader, "1")
 	}
 	if !x.req.Until.IsZero() {
 		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(x.req.Until.Sub(a.begun)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	daemon "github.com/rhumb-lb/rhumb/regions/agent"
@@ -33,6 +34,7 @@ type agent struct {
 	places     place.Places
 	guests     place.Guests
 	budgets    budget.Models
+	futility   retry.Futility
 	probers    map[*pod]*prober
 	admit      admit.Options
 	ended      bool

@@ -1,28 +1,43 @@
 package engine
 
 import (
-	"errors"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
 // start sends the request to a pod.
 func (s *exchange) start(lease *pool.Lease) {
 	a := s.agent
+	s.caller.notify(requestEvent{trying: true})
 	s.lease, s.began, s.pod = lease, s.now(), a.region.pod(lease.Pod().ID)
 	s.hold = 0
 	if s.req.From != "" {
 		a.guests.Add(s.began, s.req.Model, s.req.From, 1)
 	}
-	p := s.pod
+	if !s.policy.Wary() {
+		s.write()
+		return
+	}
+	s.after(checkLatency, func() {
+		if s.lease == lease {
+			s.write()
+		}
+	})
+}
+
+// checkLatency is the time that the health check of a wary request's next pod takes.
+const checkLatency = 5 * time.Millisecond
+
+// write passes the request to the pod that it has claimed.
+func (s *exchange) write() {
+	a, p, lease := s.agent, s.pod, s.lease
 	if p == nil || p.state == dead || p.state == loading || p.state == terminating {
 		s.after(0, s.onConnRefused)
 		return
@@ -63,7 +78,7 @@ const errorLatency = 5 * time.Millisecond
 func (s *exchange) onFirstToken() {
 	if s.work.streams {
 		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
-		s.streaming = true
+		s.streaming, s.flowing = true, s.now()
 		s.agent.heardFrom(s.pod)
 		s.sendFirstByte(place.Place{Pod: s.lease})
 	}
@@ -72,31 +87,10 @@ func (s *exchange) onFirstToken() {
 // sendFirstByte handles the start of a valid response from a pod or another region.
 func (s *exchange) sendFirstByte(from place.Place) {
 	s.dropCopy()
-	s.search.Served(s.now(), from)
-	s.resolveSuspect(from)
+	s.policy.Served(s.now(), from)
 	if !s.started {
 		s.started, s.req.LastResort = true, nil
 		s.caller.first()
-	}
-}
-
-// resolveSuspect refunds a retry that succeeded. If it did so on another pod, the pod that returned the error
-// was at fault.
-func (s *exchange) resolveSuspect(from place.Place) {
-	if s.suspect != nil {
-		if from.Pod != nil {
-			s.suspect.Blame(s.now())
-		}
-		s.suspect.Trust()
-		s.suspect = nil
-	}
-	if !s.doubting {
-		return
-	}
-	s.doubting = false
-	s.tries.Right(s.now())
-	if notify := s.agent.w.observer.Repeated; notify != nil {
-		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: budget.Failed, Right: true})
 	}
 }
 
@@ -145,144 +139,40 @@ func (s *exchange) onConnRefused() {
 	if s.lease == nil {
 		return
 	}
-	p, id := s.pod, s.lease.Pod().ID
-	was := budget.Attempt{How: budget.Unwritten, Resendable: true}
+	p, r := s.pod, s.result(retry.Unsent, retry.Lost)
 	sight := regions.SawRefused
 	if p != nil && p.state == terminating {
-		was.How, sight = budget.Draining, regions.SawClosed
+		r.Cause, sight = retry.NotBegun, regions.SawClosed
 	}
 	s.release(regions.EndPodLost)
 	if p != nil {
 		s.agent.observe(p, sight)
 	}
-	s.search.Avoid(id, false)
-	s.retry(was)
-}
-
-// retry starts another attempt if the budgets allow one, and otherwise rejects the request.
-func (s *exchange) retry(was budget.Attempt) {
-	was.Repeatable, was.Shown = s.tries.Repeatable(), s.started
-	if s.takeRetry(was) {
-		s.acquire()
-		return
-	}
-	s.reject()
-}
-
-// takeRetry reports whether another attempt is allowed and charges it to the budgets.
-func (s *exchange) takeRetry(was budget.Attempt) bool {
-	ok := s.tries.Again(s.now(), was)
-	if notify := s.agent.w.observer.Repeated; ok && !was.Paid && notify != nil {
-		running := 0
-		for _, other := range s.agent.exchanges {
-			if other.req.Model == s.req.Model {
-				running++
-			}
-		}
-		notify(Repeat{Process: s.agent.process(), Model: s.req.Model, How: was.How, Running: running})
-	}
-	return ok
+	s.decide(r, retry.Dead)
 }
 
 // failed handles an error response from a pod.
 func (s *exchange) failed(lease *pool.Lease) {
 	if s.lease == lease {
+		r := s.result(retry.Answered, retry.Erred)
 		s.release(regions.EndFailed)
-		s.retryError(place.Place{Pod: lease})
+		s.decide(r, retry.Alive)
 	}
-}
-
-// retryError retries an error response on another pod or in another region, to find out whether the request
-// was at fault. Without a retry, a stream that has begun may still be resumed once more.
-func (s *exchange) retryError(at place.Place) {
-	first := !s.retried
-	var to place.Place
-	again := s.tries.Repeatable() && (!first || s.takeRetry(budget.Attempt{How: budget.Failed, Repeatable: true}))
-	if again {
-		to, again = s.search.AfterError(s.now(), at, first)
-	}
-	switch {
-	case !again && s.started:
-		if at.Pod != nil {
-			s.search.Avoid(at.PodID(), false)
-		}
-		s.resumeStream()
-		return
-	case !again:
-		s.end(erred)
-		return
-	}
-	s.retried, s.doubting = true, s.doubting || first
-	if s.suspect == nil && at.Pod != nil {
-		s.suspect = at.Pod
-		s.suspect.Doubt()
-	}
-	if to.None() {
-		s.acquire()
-		return
-	}
-	s.dispatch(nil)
 }
 
 // onPodLost handles the death of the pod that was serving the request.
 func (s *exchange) onPodLost() {
-	p := s.pod
+	p, r := s.pod, s.result(retry.Sent, retry.Lost)
 	s.countTokens()
 	s.release(regions.EndPodLost)
 	s.agent.observe(p, regions.SawLost)
-	s.failOver(p)
+	s.decide(r, retry.Dead)
 }
 
 // countTokens adds the tokens streamed by the current attempt to the delivered total.
 func (s *exchange) countTokens() {
 	if s.seq != nil && s.started {
 		s.delivered += s.tokensShown()
-	}
-}
-
-// failOver continues after the loss of p. A started stream is resumed; any other request is
-// retried.
-func (s *exchange) failOver(p *pod) {
-	s.search.Avoid(p.id, false)
-	if !s.started {
-		s.retryLost(p)
-		return
-	}
-	s.resumeStream()
-}
-
-// retryLost retries a request that was lost with p. Beyond the budget, that needs a pod with room.
-func (s *exchange) retryLost(p *pod) {
-	repeatable := s.tries.Repeatable()
-	if s.takeRetry(budget.Attempt{How: budget.Lost, Resendable: true, Repeatable: repeatable}) {
-		s.acquire()
-		return
-	}
-	if repeatable {
-		if _, room := s.search.Another(s.now(), p.id); room {
-			s.dispatch(nil)
-			return
-		}
-	}
-	s.reject()
-}
-
-// resumeStream requests the remainder of a started stream, within the resume limits.
-func (s *exchange) resumeStream() {
-	if !s.agent.w.drill.World.Resume || !s.started {
-		s.end(broken)
-		return
-	}
-	err := s.resumes.Take(s.now(), resume.DefaultLimits())
-	early, soon := errors.AsType[*resume.EarlyError](err)
-	switch {
-	case err == nil:
-		s.caller.notify(requestEvent{resumed: true})
-		s.acquire()
-	case soon:
-		s.after(early.Until.Sub(s.now()), s.resumeStream)
-	default:
-		s.end(broken)
 	}
 }
 
@@ -303,15 +193,16 @@ func (s *exchange) arrive(to *region) {
 	w, from := s.agent.w, s.agent.region
 	switch {
 	case w.net.Weather[to.index].Hidden || w.net.Weather[from.index].Hidden:
-		s.after(proxy.DefaultLimits().Dial, func() { s.spillFailed(regions.EndPodLost) })
+		s.after(proxy.DefaultLimits().Dial, func() { s.spillFailed(retry.Unreached) })
 	case to.down:
-		s.after(w.net.Peer(from.index, to.index)/2, func() { s.spillFailed(regions.EndPodLost) })
+		s.after(w.net.Peer(from.index, to.index)/2, func() { s.spillFailed(retry.Lost) })
 	default:
 		s.caller.notify(requestEvent{moved: true, region: to.index})
 		req := s.req
 		req.From, req.Tried = from.spec.Name, nil
 		rest := s.work
 		rest.prompt, rest.answer = rest.prompt+s.delivered, max(1, rest.answer-s.delivered)
+		rest.killed = s.policy.Wary()
 		h := &spillCaller{origin: s, at: to, lease: s.spillLease}
 		h.remote = to.nextAgent().enter(req, rest, h)
 		if !h.remote.over {
@@ -321,18 +212,18 @@ func (s *exchange) arrive(to *region) {
 }
 
 // spillFailed handles a spillover attempt that the other region did not start.
-func (s *exchange) spillFailed(how regions.End) {
+func (s *exchange) spillFailed(cause retry.Cause) {
 	if s.spillLease == nil {
 		return
 	}
-	lease := s.spillLease
-	s.spillLease, s.remote = nil, nil
-	lease.Done(s.now(), regions.Outcome{End: how, SawBytes: s.started})
-	was := budget.Attempt{How: budget.NoRoom, Resendable: true}
-	if how != regions.EndNotStarted {
-		was.How = budget.Unwritten
+	r := s.result(retry.Unsent, cause)
+	end := regions.EndPodLost
+	if cause == retry.NoRoom {
+		end = regions.EndNotStarted
 	}
-	s.retry(was)
+	s.spillLease, s.remote = nil, nil
+	r.Dest.Done(s.now(), regions.Outcome{End: end})
+	s.decide(r, retry.Alive)
 }
 
 // spillCaller relays events of a spilled request back to the agent that forwarded it.
@@ -355,40 +246,42 @@ func (h *spillCaller) later(do func()) {
 }
 
 func (h *spillCaller) first() {
-	h.later(func() { h.origin.sendFirstByte(place.Place{Region: h.lease}) })
+	h.later(func() {
+		h.origin.flowing = h.origin.now()
+		h.origin.sendFirstByte(place.Place{Region: h.lease})
+	})
 }
 
 func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
 		s := h.origin
-		if how == busy && !s.started {
-			s.spillFailed(regions.EndNotStarted)
+		if how == busy {
+			s.spillFailed(retry.NoRoom)
 			return
 		}
-		out := regions.Outcome{End: regions.EndServed, SawBytes: s.started}
-		switch how {
-		case served:
+		r := s.result(retry.Answered, retry.Final)
+		out := regions.Outcome{End: regions.EndPodLost, SawBytes: s.started}
+		switch {
+		case how == served:
+			out.End = regions.EndServed
 			out.PromptTokens, out.CachedTokens = h.remote.cacheReport()
-		case erred:
-			out.End = regions.EndFailed
-		default:
-			out.End = regions.EndPodLost
+		case how == erred:
+			out.End, r.Cause = regions.EndFailed, retry.Erred
+		case h.remote.agent.ended:
+			r = s.result(retry.Sent, retry.Lost)
+		case h.remote.started:
+			r.Cause = retry.Told
 		}
-		lease := s.spillLease
 		s.spillLease, s.remote = nil, nil
-		lease.Done(s.now(), out)
+		h.lease.Done(s.now(), out)
 		if how == served {
-			s.sendFirstByte(place.Place{Region: lease})
+			s.sendFirstByte(r.Dest)
 			s.end(served)
 			return
 		}
 		s.search.Ran(s.now().Sub(s.began), s.started)
-		if how == erred {
-			s.retryError(place.Place{Region: lease})
-			return
-		}
 		s.delivered += h.remote.delivered
-		s.resumeStream()
+		s.decide(r, retry.Alive)
 	})
 }
 

@@ -60,8 +60,8 @@ const (
 	gotTruncated clientResult = "truncated stream"
 )
 
-// TestFailureSequences keeps attempt.go in step with the real proxy, whose retry logic
-// it restates as events. Both must make the same attempts and reach the same result.
+// TestFailureSequences keeps the simulator in step with the real proxy. They share the retry
+// policy, but each describes its attempts itself. Both must make the same attempts and reach the same result.
 func TestFailureSequences(t *testing.T) {
 	refusals := func(last podAction) []podAction {
 		return append(slices.Repeat([]podAction{refusesConn}, proxy.DefaultLimits().Misses), last)
@@ -70,7 +70,7 @@ func TestFailureSequences(t *testing.T) {
 		{"no failure", []podAction{serves}, false, gotResponse},
 		{"refused", []podAction{refusesConn, serves}, false, gotResponse},
 		{"refused up to the limit", refusals(serves), false, gotResponse},
-		{"refused beyond the limit", refusals(refusesConn), false, gotError},
+		{"dead pods beyond the limit", append(refusals(refusesConn), serves), false, gotResponse},
 		{"error", []podAction{returns500, serves}, false, gotResponse},
 		{"two errors", []podAction{returns500, returns500}, false, gotError},
 		{"crash", []podAction{diesEarly, serves}, false, gotResponse},
@@ -81,14 +81,14 @@ func TestFailureSequences(t *testing.T) {
 		{"error then crash", []podAction{returns500, diesEarly, serves}, false, gotResponse},
 		{"crash then error", []podAction{diesEarly, returns500}, false, gotError},
 		{"cut", []podAction{diesMidStream, serves}, false, gotResponse},
-		{"cut twice", []podAction{diesMidStream, diesMidStream, serves}, false, gotResponse},
+		{"cut twice", []podAction{diesMidStream, diesMidStream}, false, gotTruncated},
 		{"cut without resume", []podAction{diesMidStream}, true, gotTruncated},
-		{"crash then cut", []podAction{diesEarly, diesMidStream, serves}, false, gotResponse},
+		{"crash then cut", []podAction{diesEarly, diesMidStream}, false, gotTruncated},
 		{"error then cut", []podAction{returns500, diesMidStream, serves}, false, gotResponse},
 		{"cut then refused", []podAction{diesMidStream, refusesConn, serves}, false, gotResponse},
 		{"cut then error", []podAction{diesMidStream, returns500, serves}, false, gotResponse},
 		{"cut then two errors", []podAction{diesMidStream, returns500, returns500, serves}, false, gotResponse},
-		{"cut then crash", []podAction{diesMidStream, diesEarly, serves}, false, gotResponse},
+		{"cut then crash", []podAction{diesMidStream, diesEarly}, false, gotTruncated},
 	} {
 		for name, play := range map[string]func(*testing.T, failureSequence) (int, clientResult){
 			"engine": playOnEngine, "proxy": playOnProxy,
@@ -104,10 +104,12 @@ func TestFailureSequences(t *testing.T) {
 
 func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	var attempts atomic.Int32
+	var dying atomic.Bool // the next health check fails
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Connection", "close") // every attempt must dial
 		action := s.action(int(attempts.Load()))
+		dying.Store(action == diesEarly || action == diesMidStream)
 		switch action {
 		case returns500:
 			http.Error(w, `{"error":"failed"}`, http.StatusInternalServerError)
@@ -144,8 +146,14 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	}
 	o := proxy.DefaultOptions("eu", pods)
 	o.Routes = map[regions.ModelName]proxy.Route{"llama": {Profile: profile, NoResume: s.noResume}}
+	o.Check = func(_ context.Context, id regions.PodID) {
+		if dying.Swap(false) {
+			pods.SetState(time.Now(), id, "llama", regions.PodGone)
+		}
+	}
 	o.DialPod = func(ctx context.Context, network, address string) (net.Conn, error) {
-		if s.action(int(attempts.Add(1))) == refusesConn {
+		if n := int(attempts.Add(1)); s.action(n) == refusesConn {
+			dying.Store(n > o.Limits.Misses) // earlier refusals cause no check
 			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
@@ -186,12 +194,6 @@ func playOnEngine(t *testing.T, s failureSequence) (int, clientResult) {
 	w.clock.Run(10 * time.Second) // let probes find the pods ready
 
 	c := &scriptedCaller{sequence: s, region: w.regions[0]}
-	w.observer.Repeated = func(r Repeat) {
-		if !r.Right {
-			c.prepareAttempt()
-		}
-	}
-	c.prepareAttempt()
 	c.exchange = c.region.nextAgent().enter(
 		regions.Request{Model: "llama", Replayable: true, Streams: true}, work{prompt: 100, answer: 100, streams: true}, c)
 	w.clock.Run(time.Minute)
@@ -226,9 +228,11 @@ func (c *scriptedCaller) prepareAttempt() {
 
 func (c *scriptedCaller) notify(e requestEvent) {
 	kill := func() { c.exchange.pod.kill() }
-	switch action := c.sequence.action(c.attempts); {
-	case e.resumed:
+	if e.trying {
 		c.prepareAttempt()
+	}
+	switch action := c.sequence.action(c.attempts); {
+	case !e.sent:
 	case action == diesEarly:
 		c.region.w.clock.After(0, kill)
 	case action == diesMidStream:

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -152,7 +152,7 @@ func (q *request) connect() {
 // tryNextRegion connects to the next address in the DNS answer, or fails if there is none.
 func (q *request) tryNextRegion() {
 	if len(q.fallbacks) == 0 {
-		q.lose(budget.Unwritten)
+		q.lose(retry.Unsent)
 		return
 	}
 	q.region, q.fallbacks = q.fallbacks[0], q.fallbacks[1:]
@@ -261,7 +261,7 @@ func (q *request) arrive() {
 	case q.retransmitIfLost(q.arrive):
 		return
 	case r.down:
-		q.after(q.rtt()/2, func() { q.lose(budget.Lost) })
+		q.after(q.rtt()/2, func() { q.lose(retry.Sent) })
 		return
 	}
 	q.server = q.region
@@ -335,11 +335,17 @@ func (q *request) close(how outcome) {
 		q.read() // the first byte cannot arrive after the last
 		q.finish(false)
 	case reset:
-		q.lose(budget.Lost)
+		q.lose(retry.Sent)
 	case busy:
-		q.refused()
+		q.leaveRegion(retry.Answered, retry.NoRoom)
+	case erred:
+		q.leaveRegion(retry.Answered, retry.Erred)
 	default:
-		q.fail()
+		if q.begun {
+			q.leaveRegion(retry.Sent, retry.Told)
+		} else {
+			q.fail()
+		}
 	}
 }
 

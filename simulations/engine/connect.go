@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
@@ -23,19 +24,20 @@ const (
 )
 
 // connectProxy simulates the rhumb connect of one client network, for one model. It runs the production choice of
-// region, retry budget and resume limits.
+// region, retry policy and resume limits.
 type connectProxy struct {
 	route    []regions.ID  // the last good route, or nil
 	routeDue time.Duration // when a request may refresh it
 	down     map[regions.ID]bool
 	budgets  budget.Models
+	futility retry.Futility
 }
 
 // relay is the state of a request in a connectProxy. A retry by the SDK starts a new one.
 type relay struct {
 	*connectProxy
 	req     regions.Request
-	tries   budget.Tries
+	policy  retry.Policy
 	resumes resume.Resumes
 	// delivered counts the tokens that the client has from earlier regions, and received those from the current one.
 	delivered, received int
@@ -52,8 +54,9 @@ func (q *request) beginRelay() {
 		q.host.proxy = &connectProxy{down: map[regions.ID]bool{}}
 	}
 	r := &relay{connectProxy: q.host.proxy, req: regions.Request{Model: q.model}}
-	r.tries = budget.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
-	r.tries.Begin(q.w.clock.Time(), &r.req)
+	r.policy = retry.Policy{Search: &place.Search{Request: &r.req}, Futility: &r.futility}
+	r.policy.Tries = budget.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
+	r.policy.Tries.Begin(q.w.clock.Time(), &r.req)
 	q.relay = r
 	if r.route != nil {
 		q.moveOn()
@@ -138,7 +141,7 @@ func (q *request) watchSilence(r *region, began time.Duration) {
 			q.noteReceived()
 		case q.w.clock.Now()-max(began, r.hiddenAt) >= silenceLimit:
 			q.drop()
-			q.leaveRegion(budget.Lost)
+			q.leaveRegion(retry.Sent, retry.Lost)
 			return
 		}
 		q.watchSilence(r, began)
@@ -175,59 +178,67 @@ func (q *request) remaining() work {
 
 // lose handles a connection that has failed or broken. An SDK fails the try. A proxy first checks the region's health,
 // unless it has waited for a silent region already.
-func (q *request) lose(how budget.How) {
+func (q *request) lose(stage retry.Stage) {
 	if q.relay == nil {
 		q.fail()
 		return
 	}
 	q.generation++
 	q.host.conn.region = -1
-	q.after(when(!q.w.net.Weather[q.region].Hidden, q.rtt()), func() { q.leaveRegion(how) })
+	q.after(when(!q.w.net.Weather[q.region].Hidden, q.rtt()), func() { q.leaveRegion(stage, retry.Lost) })
 }
 
-// leaveRegion resumes or retries a request whose attempt was lost.
-func (q *request) leaveRegion(how budget.How) {
+// leaveRegion carries out the policy's decision about an attempt that has failed. Without a proxy, the try fails.
+func (q *request) leaveRegion(stage retry.Stage, cause retry.Cause) {
+	if q.relay == nil {
+		q.fail()
+		return
+	}
 	r, from := q.relay, q.w.regions[q.region]
 	q.generation++
-	down := from.unreachable()
-	r.down[from.spec.Name] = down
+	result := retry.Result{Dest: place.Place{Region: routeEntry(from.spec.Name)}, At: retry.Region, Stage: stage, Cause: cause}
+	f := retry.Facts{Rerun: rerunOf(&r.policy), Fate: retry.Alive, Whole: true, LastRegion: len(r.req.Not)+1 >= len(r.route)}
+	if r.down[from.spec.Name] = from.unreachable(); from.unreachable() {
+		f.Fate = retry.Dead
+	}
+	if q.begun && stage == retry.Sent {
+		result.Stage = retry.Shown
+	}
 	switch {
-	case q.begun:
-		r.delivered += r.received
-		q.resumeElsewhere()
-	case r.tries.Again(q.w.clock.Time(), budget.Attempt{How: how, Resendable: true, Repeatable: r.tries.Repeatable(), Paid: down}):
+	case r.policy.Next(q.w.clock.Time(), result, f).Do != retry.Fail:
 		q.moveOn()
+	case q.begun && cause != retry.NoRoom:
+		r.delivered += r.received
+		f.Stream = retry.Interrupted
+		q.resumeElsewhere(result, f)
 	default:
 		q.fail()
 	}
 }
 
 // resumeElsewhere continues a started stream under the same conditions as an agent does.
-func (q *request) resumeElsewhere() {
+func (q *request) resumeElsewhere(result retry.Result, f retry.Facts) {
 	if !q.w.drill.World.Resume {
 		q.fail()
 		return
 	}
-	err := q.relay.resumes.Take(q.w.clock.Time(), resume.DefaultLimits())
+	now := q.w.clock.Time()
+	err := q.relay.resumes.Take(now, resume.DefaultLimits())
 	early, soon := errors.AsType[*resume.EarlyError](err)
 	switch {
-	case err == nil:
+	case soon:
+		q.after(early.Until.Sub(now), func() { q.resumeElsewhere(result, f) })
+	case err == nil && q.relay.policy.Next(now, result, f).Do == retry.Resume:
 		q.resumed = true
 		q.moveOn()
-	case soon:
-		q.after(early.Until.Sub(q.w.clock.Time()), q.resumeElsewhere)
 	default:
 		q.fail()
 	}
 }
 
-// refused handles a region that has not started the request. A proxy tries the next one.
-func (q *request) refused() {
-	if q.relay == nil || !q.relay.tries.Miss() {
-		q.fail()
-		return
-	}
-	q.generation++
-	q.relay.req.Not = append(q.relay.req.Not, q.w.regions[q.region].spec.Name)
-	q.moveOn()
-}
+// routeEntry is a region of a proxy's route, as a [place.SpillLease]. It holds no slot.
+type routeEntry regions.ID
+
+func (e routeEntry) Region() regions.ID            { return regions.ID(e) }
+func (routeEntry) Endpoint() regions.Endpoint      { return regions.Endpoint{} }
+func (routeEntry) Done(time.Time, regions.Outcome) {}

@@ -5,11 +5,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
@@ -60,7 +59,7 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 	switch {
 	case s.started && s.agent.w.drill.World.Resume:
 		r.Mobility = evict.Resumable
-	case !s.started && s.tries.Repeatable():
+	case !s.started && s.policy.Tries.Repeatable():
 		r.Mobility = evict.Restartable
 	}
 	return r
@@ -82,22 +81,10 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 		s.abandon(regions.EndTimeout)
 		s.end(broken)
 	case do == evict.Move:
-		s.leave(&s.search, why)
+		r := s.result(retry.Sent, retry.Stalled)
 		s.countTokens()
 		s.abandon(regions.EndPodLost)
-		if s.started {
-			s.resumeStream()
-		} else {
-			s.retry(budget.Attempt{How: budget.Lost, Resendable: true, Paid: true})
-		}
-	}
-}
-
-// leave keeps a search from returning to the request's current destination.
-func (s *exchange) leave(search *place.Search, why evict.Reason) {
-	search.Shun(place.Place{Pod: s.lease, Region: s.spillLease})
-	if s.lease != nil && why != evict.ProbesFail {
-		search.Stalled(s.now(), s.started)
+		s.decide(r, retry.Alive)
 	}
 }
 
@@ -132,7 +119,8 @@ func (s *exchange) startCopy(why evict.Reason) {
 	c := &exchange{agent: s.agent, caller: copyCaller{s}, req: s.req, work: rest, begun: s.now(), resumes: resumes}
 	c.req.Prefix, c.req.LastResort = nil, nil
 	c.search = s.search.Fork(&c.req)
-	s.leave(&c.search, why)
+	c.policy = s.policy.Fork(&c.search)
+	c.policy.Shun(s.now(), s.result(retry.Sent, retry.Stalled), why != evict.ProbesFail)
 	if c.search.Spare(s.now()).None() {
 		if s.req.From != "" && !s.agent.pool.HasAlternative(s.req, s.pod.id) {
 			s.copied, s.demandsCopy = true, true
@@ -168,7 +156,7 @@ func (c copyCaller) first() {
 	s.delivered = s.tokensSent()
 	s.abandon(regions.EndClientGone)
 	s.remote = winner
-	winner.tries.Replays = proxy.DefaultLimits().Replays
+	winner.policy.Tries.Replays = proxy.DefaultLimits().Replays
 	if s.started {
 		s.caller.notify(requestEvent{resumed: true})
 		return

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -38,6 +39,7 @@ type caller interface {
 
 // requestEvent is a step in a request's progress, reported for statistics.
 type requestEvent struct {
+	trying  bool // a pod was chosen
 	sent    bool // sent to a pod
 	resumed bool // the stream was resumed on another pod
 	moved   bool // spilled over to the region whose index is in the next field
@@ -55,7 +57,7 @@ type exchange struct {
 	work    work
 	begun   time.Time
 	search  place.Search
-	tries   budget.Tries
+	policy  retry.Policy
 	resumes resume.Resumes
 	resort  resort
 	ticket  *admit.Ticket
@@ -69,8 +71,9 @@ type exchange struct {
 	spillLease place.SpillLease
 	remote     *exchange
 	began      time.Time
-	streaming  bool // the pod has sent its first token
-	made       int  // tokens when markProgress last looked
+	flowing    time.Time // when its output began
+	streaming  bool      // the pod has sent its first token
+	made       int       // tokens when markProgress last looked
 
 	hold   time.Duration // see vigil.Holds
 	copy   *exchange     // runs beside the current attempt; it becomes remote when it delivers
@@ -81,9 +84,6 @@ type exchange struct {
 	started   bool // the first byte was sent to the caller
 	cached    int  // prompt tokens that the pod which finished the request had cached
 	delivered int  // output tokens delivered by earlier attempts
-	suspect   *pool.Lease
-	retried   bool // the request was retried after an error response
-	doubting  bool // that retry is charged to the budget
 }
 
 // work describes the size and content of a request.
@@ -91,6 +91,7 @@ type work struct {
 	prompt, answer int // tokens
 	streams        bool
 	invalid        bool         // every pod answers with an error
+	killed         bool         // a pod of the region that it comes from has died with it
 	prefixes       []gpu.Prefix // prompt prefixes shared with other requests
 	conversation   uint64       // conversation ID, or 0
 }
@@ -154,8 +155,15 @@ func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
 func (s *exchange) register(replays int) {
 	a := s.agent
 	s.slot, a.exchanges = len(a.exchanges), append(a.exchanges, s)
-	s.tries = budget.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
-	s.tries.Begin(s.begun, &s.req)
+	s.policy.Search, s.policy.Futility = &s.search, &a.futility
+	s.policy.Tries = budget.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
+	s.policy.Tries.Begin(s.begun, &s.req)
+	if s.work.killed {
+		s.policy.CarryKill()
+	}
+	if a.w.observer.Repeated != nil {
+		s.policy.Charged = s.reportCharge
+	}
 	if notify := a.w.observer.Entered; notify != nil {
 		notify(a.process(), s.req.Model)
 	}
@@ -218,9 +226,7 @@ func (s *exchange) close() {
 	s.over, s.ticket = true, nil
 	s.dropCopy()
 	s.leaveProvider()
-	if s.suspect != nil {
-		s.suspect.Trust()
-	}
+	s.policy.Acquit()
 	last := len(a.exchanges) - 1
 	a.exchanges[s.slot], a.exchanges[last].slot = a.exchanges[last], s.slot
 	a.exchanges[last], a.exchanges = nil, a.exchanges[:last]
@@ -260,13 +266,18 @@ func (s *exchange) acquire() {
 
 // dispatch sends the request to the destination found, or rejects it if there is none.
 func (s *exchange) dispatch(err error) {
-	to, _ := s.search.Found()
-	switch {
-	case err != nil || to.None():
-		s.reject()
-	case to.Pod != nil:
+	if to, _ := s.search.Found(); err == nil && !to.None() {
+		s.send(to)
+		return
+	}
+	s.reject()
+}
+
+// send starts an attempt at a destination that has been claimed.
+func (s *exchange) send(to place.Place) {
+	if to.Pod != nil {
 		s.start(to.Pod)
-	default:
+	} else {
 		s.spillTo(to.Region)
 	}
 }

@@ -76,3 +76,6 @@ func Parse(value string) Offer {
 	}
 	return o
 }
+
+// HandBack is part of the error with which a region ends a stream that it cannot continue, but that its caller may.
+const HandBack = "this region cannot continue it"

@@ -19,9 +19,9 @@ var _ healthJudge = (*pool.Pool)(nil)
 
 // failover is the state with which a request leaves pods that fail it.
 type failover struct {
-	leaves  bool // the request stalled, and should not try another local pod
-	crossed bool // it was retried across regions after an error
-	served  bool // its success is recorded
+	leaves    bool // the request stalled, and should not try another local pod
+	crossings int  // other regions that it was sent to after an error or a refusal
+	served    bool // its success is recorded
 
 	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
 	// failure shows if no other region serves the request.
@@ -65,8 +65,8 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 // AfterError decides where to retry a request that got an error at failed. first means that this is the
 // request's first error, and that the retry budget has been charged for it.
 //
-// A request tries one other pod, and then one other region. Both must be available at once, so that an
-// invalid request gets its error without delay. After an error from a peer region, retry is true although
+// A request tries one other pod, and then up to two other regions. They must be available at once, so that an
+// invalid request gets its error without delay. After a first error from a peer region, retry is true although
 // there is no destination yet: the request queues again.
 func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, retry bool) {
 	if first && failed.Pod != nil {
@@ -74,18 +74,22 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 			return to, true
 		}
 	}
-	if s.crossed || !s.mayLeave() {
+	if s.crossings >= spillTries || !s.mayLeave() {
 		return Place{}, false
 	}
-	s.crossed = true
+	s.crossings++
 	if failed.Region != nil {
 		s.Exclude(failed.Region.Region())
-		return Place{}, first && (s.Places.Pool.Takes(s.Request.Model) || s.CanSpill(now))
+	}
+	if failed.Region != nil && first {
+		return Place{}, s.Places.Pool.Takes(s.Request.Model) || s.CanSpill(now)
 	}
 	if s.Begin(now); !s.spill(now, true) {
 		return Place{}, false
 	}
-	s.Avoid(failed.PodID(), false)
+	if failed.Pod != nil {
+		s.Avoid(failed.PodID(), false)
+	}
 	return s.found, true
 }
 
@@ -93,10 +97,10 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 // work. If that region serves it, the refusal counts as a failure here.
 func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 	judge, ok := s.Places.Pool.(healthJudge)
-	if !ok || s.crossed || !s.mayLeave() || judge.Working(now, s.Request.Model) {
+	if !ok || s.crossings > 0 || !s.mayLeave() || judge.Working(now, s.Request.Model) {
 		return Place{}
 	}
-	s.crossed = true
+	s.crossings++
 	if s.Begin(now); !s.spill(now, true) {
 		return Place{}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 )
 
 // RefusalError reports that a stream cannot be resumed.
@@ -81,6 +82,7 @@ var retryableMessages = []string{
 	"EngineCore encountered an issue",
 	"EngineDeadError",
 	"Background loop",
+	offer.HandBack,
 }
 
 // podError returns the error in an event, or nil. Triton sends a string, and OpenAI an object

@@ -1,0 +1,46 @@
+package retry
+
+import (
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+)
+
+// futileFor is how long a futile retry is remembered. It equals the window of the retry budgets.
+const futileFor = 10 * time.Second
+
+// Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
+// does, the fault is in some destination, and retries add no load that the budgets would have to bound. The zero value
+// is ready, and it is safe for concurrent use.
+type Futility struct {
+	mu   sync.Mutex
+	last map[futileRetry]time.Time
+}
+
+type futileRetry struct {
+	model regions.ModelName
+	after budget.How
+}
+
+// record notes a request that has failed. It was retried after the given failure, or not at all if that is budget.Ended.
+func (f *Futility) record(now time.Time, model regions.ModelName, after budget.How) {
+	if after == budget.Ended {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.last == nil {
+		f.last = map[futileRetry]time.Time{}
+	}
+	f.last[futileRetry{model, after}] = now
+}
+
+// none reports whether no retry after the given failure has been futile lately.
+func (f *Futility) none(now time.Time, model regions.ModelName, after budget.How) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	last, ok := f.last[futileRetry{model, after}]
+	return !ok || now.Sub(last) >= futileFor
+}

@@ -1,0 +1,78 @@
+package retry
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again.
+const MaxKills = 2
+
+// steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
+const steadyFlow = time.Second
+
+// kills counts the pods that have died, one after another, while they ran a request.
+type kills struct {
+	elsewhere int // in other regions, or during a client's earlier try
+	failures  []podFailure
+	flowed    time.Duration // Result.Flowed of the latest failure
+}
+
+// podFailure is an attempt that failed on a pod. The pod may be found dead only later.
+type podFailure struct {
+	lease *pool.Lease
+	dead  bool
+}
+
+// note records an attempt. It may be called again with the same one.
+func (k *kills) note(r Result, fate Fate) {
+	onPod := r.At.Local() && r.mayBeDeath()
+	known := slices.ContainsFunc(k.failures, func(f podFailure) bool { return f.lease == r.Dest.Pod })
+	if onPod && !known {
+		// A request that kills at one point of its output does so again before the continuation has any.
+		passedThatPoint := r.Flowed > 0 && k.flowed >= steadyFlow
+		if r.Flowed >= steadyFlow || passedThatPoint {
+			*k = kills{}
+		}
+		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead})
+		k.flowed = r.Flowed
+	}
+	if r.Kills > 0 {
+		k.elsewhere += max(0, r.Kills-k.count())
+		k.flowed = r.Flowed
+	}
+}
+
+func (k *kills) count() int {
+	n := k.elsewhere
+	for i, f := range k.failures {
+		samePod := func(later podFailure) bool { return later.lease.Pod().ID == f.lease.Pod().ID }
+		diedLater := f.lease.Lost() && !slices.ContainsFunc(k.failures[i+1:], samePod)
+		if f.dead || diedLater {
+			n++
+		}
+	}
+	return n
+}
+
+// Kills returns how many pods have died in a row while they ran the request.
+func (p *Policy) Kills() int { return p.kills.count() }
+
+// CarryKill records that a pod has died with the request before it came here. One is the most that a caller can claim,
+// so that a wrong claim fails no request by itself.
+func (p *Policy) CarryKill() { p.kills.elsewhere = 1 }
+
+// FailedOn returns the pods whose death would count toward [Policy.Kills].
+func (p *Policy) FailedOn() []*pool.Lease {
+	var leases []*pool.Lease
+	for _, f := range p.kills.failures {
+		leases = append(leases, f.lease)
+	}
+	return leases
+}
+
+// Wary reports whether the next pod's death would stop the request. That pod should then be checked first, and get a new
+// connection, so that one which is already dying is not taken for a victim.
+func (p *Policy) Wary() bool { return p.Kills() > 0 }

@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"errors"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+)
+
+// result describes the current attempt, which has got as far as stage unless its output was flowing.
+func (s *exchange) result(stage retry.Stage, cause retry.Cause) retry.Result {
+	r := retry.Result{Dest: place.Place{Pod: s.lease, Region: s.spillLease}, Stage: stage, Cause: cause, Begun: s.began}
+	flows := s.streaming
+	if s.lease == nil {
+		r.At = retry.Peer
+	}
+	if s.lease == nil && s.remote != nil {
+		r.Kills, flows = s.remote.policy.Kills(), s.started && s.remote.started
+	}
+	if flows {
+		r.Stage, r.Flowed = retry.Shown, max(s.now().Sub(s.flowing), time.Nanosecond)
+	}
+	return r
+}
+
+// decide carries out the policy's decision about an attempt that has failed.
+func (s *exchange) decide(r retry.Result, fate retry.Fate) {
+	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Whole: true, Held: s.hold == vigil.Forever}
+	if s.started {
+		f.Stream = retry.Continuing
+	}
+	switch step := s.policy.Next(s.now(), r, f); {
+	case step.Do == retry.Send:
+		s.send(step.To)
+	case step.Do != retry.Fail:
+		s.acquire()
+	case s.started:
+		f.Stream = retry.Interrupted
+		s.resumeStream(r, f)
+	case r.Cause == retry.Erred:
+		s.end(erred)
+	case r.Stage == retry.Unsent, r.At.Local():
+		s.reject()
+	default:
+		s.end(broken)
+	}
+}
+
+// rerunOf returns when a simulated request may be sent again. All are safe to run twice.
+func rerunOf(p *retry.Policy) retry.Rerun {
+	if p.Tries.Repeatable() {
+		return retry.Always
+	}
+	return retry.IfRefused
+}
+
+// resumeStream requests the remainder of a started stream, within the resume limits.
+func (s *exchange) resumeStream(r retry.Result, f retry.Facts) {
+	if !s.agent.w.drill.World.Resume {
+		s.end(broken)
+		return
+	}
+	err := s.resumes.Take(s.now(), resume.DefaultLimits())
+	early, soon := errors.AsType[*resume.EarlyError](err)
+	switch {
+	case soon:
+		s.after(early.Until.Sub(s.now()), func() { s.resumeStream(r, f) })
+	case err == nil && s.policy.Next(s.now(), r, f).Do == retry.Resume:
+		s.caller.notify(requestEvent{resumed: true})
+		s.acquire()
+	default:
+		s.end(broken)
+	}
+}
+
+// reportCharge tells the observer of a retry that is charged to a budget, or refunded.
+func (s *exchange) reportCharge(how budget.How, refund bool) {
+	running := 0
+	for _, other := range s.agent.exchanges {
+		if other.req.Model == s.req.Model {
+			running++
+		}
+	}
+	s.agent.w.observer.Repeated(Repeat{Process: s.agent.process(), Model: s.req.Model, How: how, Running: running, Right: refund})
+}
