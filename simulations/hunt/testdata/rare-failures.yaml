@@ -1,5 +1,4 @@
-# Seed 1228574. A region that fails one request in twenty still costs one after 20.3 s.
-awaits: quicker detection of a region that fails few of its requests
+# Seed 1228574. A region that fails one request in twenty was still sent one after 20.3 s.
 seed: 1228574
 for: 2m42s
 warm: 15s
