@@ -28,14 +28,16 @@ type podFailure struct {
 
 // note records an attempt. It may be called again with the same one.
 func (k *kills) note(r Result, fate Fate) {
-	onPod := r.At.Local() && r.mayBeDeath()
 	known := slices.ContainsFunc(k.failures, func(f podFailure) bool { return f.lease == r.Dest.Pod })
-	if onPod && !known {
-		// A request that kills at one point of its output does so again before the continuation has any.
-		passedThatPoint := r.Flowed > 0 && k.flowed >= steadyFlow
-		if r.Flowed >= steadyFlow || passedThatPoint {
-			*k = kills{}
-		}
+	if known {
+		return
+	}
+	// A request that kills at one point of its output does so again before the continuation has any.
+	passedThatPoint := r.Flowed > 0 && k.flowed >= steadyFlow
+	if r.Flowed >= steadyFlow || passedThatPoint {
+		*k = kills{}
+	}
+	if r.At.Local() && r.mayBeDeath() {
 		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead})
 		k.flowed = r.Flowed
 	}

@@ -155,8 +155,10 @@ func TestResumeInAnotherRegion(t *testing.T) {
 					writing := slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
 					return writing && here.pool.Models(time.Now(), nil)[0].TTFT > 0
 				}, "the agent has a pod's first token")
-				for _, p := range pods {
-					p.Crash()
+				// The busy pod goes last. If the request moved to a pod that then crashed too, it would count as their killer.
+				busy := slices.IndexFunc(pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
+				for i := range pods {
+					pods[(busy+1+i)%len(pods)].Crash()
 				}
 			}
 			if c.sendRequests == "call" {
@@ -205,7 +207,7 @@ func TestResumeInAnotherRegion(t *testing.T) {
 			text += x.text(t, -1)
 			want := expectedText("llama", "hello there", tokens)
 			switch {
-			case c.same && (text != want || x.cut != nil || x.res.Trailer.Get(proxy.ResumedHeader) == ""): // or twice, as the pods go one by one
+			case c.same && (text != want || x.cut != nil || x.res.Trailer.Get(proxy.ResumedHeader) == ""):
 				t.Errorf("got %q, %v, resumed %q times", text, x.cut, x.res.Trailer.Get(proxy.ResumedHeader))
 			case !c.same && (x.cut == nil || !strings.HasPrefix(want, text)):
 				t.Errorf("got %q without an interruption event", text)
