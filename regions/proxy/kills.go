@@ -83,26 +83,41 @@ const (
 	maxKillers   = 1024
 )
 
-// killers remembers the failed requests with which a pod has died, by a hash of their key and body.
+// killers remembers the failed requests with which a pod has died. Each has two entries, from [exchange.outline] and
+// [exchange.digest], so that other requests' bodies need not be hashed.
 type killers struct {
 	seed   maphash.Seed
 	until  *lru.Cache[uint64, time.Time]
-	latest atomic.Pointer[time.Time] // of those times; it spares other requests the hash
+	latest atomic.Pointer[time.Time] // of those times; it spares other requests the lookup
 }
 
 func newKillers() *killers {
-	until, _ := lru.New[uint64, time.Time](maxKillers) // fails only for a size below 1
+	until, _ := lru.New[uint64, time.Time](2 * maxKillers) // fails only for a size below 1
 	return &killers{seed: maphash.MakeSeed(), until: until}
 }
 
-// digest hashes the request. It reports false if its body is not at hand.
+func (k *killers) has(now time.Time, hash uint64) bool {
+	until, known := k.until.Get(hash)
+	return known && now.Before(until)
+}
+
+// outline hashes the request's key, path and size.
+func (x *exchange) outline() uint64 {
+	type outline struct {
+		key, path string
+		size      int64
+	}
+	return maphash.Comparable(x.proxy.killers.seed, outline{x.req.Key, x.in.URL.Path, x.body.Length()})
+}
+
+// digest hashes the request's outline and body. It reports false if the body is not at hand.
 func (x *exchange) digest() (uint64, bool) {
 	if !x.body.Whole() {
 		return 0, false
 	}
 	var h maphash.Hash
 	h.SetSeed(x.proxy.killers.seed)
-	_, _ = h.WriteString(x.req.Key + "\x00" + x.in.URL.Path + "\x00") // it never fails
+	maphash.WriteComparable(&h, x.outline())
 	_, err := io.Copy(&h, x.body.Content())
 	return h.Sum64(), err == nil
 }
@@ -114,13 +129,12 @@ func (x *exchange) carryKill() {
 		return
 	}
 	k := x.proxy.killers
-	if latest := k.latest.Load(); latest == nil || x.begun.After(*latest) {
+	latest := k.latest.Load()
+	if latest == nil || x.begun.After(*latest) || !k.has(x.begun, x.outline()) {
 		return
 	}
-	if digest, ok := x.digest(); ok {
-		if until, known := k.until.Get(digest); known && x.begun.Before(until) {
-			x.policy.CarryKill()
-		}
+	if digest, ok := x.digest(); ok && k.has(x.begun, digest) {
+		x.policy.CarryKill()
 	}
 }
 
@@ -131,6 +145,7 @@ func (x *exchange) rememberKill() {
 	}
 	if digest, ok := x.digest(); ok {
 		until := x.proxy.opts.Now().Add(killerMemory)
+		x.proxy.killers.until.Add(x.outline(), until)
 		x.proxy.killers.until.Add(digest, until)
 		x.proxy.killers.latest.Store(&until)
 	}

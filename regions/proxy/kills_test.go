@@ -49,6 +49,7 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 		"same request": {"one", streamChat, time.Second, true},
 		"other key":    {"other", streamChat, time.Second, false},
 		"other body":   {"one", streamChat + " ", time.Second, false},
+		"same size":    {"one", strings.Replace(streamChat, "user", "tool", 1), time.Second, false},
 		"much later":   {"one", streamChat, time.Hour, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
