@@ -134,6 +134,7 @@ func (o *Object) Enough() bool { return o.state == stateEnd }
 
 // Write scans the next bytes of the body.
 func (o *Object) Write(p []byte) (int, error) {
+	var promptStart, promptEnd int // in p
 	for n := 0; n < len(p) && o.err == nil; {
 		used, prompt := 1, o.prompt
 		if o.state == stateText {
@@ -144,23 +145,31 @@ func (o *Object) Write(p []byte) (int, error) {
 		// The bytes belong to the prompt if the scanner was inside it either before or after this
 		// step. Checking both includes the prompt's first and last bytes.
 		if prompt || o.prompt {
-			if len(o.Prompt) < o.Keep {
-				o.Prompt = append(o.Prompt, p[n:n+min(used, o.Keep-len(o.Prompt))]...)
+			if promptEnd == 0 {
+				promptStart = n
 			}
+			promptEnd = n + used
 			o.PromptSize += used
-			if o.PromptTo != nil {
-				_, _ = o.PromptTo.Write(p[n : n+used])
-			}
 		}
 		if o.member == memberContext {
 			o.ContextSize += used
 		}
 		n += used
 	}
+	o.passPrompt(p[promptStart:promptEnd])
 	if o.err != nil {
 		return 0, o.err
 	}
 	return len(p), nil
+}
+
+// passPrompt handles the next part of the prompt.
+func (o *Object) passPrompt(part []byte) {
+	room := max(0, o.Keep-len(o.Prompt))
+	o.Prompt = append(o.Prompt, part[:min(len(part), room)]...)
+	if o.PromptTo != nil && len(part) > 0 {
+		_, _ = o.PromptTo.Write(part)
+	}
 }
 
 // step reads one byte outside of a string's plain text.
