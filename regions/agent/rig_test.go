@@ -67,6 +67,7 @@ type members struct {
 	count      int           // of pods of a region
 	token      time.Duration // inter-token delay
 	checkpoint string        // weights of newly started pods; empty for the default
+	coupled    bool          // newly started pods serve infer, and do not stream
 
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // for Options.Dial
 }
@@ -200,6 +201,9 @@ func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod,
 		for _, name := range models {
 			model := tritontest.DefaultModel(name)
 			model.Slots, model.PrefillPerToken, model.InterToken, model.BatchPenalty = m.slots, 0, m.token, 0
+			if m.coupled {
+				model.Flavour, model.Coupled = tritontest.TRTLLM, true
+			}
 			if m.checkpoint != "" {
 				model.Checkpoint = m.checkpoint
 			}

@@ -45,10 +45,13 @@ func (g *Gateway) describe(v *requestState, rec *usage.Record) {
 	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider
 		rec.Provider, rec.Geography = "", g.servingGeography(rec)
 	}
-	if rec.SpilledFrom != "" {
-		rec.Tokens = usage.Tokens{} // the region that accepted the client counts them
+	if !v.countsTokens() {
+		rec.Tokens = usage.Tokens{}
 	}
 }
+
+// countsTokens reports whether this region counts the request's tokens. The one that accepted the client does if it can.
+func (v *requestState) countsTokens() bool { return v.spilled.From == "" || v.rec.Delegated }
 
 // maxLogged is the most bytes of a path or model name in a record. A valid request needs fewer.
 const maxLogged = 512
@@ -73,8 +76,11 @@ func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
 // counted is called with the tokens that a request has used since the previous call, and those that count
 // only toward its key's limits.
 func (g *Gateway) counted(v *requestState, t usage.Tokens, unbilled int64) {
-	if v.grant != nil && !v.stream.enforces() {
+	switch {
+	case v.grant != nil && !v.stream.enforces():
 		v.grant.Use(g.opts.Now(), t.Total()+unbilled)
+	case v.rec.Delegated && v.key != nil: // the source region holds the grant
+		g.opts.Ledger.Charge(g.opts.Now(), v.key.ID, v.key.Limits, t.Total()+unbilled)
 	}
 	if claim := v.resort.Claimed(); claim != nil {
 		claim.Use(g.opts.Now(), t.Total()+unbilled)

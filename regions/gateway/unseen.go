@@ -22,7 +22,7 @@ func (g *Gateway) estimateUnseen(v *requestState) (unbilled int64) {
 		}
 		return 0
 	}
-	if v.spilled.From != "" {
+	if !v.countsTokens() {
 		return 0
 	}
 	size := g.sizeOf(v)

@@ -67,6 +67,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
+	x.account.Delegated = req.From != "" && in.Header.Get(usageHeader) == delegatedUsage
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}

@@ -37,9 +37,7 @@ func (a *attempt) request() *http.Request {
 		a.askForOffer(req.Header)
 		x.shareToolCalls(req.Header)
 		x.shareCopy(req.Header)
-		if a.asksUsage {
-			req.Header.Set(usageHeader, runningUsage)
-		}
+		a.askPeerForUsage(req.Header)
 	}
 	if x.policy.Wary() && (a.kind == retry.Peer || a.kind == retry.Region) {
 		req.Header.Set(killsHeader, "1")

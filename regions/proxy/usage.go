@@ -21,8 +21,19 @@ import (
 
 // usageHeader asks a peer region to end an OpenAI stream with its token counts. The peer knows how to
 // get them from its engine, whereas this region does not know what the engine is.
-// With the value runningUsage, it also asks for running counts.
-const usageHeader, runningUsage = "Rhumb-Usage", "running"
+// With the value runningUsage, it also asks for running counts. With delegatedUsage, it asks the peer to record the tokens.
+const usageHeader, runningUsage, delegatedUsage = "Rhumb-Usage", "running", "record"
+
+// askPeerForUsage adds usageHeader to a request that spills over. Tensors can be counted only with the model's
+// profile, which the peer may have although this region does not.
+func (a *attempt) askPeerForUsage(h http.Header) {
+	switch x := a.x; {
+	case a.asksUsage:
+		h.Set(usageHeader, runningUsage)
+	case x.req.Frontend != regions.OpenAI && x.stream == nil && !x.readsText():
+		h.Set(usageHeader, delegatedUsage)
+	}
+}
 
 // shareUsage adds the counts that the region that spilled an OpenAI stream over has asked for.
 func (s *stream) shareUsage() {

@@ -58,7 +58,7 @@ type Record struct {
 	// Region is the region of the agent that wrote the record.
 	Region string `json:"region"`
 	// SpilledTo is the region that the request was passed to. SpilledFrom is set in that region's own
-	// record, which has the pod but no tokens, so that a sum over all records counts the request once.
+	// record, which has the pod. Only one of the two has the tokens, so that a sum over all records counts them once.
 	SpilledTo   string `json:"spilled_to,omitempty"`
 	SpilledFrom string `json:"spilled_from,omitempty"`
 	Pod         string `json:"pod,omitempty"` // the last pod that was tried

@@ -16,7 +16,7 @@ type Row struct {
 	Day    string `json:"day,omitempty"` // in UTC, as 2006-01-02
 	Key    string `json:"key,omitempty"`
 	Model  string `json:"model,omitempty"`
-	Region string `json:"region,omitempty"` // the region that accepted the client
+	Region string `json:"region,omitempty"` // the region that counted it, normally the one that accepted the client
 
 	Requests int64 `json:"requests"`
 	Input    int64 `json:"input_tokens"`
@@ -42,14 +42,14 @@ func (r *Row) add(s Row) {
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
 // Row returns what r adds to the totals. It returns false for a request that no pod was given, and
-// for one that another region counts.
+// for one that another region counts with its tokens.
 func (r *Record) Row() (Row, bool) {
 	sent := r.Pod != "" || r.SpilledTo != "" || r.Provider != "" || r.Outcome == Open
-	if !sent || r.Outcome == Refused || r.SpilledFrom != "" {
+	if !sent || r.Outcome == Refused || r.SpilledFrom != "" && r.Total() == 0 {
 		return Row{}, false
 	}
 	row := Row{Day: dayOf(r.Time), Key: r.Key, Model: r.Model, Region: r.Region, Input: r.Input, Cached: r.Cached, Output: r.Output}
-	if r.Outcome != Open {
+	if r.Outcome != Open && r.SpilledFrom == "" {
 		row.Requests = 1
 	}
 	if r.Estimated {

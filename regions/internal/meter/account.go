@@ -19,6 +19,8 @@ type Account struct {
 	OnPod time.Duration
 	// Unseen reports that the client left before a response that is not streamed had shown its output.
 	Unseen bool
+	// Delegated reports that the request spilled over from a region that cannot count its tokens.
+	Delegated bool
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)
