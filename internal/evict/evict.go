@@ -173,7 +173,7 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		return Fail, CounterStill
 	case doubt != "" && movable && !held && !r.Duplex && r.Role == Only:
 		return Copy, doubt
-	case doubt == ProbesFail && movable && r.Duplex: // Triton's probes do not wait behind its work
+	case doubt != "" && movable && r.Duplex: // it cannot be copied
 		return Move, doubt
 	case d.Ending == Stays:
 		return Stay, ""

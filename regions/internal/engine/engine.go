@@ -113,7 +113,7 @@ const (
 var engines = []Engine{
 	{
 		Name: Triton, Owners: []string{"Triton Inference Server"},
-		HealthPath: "/health/ready", UnreadyStatus: http.StatusBadRequest,
+		HealthPath: "/health/ready", UnreadyStatus: http.StatusBadRequest, SendsEveryToken: true,
 		Metrics:           Metrics{Path: "/metrics", Waiting: "nv_inference_pending_request_count"},
 		IgnoresDisconnect: true,
 		AdapterInfix:      "_lora_",
