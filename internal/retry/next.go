@@ -34,9 +34,7 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	case r.Cause != Final && p.Kills() >= MaxKills:
 		return Step{Do: Fail}
 	case f.Stream == Interrupted: // the resume limits apply instead of the budgets
-		p.suspectPod(r)
-		p.Avoid(now, r, f)
-		return Step{Do: Resume}
+		return p.afterInterruption(now, r, f)
 	case r.Cause == Final, r.Stage == Shown, f.Held:
 		return Step{Do: Fail}
 	case r.Cause == NoState:
@@ -74,6 +72,17 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	}
 }
 
+// afterInterruption decides about a stream that can be continued. Like any request, it prefers another region once two
+// pods in a row have failed it.
+func (p *Policy) afterInterruption(now time.Time, r Result, f Facts) Step {
+	p.suspectPod(r)
+	p.Avoid(now, r, f)
+	if r.At.Local() && len(p.kills.failures) > 1 {
+		p.Search.Leave(true)
+	}
+	return Step{Do: Resume}
+}
+
 // afterRefusal decides about a request that a pod had no room for.
 func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 	step, pod := Step{Do: Queue}, r.Dest.Pod
@@ -109,19 +118,19 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 		// The queue deadline had passed before the attempt began. A short deadline thus still allows one failover.
 		return Step{Do: Fail}
 	}
-	switch missed := p.Tries.Miss(); {
-	case missed && (r.Cause != Unreached || f.Fate == Dead):
+	switch mayMiss := p.Tries.Miss(); {
+	case mayMiss && (r.Cause != Unreached || f.Fate == Dead):
 		return p.goOn(now, r, f)
-	case !missed && f.Fate == Unchecked:
+	case !mayMiss && f.Fate == Unchecked:
 		return Step{Do: Check}
-	case !missed && f.Fate != Dead:
+	case !mayMiss && f.Fate != Dead:
 		return Step{Do: Fail}
 	default: // a connect timeout, or more dead pods than a request may miss
 		p.Avoid(now, r, f)
 		if to := p.vacancy(now, r); !to.None() {
 			return Step{Do: Send, To: to}
 		}
-		return queueIf(missed && p.Tries.Budgets.Error(now, p.Tries.Model))
+		return queueIf(mayMiss && p.Tries.Budgets.Error(now, p.Tries.Model))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -68,7 +69,8 @@ func (s *site) grpcClient(trust *tls.Config) pb.GRPCInferenceServiceClient {
 	if trust != nil {
 		way = credentials.NewTLS(trust)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+s.Addrs()[0].String(), grpc.WithTransportCredentials(way))
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return s.memory.dial(ctx, "tcp", addr) }
+	conn, err := grpc.NewClient("passthrough:///"+s.Addrs()[0].String(), grpc.WithTransportCredentials(way), grpc.WithContextDialer(dial))
 	if err != nil {
 		s.t.Fatal(err)
 	}
