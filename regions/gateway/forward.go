@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
@@ -115,7 +116,7 @@ func (it *itinerary) judge(status int, reason string) fate {
 			return discard
 		}
 		replayable := status == http.StatusBadGateway && !it.g.recoveryOf(it.d, it.v, it.req.Model).NoReplay
-		if lacksRoom(status) || replayable {
+		if engine.MeansFull(status) || replayable {
 			return hold
 		}
 	case toProvider:

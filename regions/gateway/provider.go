@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/rewrite"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/peek"
@@ -43,11 +42,6 @@ const (
 	noProviderText = "only a hosted provider has this model, and it is at its limit, is failing or has rejected the request"
 	bothFailedText = "the connection to the pod was lost, and the provider failed too; the request may have run"
 )
-
-// lacksRoom reports whether a status from a queue, a pod or another region says that the request did not get a slot.
-func lacksRoom(status int) bool {
-	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == engine.StatusOverloaded
-}
 
 // sendToProvider sends the request to the provider that it has claimed. If the client gets the response, the claim lasts
 // until the request's tokens have been counted.

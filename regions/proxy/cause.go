@@ -21,7 +21,7 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 	case a.kind == retry.Provider: // the gateway chooses among providers
 		return retry.Final
 	case a.kind == retry.Region:
-		return regionCause(res)
+		return a.regionCause(res)
 	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
 		return gatewayCause(res.Header)
 	case a.kind.Local():
@@ -43,10 +43,12 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 }
 
 // regionCause classifies a region's response to a client's proxy.
-func regionCause(res *http.Response) retry.Cause {
+func (a *attempt) regionCause(res *http.Response) retry.Cause {
 	switch h, reason := res.Header, res.Header.Get(ReasonHeader); {
 	case h.Get(NotStartedHeader) != "", res.StatusCode == http.StatusMisdirectedRequest:
 		return retry.NoRoom
+	case reason == "queue-timeout" && a.x.in.Header["Rhumb-Max-Wait"] != nil: // the client's own limit has passed
+		return retry.Final
 	case strings.HasPrefix(reason, "queue-"):
 		return retry.Crowded
 	case reason != "":
@@ -76,11 +78,6 @@ func gatewayCause(h http.Header) retry.Cause {
 
 func isAiling(status int) bool {
 	return status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
-}
-
-// meansFull reports whether a pod's status says that it has no room for the request.
-func meansFull(status int) bool {
-	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == engine.StatusOverloaded
 }
 
 // Triton's messages for requests that never left its queue. They are needed where its status says nothing: over gRPC,
@@ -114,7 +111,7 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 	if res.StatusCode == http.StatusBadRequest && x.in.URL.Path == responsesPath {
 		a.restoreStatus(res)
 	}
-	full := meansFull(res.StatusCode)
+	full := engine.MeansFull(res.StatusCode)
 	mayHideError := res.StatusCode == http.StatusBadRequest && x.generates()
 	if !full && !mayHideError {
 		return retry.Final

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -100,6 +103,35 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 					end = regions.EndNotStarted
 				}
 				g.ended(end, 1)
+			}
+		})
+	}
+}
+
+func TestClientsOwnWaitIsNotDoubled(t *testing.T) {
+	for name, c := range map[string]struct {
+		reason  string
+		fields  []string
+		regions int
+	}{
+		"default wait": {"queue-timeout", nil, 2},
+		"own wait":     {"queue-timeout", []string{"Rhumb-Max-Wait", "5"}, 1},
+		"no wait yet":  {"queue-full", []string{"Rhumb-Max-Wait", "5"}, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			asked := 0
+			client := newVirtualRig(t, 1, func(w http.ResponseWriter, r *http.Request) {
+				if r.Method == http.MethodPost {
+					asked++
+				}
+				gatewayError(http.StatusTooManyRequests, c.reason)(w, r)
+			})
+			w := httptest.NewRecorder()
+			req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+			in := newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat), c.fields...)
+			client.proxy.Relay(w, in, req, &trial{failed: map[regions.ID]time.Time{}})
+			if w.Code != http.StatusTooManyRequests || asked != c.regions {
+				t.Errorf("%s: got %d after asking %d regions, want %d", name, w.Code, asked, c.regions)
 			}
 		})
 	}

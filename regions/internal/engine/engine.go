@@ -10,6 +10,11 @@ import (
 // StatusOverloaded is the unregistered HTTP status with which NVIDIA Dynamo and Anthropic's API shed load.
 const StatusOverloaded = 529
 
+// MeansFull reports whether a status from a pod, a queue or another region says that it has no room for the request.
+func MeansFull(status int) bool {
+	return status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable || status == StatusOverloaded
+}
+
 // AbsentPath is a path that no server implements, so a request for it reaches no engine, lock or paid upstream. The
 // response shows that the server is alive, and how it treats unknown paths.
 const AbsentPath = "/rhumb-probe"
