@@ -24,11 +24,12 @@ func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
-	if m == nil {
-		return false
-	}
+	return m != nil && p.hasOtherLocked(m, &req, than)
+}
+
+func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID) bool {
 	for s := range p.eachAllowedLocked(m, req.Pods) {
-		if s.pod.id != than && s.open() > 0 && s.fits(&req) {
+		if s.pod.id != than && s.open() > 0 && s.fits(req) {
 			return true
 		}
 	}
@@ -38,8 +39,7 @@ func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
 // HasAlternative is like [Pool.HasOther], but reports false while the model's pods are silent as a whole.
 func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	m := p.models[req.Model]
-	silent := m != nil && m.health.silent
-	p.mu.Unlock()
-	return !silent && p.HasOther(req, to)
+	return m != nil && !m.health.silent && p.hasOtherLocked(m, &req, to)
 }
