@@ -463,7 +463,7 @@ func (o *Object) handleKey(name string) error {
 			o.member = memberPrompt
 		}
 		return nil
-	case "tools", "functions", "instructions", "system", "suffix", "query", "documents", "texts":
+	case "tools", "functions", "instructions", "system", "suffix", "query", "documents", "texts", "rhumb_output":
 		o.member = memberContext
 		return nil
 	default:

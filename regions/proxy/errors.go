@@ -139,7 +139,10 @@ func responseForError(err error) errorResponse {
 	var refused *refusedError
 	var waited *queueError
 	var podErr *resume.PodError
+	var unfit *resume.RefusalError
 	switch {
+	case errors.As(err, &unfit) && errors.Is(err, errHandover):
+		return errorResponse{status: http.StatusUnprocessableEntity, reason: notResumableReason, text: string(unfit.Reason)}
 	case errors.As(err, &podErr):
 		return errorResponse{status: podErr.Status(), reason: "pod-error", text: podErr.Text, retry: retryAfter()}
 	case errors.As(err, &refused) && refused.refusal == pool.UnknownModel:

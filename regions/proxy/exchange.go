@@ -59,6 +59,7 @@ type exchange struct {
 	account  *meter.Account
 	adopted  *stream       // a stream that the request did not ask for, or nil
 	written  bool          // an attempt may have sent part of the request
+	probed   bool          // a pod has read the prompt for a caller's handover
 	produced bool          // a pod has sent output
 	failure  errorResponse // the error that the proxy sent instead of a response, if any
 }
@@ -92,9 +93,12 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 		x.search.Rest = 0
 		defer func() { x.search.Rest = x.limits.Rest }()
 	}
-	if x.stream != nil && x.stream.object != nil {
-		res, err = x.stream.gather()
-	} else {
+	switch s := x.stream; {
+	case s != nil && s.object != nil:
+		res, err = s.gather()
+	case s != nil && s.openai != nil && x.wantsOffer() && x.req.From == "" && x.fleet == nil:
+		res, err = s.serveHandover()
+	default:
 		res, err = x.sendWithRetries(body)
 	}
 	if err != nil || res.StatusCode >= http.StatusBadRequest {

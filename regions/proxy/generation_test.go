@@ -31,16 +31,52 @@ func (p memoryPayload) Whole() bool               { return true }
 // relayScripted does the proxy's part without a network. The nth response that is not a probe's breaks after cuts[n]
 // events.
 func relayScripted(s scripted, request string, hold bool, cuts ...int) (stream string, billed usage.Tokens) {
+	return relayFrom(s, s.servePod, request, hold, cuts...)
+}
+
+func (s scripted) newEvents(request string) *answer.Events {
 	profile := map[string]resume.Profile{chatURL: resume.Chat(), messagesURL: resume.Messages(), responsesURL: resume.Responses()}[s.path]
-	e := answer.NewEventsFrom(profile, resume.DefaultLimits(), memoryPayload(request), io.NewSectionReader(strings.NewReader(request), 0, int64(len(request))))
+	return answer.NewEventsFrom(profile, resume.DefaultLimits(), memoryPayload(request), io.NewSectionReader(strings.NewReader(request), 0, int64(len(request))))
+}
+
+// destination returns the events of a response, and what is known about their source.
+type destination func(body []byte) ([]string, resume.Support, error)
+
+func (s scripted) servePod(body []byte) ([]string, resume.Support, error) {
+	return s.respond(body), resume.Support{Continues: true, Reasoning: s.engine == engine.LlamaCPP, Repeats: s.engine == engine.VLLM && s.path == messagesURL}, nil
+}
+
+// serveRegion is a region that takes streams over.
+func (s scripted) serveRegion(request []byte) ([]string, resume.Support, error) {
+	e := s.newEvents(string(request))
+	for e.TakeOver(); ; {
+		body, _ := io.ReadAll(e.Open(nil))
+		events, support, _ := s.servePod(body)
+		if e.ServedBy(support); !e.Probing() {
+			support.Measures, support.Measured = true, e.Measurement()
+			return events, support, nil
+		}
+		e.Hear([]byte(strings.Join(events, "")))
+		if err := e.Advance(); err != nil {
+			return nil, support, err
+		}
+	}
+}
+
+func relayFrom(s scripted, serve destination, request string, hold bool, cuts ...int) (stream string, billed usage.Tokens) {
+	e := s.newEvents(request)
 	if hold {
 		e.HoldCalls()
 	}
 	var out strings.Builder
 	for begun := false; ; {
 		body, _ := io.ReadAll(e.Open(nil))
-		e.ServedBy(resume.Support{Continues: true, Reasoning: s.engine == engine.LlamaCPP, Repeats: s.engine == engine.VLLM && s.path == messagesURL})
-		events, probing, broken := s.respond(body), e.Probing(), false
+		events, support, err := serve(body)
+		if err != nil {
+			return out.String() + string(e.Interrupt(err.Error())), e.Usage()
+		}
+		e.ServedBy(support)
+		probing, broken := e.Probing(), false
 		if !probing && len(cuts) > 0 {
 			events, broken, cuts = events[:min(cuts[0], len(events))], cuts[0] < len(events), cuts[1:]
 		}
@@ -49,7 +85,7 @@ func relayScripted(s scripted, request string, hold bool, cuts ...int) (stream s
 			h = h.Then(e.Over(nil))
 		}
 		out.Write(h.Out)
-		err := h.Cut
+		err = h.Cut
 		switch begun = begun || h.Some; {
 		case err != nil:
 		case probing:
@@ -113,6 +149,23 @@ func TestCutAtEveryEvent(t *testing.T) {
 				}
 				if !resumed && (possible && (mode.hold || cut <= firstCall) || mode.members == greedy || cut < firstThought) {
 					t.Errorf("%s: not resumed: %s", name, stream[strings.LastIndex(stream, "data:"):])
+				}
+			}
+		}
+	})
+}
+
+func TestHandoverContinuesLikeProbesInOneRequest(t *testing.T) {
+	forEachScripted(t, func(t *testing.T, s scripted) {
+		for _, members := range []string{"", greedy} {
+			for cut := range len(splitEvents(s.whole())) {
+				request, cuts, requests := scriptedRequest(s.path, members), []int{cut + 1, 9}, 0
+				got, gotUsage := relayFrom(s, func(body []byte) ([]string, resume.Support, error) {
+					requests++
+					return s.serveRegion(body)
+				}, request, true, cuts...)
+				if want, wantUsage := relayScripted(s, request, true, cuts...); got != want || gotUsage != wantUsage || requests > 1+len(cuts) {
+					t.Errorf("%q, cuts %v: %d requests gave %+v and\n%s\nwant %+v and\n%s", members, cuts, requests, gotUsage, got, wantUsage, want)
 				}
 			}
 		}

@@ -62,6 +62,7 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	o.Engine, _ = a.engineName()
 	if x.stream != nil && x.stream.openai != nil {
 		o.PromptTokens = int(x.stream.openai.Usage().Input)
+		o.Measures, o.Measured = true, x.stream.openai.Measurement()
 	}
 	h.Set(offer.Header, o.String())
 	x.offered = weights

@@ -43,14 +43,7 @@ func (s *stream) resumeOrFail() {
 			s.endWithError(cut, refused)
 			return
 		}
-		if !a.settled && errors.Is(s.cut, errMoved) {
-			s.leavePod()
-		}
-		if !a.settled {
-			a.bodyErr = s.cut
-			_ = s.from.Close()
-			a.settle(a.classifyEnd())
-		}
+		s.settleCut(a)
 		if a.copy != nil && s.goOnWithCopy(a) {
 			return
 		}
@@ -83,6 +76,18 @@ func (s *stream) resumeOrFail() {
 			s.endWithError(cut, errNoDestination)
 			return
 		}
+	}
+}
+
+// settleCut ends an attempt whose stream has been interrupted.
+func (s *stream) settleCut(a *attempt) {
+	if !a.settled && errors.Is(s.cut, errMoved) {
+		s.leavePod()
+	}
+	if !a.settled {
+		a.bodyErr = s.cut
+		_ = s.from.Close()
+		a.settle(a.classifyEnd())
 	}
 }
 
@@ -161,6 +166,12 @@ func (x *exchange) needWeightsOf(a *attempt, s *stream) {
 // launch sends the probes, if any, and then the continuation.
 func (s *stream) launch() error {
 	err := s.relaunch()
+	if s.ignoredHandover(err) {
+		s.release()
+		if err = s.openai.Advance(); err == nil {
+			err = s.relaunch()
+		}
+	}
 	for err == nil && s.openai != nil && s.openai.Probing() {
 		if err = s.finishProbe(); err == nil {
 			err = s.relaunch()
@@ -233,6 +244,7 @@ func (s *stream) noteEngine() {
 	support := x.supportOf(name)
 	if o := x.current.offer.Load(); o != nil {
 		support.PromptTokens = o.PromptTokens
+		support.Measures, support.Measured = o.Measures && x.fleet != nil, o.Measured // a peer's probes are not billed
 	}
 	s.openai.ServedBy(support)
 }
@@ -251,11 +263,15 @@ func (s *stream) relaunch() error {
 		return err
 	}
 	if a := x.current; !a.readsEvents() {
+		refusal := &resume.RefusalError{Reason: resume.ReasonOff}
+		if refusesHandover(res) {
+			refusal.Reason = resume.Reason(errorMessage(res))
+		}
 		_ = res.Body.Close()
 		a.settle(a.classifyResponse())
 		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
 		if a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity { // every pod would reject it
-			err = fmt.Errorf("%w: %w", err, &resume.RefusalError{Reason: resume.ReasonOff})
+			err = fmt.Errorf("%w: %w", err, refusal)
 		}
 		return err
 	}

@@ -34,6 +34,8 @@ type stream struct {
 	lost     error // interruption that could not be recovered from
 	gotEvent bool  // a complete event was received
 	idle     bool  // no requests are outstanding and no pod is held
+	// measuring means that the current request is a probe for a caller's handover.
+	measuring bool
 	// podClosed is closed when the released pod has ended its stream.
 	podClosed chan struct{}
 	// resumes is the number of resumptions up to the current pod.
@@ -199,7 +201,10 @@ func (s *stream) awaitFirstEvent(res *http.Response) {
 }
 
 // hasComments reports whether the client gets server-sent events, among which it ignores comments.
-func (s *stream) hasComments() bool { return s.calls == nil && s.object == nil && s.x.copyOf == nil }
+// One that hands a stream over gets none during the probes, because the headers must have their result.
+func (s *stream) hasComments() bool {
+	return s.calls == nil && s.object == nil && s.x.copyOf == nil && !s.measuring
+}
 
 // opensWithError reports whether a stream that begins with a pod error is opened anyway: either it
 // can be resumed, or it cannot be retried and the client should see the error.

@@ -236,7 +236,9 @@ func (x *exchange) fillRecord() {
 	}
 	// A client that leaves, or that sets a short deadline, has still made the pod read its prompt.
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
-	if !x.req.Aside && (rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || gaveUp && (a.delivered.Load() || x.produced)) {
+	// So has one whose handover is rejected after a probe.
+	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
+	if !x.req.Aside && (rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && (a.delivered.Load() || x.produced)) {
 		rec.Tokens = x.tokens()
 		x.timeOnPod(gaveUp)
 	}

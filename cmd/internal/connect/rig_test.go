@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -45,8 +46,10 @@ type rig struct {
 	route     map[string]any // further fields of the director's response
 	url       string
 	client    *http.Client
+	header    http.Header // further headers of requests
 	keys      map[string]string
 	ring      *keyring.Ring
+	bills     bills
 
 	egress       httpproxy.Config
 	directorHost string // the default is its address
@@ -115,6 +118,7 @@ func (g *rig) region(id string, edits ...func(*tritontest.Options, *agent.Option
 	o.Standalone, o.Region, o.Listen, o.Admin.Listen = true, regions.ID(id), []string{l.Addr().String()}, ""
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
 	o.Dial, o.Linger, o.Grace, o.Keys = g.network.dial, 0, time.Second, g.ring
+	o.Logger = slog.New(slog.NewJSONHandler(&g.bills, nil)).With("site", id)
 	o.Models = []agent.Model{{Name: "llama", Route: proxy.Route{Profile: profile}}}
 	for _, edit := range edits {
 		edit(&po, &o)
@@ -185,6 +189,7 @@ func (g *rig) post(key, path, body string) (r reply) {
 	req, _ := http.NewRequestWithContext(g.Context(), http.MethodPost, g.url+path, strings.NewReader(body))
 	req.Header.Set("Authorization", "Bearer "+g.keys[key])
 	req.Header.Set("Content-Type", "application/json")
+	maps.Copy(req.Header, g.header)
 	began := time.Now()
 	res, err := g.client.Do(req)
 	if err != nil {

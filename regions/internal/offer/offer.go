@@ -21,7 +21,7 @@ const Header = "Rhumb-Resume"
 const Ask = "ask"
 
 // maxSize is the length of the longest header value that is parsed. It holds a percent-encoded model name.
-const maxSize = 1 << 10
+const maxSize = 2 << 10
 
 // Offer identifies what generates a stream. The zero value means that the stream cannot be continued.
 type Offer struct {
@@ -33,6 +33,10 @@ type Offer struct {
 	Version int64
 	// PromptTokens is the engine's count of the prompt, or 0 if it has not reported one.
 	PromptTokens int
+	// Measures means that the region's release can measure the output of a stream that it continues. Measured is the
+	// result, if the request asked for that; see package resume.
+	Measures bool
+	Measured string
 }
 
 // String returns the header value.
@@ -49,6 +53,9 @@ func (o Offer) String() string {
 	}
 	if o.PromptTokens != 0 {
 		fields.Set("prompt", strconv.Itoa(o.PromptTokens))
+	}
+	if o.Measures {
+		fields.Set("measured", o.Measured)
 	}
 	return fields.Encode()
 }
@@ -70,6 +77,7 @@ func Parse(value string) Offer {
 		Engine:  fields.Get("engine"),
 		Model:   regions.ModelName(fields.Get("model")),
 	}
+	o.Measures, o.Measured = fields.Has("measured"), fields.Get("measured")
 	o.Version, _ = strconv.ParseInt(fields.Get("version"), 10, 64) // 0 if it is absent
 	if tokens, err := strconv.ParseUint(fields.Get("prompt"), 10, 31); err == nil {
 		o.PromptTokens = int(tokens)

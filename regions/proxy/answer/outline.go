@@ -24,7 +24,7 @@ const (
 )
 
 // alwaysInline lists the parameters that package resume needs to read.
-var alwaysInline = []string{"stop", "stop_words", "stop_sequences", "sampling_param_stop", "sampling_parameters", "include"}
+var alwaysInline = []string{"stop", "stop_words", "stop_sequences", "sampling_param_stop", "sampling_parameters", "include", "rhumb_output"}
 
 // outline is a JSON request whose large values are replaced by short placeholders
 // of the same type. Package resume edits the outline, and expand puts the values

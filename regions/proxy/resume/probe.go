@@ -41,6 +41,7 @@ const (
 	probePadded
 	probeStub
 	probeThoughtless
+	probeHandover // a region is asked to send the probes; see handover.go
 )
 
 // probe is the state of the probes that count the tokens in the delivered text.
@@ -52,6 +53,9 @@ type probe struct {
 	trims     bool // the chat template drops trailing white space
 	needsText bool // one token has yielded no text
 	reply     probeReply
+
+	handedOver bool // the latest body is a handover
+	takenOver  bool // the probes are for a caller's handover
 }
 
 // probeReply is what the pod has sent in response to the current probe.
@@ -76,6 +80,10 @@ type Support struct {
 	HidesAborts bool
 	// PromptTokens is the engine's count of the request's prompt, if it is known apart from the stream's events.
 	PromptTokens int
+	// Measures means that the fleet's regions can send the probes themselves; see [Session.HandedOver]. Measured is
+	// the result that the current one has reported, if any.
+	Measures bool
+	Measured string
 }
 
 // ServedBy records what the current pod's engine supports. An OpenAI stream
@@ -91,6 +99,9 @@ func (s *Session) ServedBy(engine Support) {
 		s.disable(ReasonOff)
 	case s.limit == 0 && !engine.Unlimited:
 		s.disable(ReasonLimit)
+	}
+	if s.probe.handedOver {
+		s.takeMeasurement(engine.Measured)
 	}
 }
 
@@ -138,7 +149,7 @@ func (s *Session) prefilled() (p prefill, tokens int) {
 
 // continueOutput returns the first body with which a stream without token counts is continued.
 func (s *Session) continueOutput() ([]byte, error) {
-	s.kept.before = s.Usage()
+	s.kept.before, s.probe.handedOver = s.Usage(), false
 	s.probe.reported = cmp.Or(s.probe.reported, int(s.kept.before.Input))
 	blocks := s.request.dialect.blocks != nil
 	switch {
@@ -150,11 +161,19 @@ func (s *Session) continueOutput() ([]byte, error) {
 		return s.repeatOr(s.obstacle())
 	case blocks && s.seam != "", s.thinking() && s.stops.seam(s.delivered) != "":
 		return s.repeatOr(ReasonStops) // only a chat's text can be withheld until a stop string is ruled out
-	case s.probe.original == 0 && s.probe.reported == 0:
-		return s.startProbe(probeOriginal), nil
+	case s.engine.Measures:
+		return s.handOver(), nil
 	default:
-		return s.startProbe(probeContinued), nil
+		return s.firstProbe(), nil
 	}
+}
+
+// firstProbe returns the body with which the probes begin.
+func (s *Session) firstProbe() []byte {
+	if s.probe.original == 0 && s.probe.reported == 0 {
+		return s.startProbe(probeOriginal)
+	}
+	return s.startProbe(probeContinued)
 }
 
 // repeatOr handles output that cannot go into a prompt. Greedy sampling generates it again; otherwise the stream is
@@ -181,7 +200,11 @@ func (s *Session) proceed(p prefill, tokens, thought int) []byte {
 		text:     string(s.delivered[s.thought+len(p.text):]),
 		mayThink: s.length == s.thought && !p.answers,
 	}
-	return s.request.continued(p, max(0, s.limit-tokens))
+	body := s.request.continued(p, max(0, s.limit-tokens))
+	if s.probe.takenOver {
+		s.serveContinuation(p, body)
+	}
+	return body
 }
 
 // startProbe returns the body of a probe.
@@ -242,6 +265,10 @@ func (s *Session) probeEvent(event []byte, e sse.Event) error {
 // the continuation. Its error is a *RefusalError.
 func (s *Session) Advance() ([]byte, error) {
 	p := &s.probe
+	if p.stage == probeHandover && s.reason == "" {
+		p.handedOver = false
+		return s.firstProbe(), nil
+	}
 	if s.reason != "" || p.reply.tokens == 0 {
 		return nil, s.refuse(ReasonCount)
 	}
@@ -280,7 +307,7 @@ func (s *Session) Advance() ([]byte, error) {
 			return s.repeatOr(ReasonReasoning)
 		}
 		return s.continueCounted(output, atLeast)
-	case notProbing:
+	case notProbing, probeHandover:
 	}
 	if p.original == 0 {
 		if p.continued != p.reported+atLeast {

@@ -38,6 +38,7 @@ type Session struct {
 	holdsCalls bool // see HoldCalls
 
 	probe     probe
+	measured  string // see Measurement
 	engine    Support
 	supported bool // ServedBy was called
 	overlap   overlap

@@ -1,0 +1,120 @@
+package connect
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// bills collects the tokens in the agents' access logs.
+type bills struct {
+	mu     sync.Mutex
+	bySite map[string][]usage.Tokens
+}
+
+func (b *bills) Write(line []byte) (int, error) {
+	var record struct {
+		usage.Tokens
+		Site string
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.bySite == nil {
+		b.bySite = map[string][]usage.Tokens{}
+	}
+	if json.Unmarshal(line, &record) == nil && record.Total() > 0 {
+		b.bySite[record.Site] = append(b.bySite[record.Site], record.Tokens)
+	}
+	return len(line), nil
+}
+
+// billed returns a region's charges since the previous call.
+func (g *rig) billed(site string) []usage.Tokens {
+	<-time.After(time.Minute) // for its requests to end
+	g.bills.mu.Lock()
+	defer g.bills.mu.Unlock()
+	defer delete(g.bills.bySite, site)
+	return g.bills.bySite[site]
+}
+
+func (g *rig) complete(members string) reply {
+	return g.post("any", "/v1/completions", fmt.Sprintf(`{"model":"llama","prompt":"a prompt","max_tokens":%d,"stream":true%s}`, tokens, members))
+}
+
+const withUsage = `,"stream_options":{"include_usage":true}`
+
+func TestContinuationIsBilledAsOneRequest(t *testing.T) {
+	forEachLoss(t, func(g *rig, lose func(*listener), _ time.Duration) {
+		a := g.region("a")
+		g.region("b")
+		g.connect()
+		g.complete(withUsage)
+		due := g.billed("a")[0]
+		time.AfterFunc(10*tokenGap+tokenGap/2, func() { lose(a.listener) })
+		r := g.complete(withUsage)
+		if r.text != wholeText("llama", "a prompt") || !strings.Contains(r.body, fmt.Sprintf(`"total_tokens":%d`, due.Total())) {
+			g.Errorf("got %s", r.body)
+		}
+		if got := g.billed("b"); len(got) != 1 || got[0].Total() != due.Total() || got[0].Estimated {
+			g.Errorf("billed %+v, want one charge of %d tokens", got, due.Total())
+		}
+	})
+}
+
+func TestStreamContinuesInARegionThatCannotMeasureIt(t *testing.T) {
+	for _, podRejects := range []bool{false, true} {
+		withRig(t, func(g *rig) {
+			a, b := g.region("a"), g.region("b")
+			g.endpoints = g.endpoints[:1]
+			transport := &http.Transport{DialContext: g.network.dial}
+			g.Cleanup(transport.CloseIdleConnections)
+			toB := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: b.addr.String()})
+			toB.Transport = transport
+			g.scripted("old", func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				if before, _, found := bytes.Cut(body, []byte(`,"rhumb_output"`)); found && podRejects {
+					http.Error(w, "unknown field", http.StatusBadRequest)
+					return
+				} else if found {
+					body = append(before, '}')
+				}
+				r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+				toB.ServeHTTP(w, r)
+			})
+			g.connect()
+			time.AfterFunc(10*tokenGap+tokenGap/2, a.kill)
+			if r := g.complete(""); r.text != wholeText("llama", "a prompt") || r.pause > time.Second {
+				g.Errorf("after a pause of %v, got %s", r.pause, r.body)
+			}
+		})
+	}
+}
+
+func TestMadeUpHandoverIsBilledInFull(t *testing.T) {
+	withRig(t, func(g *rig) {
+		a := g.region("a")
+		<-time.After(3 * time.Second) // for the agent to identify its pod
+		g.url, g.header = "http://"+a.addr.String(), http.Header{"Rhumb-Resume": {"ask"}}
+		g.header.Set("Rhumb-Resume", g.complete(withUsage).header.Get("Rhumb-Resume"))
+		plain := g.billed("a")[0]
+		for _, c := range []struct {
+			words, claimed, status int
+		}{{5, 0, http.StatusOK}, {5, 30, http.StatusOK}, {1000, 0, http.StatusUnprocessableEntity}} {
+			r := g.complete(withUsage + fmt.Sprintf(`,"rhumb_output":{"text":%q,"tokens":%d,"prompt":1}`, strings.Repeat(" word", c.words), c.claimed))
+			got := g.billed("a")
+			if r.status != c.status || len(got) != 1 || got[0].Input < plain.Input+int64(c.words) || (got[0].Output > 0) != (r.text != "") {
+				g.Errorf("%+v: billed %+v for status %d and %s", c, got, r.status, r.body)
+			}
+		}
+	})
+}
