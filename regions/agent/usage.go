@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/tracing"
 	"github.com/rhumb-lb/rhumb/regions/internal/usagefile"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -41,7 +42,8 @@ type records struct {
 	ledger  *usage.Ledger   // nil with Usage.File; see totals
 	file    *usagefile.File // nil without Usage.File
 	tracer  *tracing.Tracer // nil without Tracing.Endpoint
-	running atomic.Int64    // requests in progress; counted only if there is a file
+	outages *outage.Watch
+	running atomic.Int64 // requests in progress; counted only if there is a file
 }
 
 // openRecords opens the usage file and starts the trace exporter, if they are configured. The caller
@@ -82,6 +84,8 @@ func (r *records) connect(o *gateway.Options) {
 	} else {
 		o.Record = r.ledger.Add
 	}
+	r.outages = outage.NewWatch(o.Now)
+	o.Lost = r.outages.Lost
 	if r.tracer != nil {
 		o.Tracer = r.tracer
 	}

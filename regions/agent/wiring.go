@@ -225,6 +225,7 @@ func (a *Agent) handleRecord(r gossip.Received) {
 			return
 		}
 		a.spill.Heard(r.Heard, *row)
+		a.records.outages.Heard()
 		if row.Source == a.opts.Region {
 			a.guard.Leave(row.Model, row.Leave, guard.LeaveOver)
 			a.guard.Rehome(row.Model, row.Rehome, guard.LeaveOver)

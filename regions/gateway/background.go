@@ -68,8 +68,8 @@ func (b *backgroundSet) start(follow func()) {
 	}
 }
 
-// Close stops following the responses that still run in the background, and records estimates for them. Call it
-// when the server has stopped.
+// Close stops following the responses that still run in the background, and records estimates for them. It also writes
+// the records that wait for an acknowledgment. Call it when the server has stopped.
 func (g *Gateway) Close() {
 	g.background.mu.Lock()
 	g.background.cancel()

@@ -12,7 +12,9 @@ package gateway
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -103,6 +105,9 @@ type Options struct {
 	// Record receives the record of each request that is logged at info level, and the interim
 	// records of gRPC streams. It must not block or retain the record, and may be nil.
 	Record func(*usage.Record)
+	// Lost reports whether an outage of this agent has kept a response, which has just ended, from reaching its client.
+	// Its tokens are then not billed. It may wait for seconds. If it is nil, all tokens are billed.
+	Lost func(ctx context.Context, socket net.Conn, begun time.Time) bool
 	// Tracer creates the spans of requests. Nil disables tracing.
 	Tracer Tracer
 	// Policy is the initial access policy. See [Gateway.SetPolicy].
@@ -233,7 +238,7 @@ type Gateway struct {
 	limitedKeys   recent.Keys
 }
 
-// New returns a Gateway. Its only goroutines follow background responses; see [Gateway.Close].
+// New returns a Gateway. Its only goroutines follow background responses and complete records; see [Gateway.Close].
 func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{

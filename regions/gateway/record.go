@@ -25,7 +25,7 @@ type Tracer interface {
 // begin gives a request its ID and span. It returns a copy of r whose context carries the record.
 func (g *Gateway) begin(v *requestState, r *http.Request) *http.Request {
 	v.id = usage.RequestID(r.Header[usage.IDHeader])
-	v.rec.ID, v.rec.Arrived = v.id, v.begun
+	v.rec.ID, v.rec.Arrived, v.mover = v.id, v.begun, moverOf(r)
 	if g.opts.Tracer != nil {
 		v.rec.TraceID, v.endSpan = g.opts.Tracer.Start(r, v.begun)
 	}
@@ -68,24 +68,22 @@ func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
 	rec := usage.Record{ID: v.id, TraceID: v.rec.TraceID, Outcome: usage.Open, Tokens: t}
 	if g.describe(v, &rec); rec.Total() > 0 {
 		v.reported = v.reported.Plus(t)
-		g.counted(v, t, 0)
-		g.opts.Record(&rec)
+		g.counted(v, t.Total())
+		g.bill(v, &rec)
 	}
 }
 
-// counted is called with the tokens that a request has used since the previous call, and those that count
-// only toward its key's limits.
-func (g *Gateway) counted(v *requestState, t usage.Tokens, unbilled int64) {
+// counted charges the tokens that a request has used since the previous call to the limits of its key and provider.
+func (g *Gateway) counted(v *requestState, tokens int64) {
 	switch {
 	case v.grant != nil && !v.stream.enforces():
-		v.grant.Use(g.opts.Now(), t.Total()+unbilled)
+		v.grant.Use(g.opts.Now(), tokens)
 	case v.rec.Delegated && v.key != nil: // the source region holds the grant
-		g.opts.Ledger.Charge(g.opts.Now(), v.key.ID, v.key.Limits, t.Total()+unbilled)
+		g.opts.Ledger.Charge(g.opts.Now(), v.key.ID, v.key.Limits, tokens)
 	}
 	if claim := v.resort.Claimed(); claim != nil {
-		claim.Use(g.opts.Now(), t.Total()+unbilled)
+		claim.Use(g.opts.Now(), tokens)
 	}
-	g.metrics.countTokens(v.key.Label(), g.modelLabel(v), t)
 }
 
 // modelLabel returns the request's model as a metric label. A model that no region is known to have
@@ -119,7 +117,7 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 	}
 	rec.Outcome = cmp.Or(rec.Outcome, usage.Served)
 	if unbilled := g.estimateUnseen(v); rec.Total() > 0 {
-		g.counted(v, rec.Tokens, unbilled)
+		g.counted(v, rec.Total()+unbilled)
 	}
 	keep := v.route.model != ""
 	refused := rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound)
@@ -131,7 +129,7 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 	level := slog.LevelDebug
 	if keep {
 		level = slog.LevelInfo
-		g.opts.Record(rec)
+		g.bill(v, rec)
 	}
 	rec.Tokens = rec.Plus(v.reported) // the span and the log line describe the whole of a gRPC stream
 	if keep || refused {

@@ -26,6 +26,7 @@ type requestState struct {
 	key       *keyring.Key  // nil if unauthenticated
 	spilled   regions.Guest // From is set if another region spilled the request over
 	continues offer.Offer   // of the stream that the client continues, if any
+	mover     *mover        // nil unless the client can move the request to another region
 	route     route
 	url       url.URL // the URL for the pod
 	routing   routing

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 )
@@ -30,10 +31,10 @@ func (a *attempt) engineName() (name string, known bool) {
 }
 
 // askForOffer adds the header to a request for another region. A peer learns the weights of a continuation from the
-// spillover token instead.
+// spillover token instead. A client's proxy always sends it, to show that it can move the request.
 func (a *attempt) askForOffer(h http.Header) {
 	switch x := a.x; {
-	case x.stream == nil && !x.wantsOffer():
+	case x.stream == nil && !x.wantsOffer() && a.kind != retry.Region:
 	case x.fleet != nil && x.req.Same != (regions.Fingerprint{}):
 		h.Set(offer.Header, x.continued.String())
 	default:

@@ -157,6 +157,7 @@ func (x *exchange) needWeightsOf(a *attempt, s *stream) {
 	x.req.Same = cmp.Or(x.req.Same, a.fingerprint())
 	if o := a.offer.Load(); o != nil && o.Weights == x.req.Same {
 		x.continued = *o
+		x.continued.Measures = false // the next region has no use for the result
 	}
 	if s.openai != nil && x.req.Affinity == "" {
 		x.req.Affinity = rand.Text() // keep probes and continuation on one pod, to reuse its prefix cache
@@ -204,12 +205,22 @@ func (s *stream) endWithError(cut, why error) {
 	callerDecides := errors.Is(why, errNoDestination) || errors.Is(why, resume.ErrSpent) || s.x.policy.Kills() >= retry.MaxKills
 	if callerDecides && s.x.wantsOffer() {
 		message += "; " + offer.HandBack
+		s.noteHandBack()
 	}
 	s.out = append(s.out, s.Interrupt(message+s.x.killsNote())...)
 	s.lost, s.cut, s.end = cut, nil, io.EOF
 	if s.object == nil {
 		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
 	}
+}
+
+// noteHandBack records that the caller is expected to continue the stream, and to pay for it where it does.
+func (s *stream) noteHandBack() {
+	account := s.x.account
+	if s.calls != nil && account.Progress != nil { // its finished inferences stay here
+		account.Progress(s.calls.TakeProgress())
+	}
+	account.HandedBack = s.Refusal() == "" && s.x.policy.Kills() < retry.MaxKills && s.x.cause() == nil
 }
 
 // interruptionMessage returns the client's message for an interruption.

@@ -8,43 +8,33 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/agent"
+	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// bills collects the tokens in the agents' access logs.
-type bills struct {
-	mu     sync.Mutex
-	bySite map[string][]usage.Tokens
-}
-
-func (b *bills) Write(line []byte) (int, error) {
-	var record struct {
-		usage.Tokens
-		Site string
+// billingRegion starts a region with a usage file. billed returns its charges since the previous call.
+func (g *rig) billingRegion(id string) (_ site, billed func() []usage.Tokens) {
+	file, read := filepath.Join(g.TempDir(), "usage.jsonl"), 0
+	return g.region(id, func(_ *tritontest.Options, o *agent.Options) { o.Usage.File = file }), func() (charges []usage.Tokens) {
+		<-time.After(10 * time.Second) // of virtual time, after which the file is complete
+		text, err := os.ReadFile(file)
+		g.must(err)
+		for line := range bytes.Lines(text[read:]) {
+			var record usage.Record
+			if g.must(json.Unmarshal(line, &record)); record.Total() > 0 {
+				charges = append(charges, record.Tokens)
+			}
+		}
+		read = len(text)
+		return charges
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.bySite == nil {
-		b.bySite = map[string][]usage.Tokens{}
-	}
-	if json.Unmarshal(line, &record) == nil && record.Total() > 0 {
-		b.bySite[record.Site] = append(b.bySite[record.Site], record.Tokens)
-	}
-	return len(line), nil
-}
-
-// billed returns a region's charges since the previous call.
-func (g *rig) billed(site string) []usage.Tokens {
-	<-time.After(time.Minute) // for its requests to end
-	g.bills.mu.Lock()
-	defer g.bills.mu.Unlock()
-	defer delete(g.bills.bySite, site)
-	return g.bills.bySite[site]
 }
 
 func (g *rig) complete(members string) reply {
@@ -55,17 +45,34 @@ const withUsage = `,"stream_options":{"include_usage":true}`
 
 func TestContinuationIsBilledAsOneRequest(t *testing.T) {
 	forEachLoss(t, func(g *rig, lose func(*listener), _ time.Duration) {
-		a := g.region("a")
-		g.region("b")
+		a, billedInA := g.billingRegion("a")
+		_, billedInB := g.billingRegion("b")
 		g.connect()
 		g.complete(withUsage)
-		due := g.billed("a")[0]
+		due := billedInA()[0]
 		time.AfterFunc(10*tokenGap+tokenGap/2, func() { lose(a.listener) })
 		r := g.complete(withUsage)
 		if r.text != wholeText("llama", "a prompt") || !strings.Contains(r.body, fmt.Sprintf(`"total_tokens":%d`, due.Total())) {
 			g.Errorf("got %s", r.body)
 		}
-		if got := g.billed("b"); len(got) != 1 || got[0].Total() != due.Total() || got[0].Estimated {
+		if got := billedInB(); len(got) != 1 || got[0].Total() != due.Total() || got[0].Estimated {
+			g.Errorf("billed %+v, want one charge of %d tokens", got, due.Total())
+		}
+	})
+}
+
+func TestStreamThatIsHandedBackIsBilledOnlyWhereItEnds(t *testing.T) {
+	withRig(t, func(g *rig) {
+		a, billedInA := g.billingRegion("a")
+		_, billedInB := g.billingRegion("b")
+		g.connect()
+		g.generate("any", "llama", "a prompt")
+		due := billedInA()[0]
+		time.AfterFunc(10*tokenGap+tokenGap/2, a.pod.Crash)
+		if r := g.generate("any", "llama", "a prompt"); r.text != wholeText("llama", "a prompt") {
+			g.Errorf("got %s", r.body)
+		}
+		if got := append(billedInA(), billedInB()...); len(got) != 1 || got[0].Total() != due.Total() {
 			g.Errorf("billed %+v, want one charge of %d tokens", got, due.Total())
 		}
 	})
@@ -102,16 +109,16 @@ func TestStreamContinuesInARegionThatCannotMeasureIt(t *testing.T) {
 
 func TestMadeUpHandoverIsBilledInFull(t *testing.T) {
 	withRig(t, func(g *rig) {
-		a := g.region("a")
+		a, billedInA := g.billingRegion("a")
 		<-time.After(3 * time.Second) // for the agent to identify its pod
 		g.url, g.header = "http://"+a.addr.String(), http.Header{"Rhumb-Resume": {"ask"}}
 		g.header.Set("Rhumb-Resume", g.complete(withUsage).header.Get("Rhumb-Resume"))
-		plain := g.billed("a")[0]
+		plain := billedInA()[0]
 		for _, c := range []struct {
 			words, claimed, status int
 		}{{5, 0, http.StatusOK}, {5, 30, http.StatusOK}, {1000, 0, http.StatusUnprocessableEntity}} {
 			r := g.complete(withUsage + fmt.Sprintf(`,"rhumb_output":{"text":%q,"tokens":%d,"prompt":1}`, strings.Repeat(" word", c.words), c.claimed))
-			got := g.billed("a")
+			got := billedInA()
 			if r.status != c.status || len(got) != 1 || got[0].Input < plain.Input+int64(c.words) || (got[0].Output > 0) != (r.text != "") {
 				g.Errorf("%+v: billed %+v for status %d and %s", c, got, r.status, r.body)
 			}

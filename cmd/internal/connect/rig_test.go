@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -49,7 +48,6 @@ type rig struct {
 	header    http.Header // further headers of requests
 	keys      map[string]string
 	ring      *keyring.Ring
-	bills     bills
 
 	egress       httpproxy.Config
 	directorHost string // the default is its address
@@ -118,7 +116,6 @@ func (g *rig) region(id string, edits ...func(*tritontest.Options, *agent.Option
 	o.Standalone, o.Region, o.Listen, o.Admin.Listen = true, regions.ID(id), []string{l.Addr().String()}, ""
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
 	o.Dial, o.Linger, o.Grace, o.Keys = g.network.dial, 0, time.Second, g.ring
-	o.Logger = slog.New(slog.NewJSONHandler(&g.bills, nil)).With("site", id)
 	o.Models = []agent.Model{{Name: "llama", Route: proxy.Route{Profile: profile}}}
 	for _, edit := range edits {
 		edit(&po, &o)

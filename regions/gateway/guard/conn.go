@@ -44,8 +44,6 @@ func (c *conn) Close() error {
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
 // Socket returns the raw connection on which a request arrived, or nil if it is unknown.
-//
-// Deprecated: The gateway does not use it. Use [net/http.Server.ConnContext] to reach a request's connection.
 func Socket(ctx context.Context) net.Conn {
 	if c := connFrom(ctx); c != nil {
 		return c.Conn

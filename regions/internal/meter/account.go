@@ -21,6 +21,8 @@ type Account struct {
 	Unseen bool
 	// Delegated reports that the request spilled over from a region that cannot count its tokens.
 	Delegated bool
+	// HandedBack reports that the region has lost the stream's pod, and has asked the caller to continue it elsewhere.
+	HandedBack bool
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)

@@ -1,0 +1,58 @@
+package gateway
+
+import (
+	"cmp"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// A request that a client's proxy moves is billed by the region that finishes it, whose input includes the text so far.
+// The first region therefore waives its tokens, but only if it knows by itself that it has failed the request. They
+// count toward the key's limits in any case.
+
+// movedReason is the reason in a record whose tokens were waived.
+const movedReason = "moved"
+
+// mover is a client that can move its request to another region.
+type mover struct {
+	socket net.Conn  // nil if it is unknown
+	billed time.Time // when the previous record of its gRPC stream was made, or zero
+}
+
+// moverOf returns the client of r if it claims to be a mover, and otherwise nil.
+func moverOf(r *http.Request) *mover {
+	if r.Header[offer.Header] == nil || r.Header[spillHeader] != nil {
+		return nil
+	}
+	return &mover{socket: guard.Socket(r.Context())}
+}
+
+// bill writes a record. That of a mover waits until it is known whether the response has arrived.
+func (g *Gateway) bill(v *requestState, rec *usage.Record) {
+	key, model := v.key.Label(), g.modelLabel(v)
+	if v.mover == nil || v.background != nil || g.opts.Lost == nil || rec.Total() == 0 {
+		g.write(key, model, rec)
+		return
+	}
+	held, handedBack, begun := *rec, v.rec.HandedBack, cmp.Or(v.mover.billed, v.begun)
+	v.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
+	g.background.start(func() {
+		if handedBack || g.opts.Lost(g.background.ctx, v.mover.socket, begun) {
+			held.Tokens, held.Reason = usage.Tokens{}, movedReason
+		}
+		g.write(key, model, &held)
+	})
+}
+
+// write passes a record on, and counts its tokens under the given labels.
+func (g *Gateway) write(key, model string, rec *usage.Record) {
+	if rec.Total() > 0 {
+		g.metrics.countTokens(key, model, rec.Tokens)
+	}
+	g.opts.Record(rec)
+}
