@@ -31,16 +31,15 @@ type State uint8
 
 // The states of a connection.
 const (
-	Alive  State = iota // the client acknowledges what it is sent, or nothing is known
-	Silent              // it has unacknowledged data
+	Alive  State = iota // the client has acknowledged the response, or nothing is known
+	Silent              // it has acknowledged nothing since
 	Closed
 )
 
 // Watch records when an agent hears from directors. It is safe for concurrent use.
 type Watch struct {
-	// State returns the state of a connection, which an acknowledgment within recent shows to be alive. The default
-	// asks the kernel.
-	State func(c net.Conn, recent time.Duration) State
+	// State returns the state of a connection on which a response of the given age has ended. The default asks the kernel.
+	State func(c net.Conn, age time.Duration) State
 	now   func() time.Time
 
 	mu       sync.Mutex
@@ -78,7 +77,7 @@ func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time) bool {
 		if !wakeup.Sleep(ctx, checkEvery) {
 			return false
 		}
-		switch w.State(c, checkEvery/2) {
+		switch w.State(c, w.now().Sub(ended)) {
 		case Alive:
 			return false
 		case Closed: // possibly after the client had it all
