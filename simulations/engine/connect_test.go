@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
@@ -36,6 +37,27 @@ func TestConnectLosesNoRequest(t *testing.T) {
 		r := run(t, parse(t, fmt.Sprintf(connectDrill, true, timeline)), &Rhumb{})
 		if got := r.Totals; got.Errors > 0 || got.Cut > 0 || got.Resumed < 10 || servedBy(r, "eu", 21, 50) > 0 {
 			t.Errorf("%s: got %+v, want resumed streams and no failure", name, got)
+		}
+	}
+}
+
+func TestConnectUsesADrainedRegionLast(t *testing.T) {
+	const drainUS, drainAP = "{at: 8s, do: drain, region: us}, ", "{at: 8s, do: drain, region: ap}, "
+	for name, c := range map[string]struct {
+		timeline     string
+		unused, used regions.ID
+	}{
+		"another is in service": {drainUS + "{at: 20s, do: lose-region, region: eu}", "us", "ap"},
+		"the other is killed":   {drainUS + drainAP + "{at: 20s, do: lose-region, region: eu}", "ap", "us"},
+		"the other is silent":   {drainUS + drainAP + "{at: 20s, do: hide-region, region: eu}", "ap", "us"},
+		"the other has no pod":  {drainUS + drainAP + "{at: 20s, do: crash, region: eu}", "ap", "us"},
+		"all are drained":       {drainUS + drainAP + "{at: 8s, do: drain, region: eu}", "us", "eu"},
+	} {
+		d := parse(t, fmt.Sprintf(connectDrill, true, c.timeline))
+		d.Clients.SDK.First = 2 * time.Minute // a region without pods refuses only when its queue times out
+		r := run(t, d, &Rhumb{})
+		if r.Totals.Errors > 0 || servedBy(r, c.unused, 21, 50) > 0 || servedBy(r, c.used, 21, 50) == 0 {
+			t.Errorf("%s: got %+v, want %s to serve every later request", name, r.Totals, c.used)
 		}
 	}
 }
