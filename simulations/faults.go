@@ -49,6 +49,7 @@ var Faults = []Takes{
 	{Upgrade, []string{"region|director"}, []string{"every"}},
 	{Stall, []string{"region"}, []string{"model", "pods", "for"}},
 	{Invalid, []string{"region", "every"}, []string{"model", "for"}},
+	{Fatal, []string{"region"}, []string{"model"}},
 }
 
 // Dos returns the names of all kinds of fault.

@@ -20,6 +20,7 @@ const (
 	Fail         Do = "fail"          // pods return 500 for Share of requests but pass their probes
 	Stall        Do = "stall"         // pods accept requests and pass their probes, but generate nothing
 	Invalid      Do = "invalid"       // one client sends a region an invalid request at intervals of Every
+	Fatal        Do = "fatal"         // one client sends a region one request that kills every pod that runs it
 	Preempt      Do = "preempt"       // pods are terminated and have Grace to finish their requests
 	Rollout      Do = "rollout"       // pods are replaced one at a time, at intervals of Every
 	Drain        Do = "drain"         // an operator drains a region

@@ -82,6 +82,9 @@ func (s *exchange) onFirstToken() {
 		s.agent.heardFrom(s.pod)
 		s.sendFirstByte(place.Place{Pod: s.lease})
 	}
+	if s.work.fatal {
+		s.after(0, s.pod.kill)
+	}
 }
 
 // sendFirstByte handles the start of a valid response from a pod or another region.

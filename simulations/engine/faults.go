@@ -42,6 +42,7 @@ var injectors = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	},
 	simulations.Stall:   (*World).injectPodFault,
 	simulations.Invalid: (*World).sendInvalid,
+	simulations.Fatal:   (*World).sendFatal,
 	simulations.Freeze:  (*World).freeze,
 	simulations.Surge:   (*World).surge,
 	simulations.Upgrade: (*World).upgrade,

@@ -91,6 +91,7 @@ type work struct {
 	prompt, answer int // tokens
 	streams        bool
 	invalid        bool         // every pod answers with an error
+	fatal          bool         // every pod dies after its first token
 	killed         bool         // a pod of the region that it comes from has died with it
 	prefixes       []gpu.Prefix // prompt prefixes shared with other requests
 	conversation   uint64       // conversation ID, or 0

@@ -8,8 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// invalidClient sends requests that every pod answers with status 500, as Triton does for many mistakes. Its
-// requests are not part of a drill's results.
+// invalidClient sends requests that no pod can serve. They are not part of a drill's results.
 type invalidClient struct{}
 
 func (invalidClient) first()              {}
@@ -19,21 +18,34 @@ func (invalidClient) notify(requestEvent) {}
 // invalidClientAddr is a documentation address, which no simulated client has.
 var invalidClientAddr = netip.MustParseAddr("203.0.113.7")
 
-// sendInvalid starts one client's invalid requests to a region, and returns a function that stops them.
+// sendInvalid starts one client's invalid requests to a region, and returns a function that stops them. Every pod
+// answers them with status 500, as Triton does for many mistakes.
 func (w *World) sendInvalid(f *simulations.Fault) func() {
-	r, model, ended := w.byName[f.Region], f.Model, false
-	if model == "" && len(r.spec.Models) > 0 {
-		model = r.spec.Models[0].Name
-	}
+	ended := false
 	w.clock.Every(w.clock.Now(), max(f.Every, time.Millisecond), func() bool {
 		if ended || w.clock.Now() >= w.drill.For {
 			return false
 		}
-		if !r.down && !w.net.Weather[r.index].Hidden {
-			req := regions.Request{Model: model, Client: invalidClientAddr, Replayable: true}
-			r.nextAgent().enter(req, work{prompt: 1, answer: 1, invalid: true}, invalidClient{})
-		}
+		w.sendUnservable(f, work{prompt: 1, answer: 1, invalid: true})
 		return true
 	})
 	return func() { ended = true }
+}
+
+// sendFatal sends a region one streamed request that kills every pod that runs it.
+func (w *World) sendFatal(f *simulations.Fault) func() {
+	w.sendUnservable(f, work{prompt: 100, answer: 100, streams: true, fatal: true})
+	return nil
+}
+
+// sendUnservable sends a request of the invalidClient to the region that f names, if that is reachable.
+func (w *World) sendUnservable(f *simulations.Fault, k work) {
+	r, model := w.byName[f.Region], f.Model
+	if model == "" && len(r.spec.Models) > 0 {
+		model = r.spec.Models[0].Name
+	}
+	if !r.unreachable() {
+		req := regions.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}
+		r.nextAgent().enter(req, k, invalidClient{})
+	}
 }

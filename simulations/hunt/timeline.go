@@ -13,10 +13,11 @@ import (
 )
 
 // timeline generates overlapping faults that end within faultWindow. It never freezes the
-// directors' plans, because most invariants assume that plans follow load.
+// directors' plans, because most invariants assume that plans follow load. It sends no fatal request, whose
+// damage has no end.
 func (g *generator) timeline() error {
 	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool {
-		return t.Do == simulations.Freeze || t.Do == simulations.Stall || t.Do == simulations.Invalid
+		return t.Do == simulations.Freeze || t.Do == simulations.Stall || t.Do == simulations.Invalid || t.Do == simulations.Fatal
 	})
 	for range g.IntN(9) {
 		f, ok, err := g.fault(kinds[g.IntN(len(kinds))])

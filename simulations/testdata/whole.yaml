@@ -72,6 +72,7 @@ timeline:
   - {at: 1s, do: upgrade, region: eu, every: 2s}
   - {at: 1s, do: stall, region: eu, pods: 1, for: 5s}
   - {at: 1s, do: invalid, region: eu, every: 100ms, for: 5s}
+  - {at: 1s, do: fatal, region: eu}
 want:
   - from: 33s
     to: 60s
