@@ -161,8 +161,9 @@ func TestRequestsSurviveTheDeathOfAMachineWithTwoPods(t *testing.T) {
 func TestNewRequestLeavesFrozenPods(t *testing.T) {
 	withFaultyFleet(t, []int{2, 1}, func(g *faultyFleet) {
 		g.home.pods[0].Hang(true)
-		<-time.After(300 * time.Millisecond)
 		g.home.pods[1].Hang(true)
+		// No probe has timed out yet, but both pods will have failed theirs when the request may be copied, a second later.
+		<-time.After(350 * time.Millisecond)
 		g.expectServed(1, streamed, 5*time.Second, func() {})
 	})
 }
