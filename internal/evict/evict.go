@@ -67,6 +67,8 @@ type Destination struct {
 	Wanted bool
 	// Widespread means that another pod, which had no prompt to read, has stopped answering at the same time.
 	Widespread bool
+	// MissedCheck means that its latest health check did not pass, and that it has delivered nothing for a second.
+	MissedCheck bool
 }
 
 // Mobility says how a request could be served elsewhere.

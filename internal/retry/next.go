@@ -22,7 +22,8 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	}
 	p.kills.note(r, f.Fate)
 	step := p.choose(now, r, f)
-	if step.Do == Fail && r.Cause.failure() {
+	// A guest's own region may yet find it another.
+	if step.Do == Fail && r.Cause.failure() && p.Search.Request.From == "" {
 		p.Futility.record(now, p.Tries.Model, p.retriedAfter)
 	}
 	return step

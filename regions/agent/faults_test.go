@@ -168,6 +168,32 @@ func TestNewRequestLeavesFrozenPods(t *testing.T) {
 	})
 }
 
+func TestCopyAvoidsAPodThatHasJustFrozen(t *testing.T) {
+	withFaultyFleet(t, []int{2, 1}, func(g *faultyFleet) {
+		g.expectServed(1, unstreamed, 10*time.Second, func() {
+			<-time.After(2 * time.Second)
+			busy := slices.IndexFunc(g.home.pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
+			g.home.pods[busy].Hang(true)
+			<-time.After(700 * time.Millisecond) // before the copy can start
+			g.home.pods[1-busy].Hang(true)
+		})
+	})
+}
+
+// Triton reports a dead engine with status 400.
+func TestDeadEngineOfAPeerIsNotTheClientsFault(t *testing.T) {
+	withFaultyFleet(t, []int{1, 2, 1}, func(g *faultyFleet) {
+		g.emptyHome()
+		for _, p := range g.peers[0].pods {
+			p.DeadRate(1000)
+		}
+		res, body, err := g.home.do(http.MethodPost, g.home.url("/v2/models/llama/generate"), unaryPrompt("q", 1))
+		if err != nil || res.StatusCode != http.StatusOK {
+			g.t.Errorf("got %v, %v, %s", err, res, body)
+		}
+	})
+}
+
 func TestStreamPausesOnceWhenAllPodsStall(t *testing.T) {
 	withFaultyFleet(t, []int{3, 1}, func(g *faultyFleet) {
 		var client sync.WaitGroup

@@ -144,7 +144,8 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	s := l.backend
-	at := evict.Destination{Reading: l.mayBeRead(now)}
+	passes := s.probed.Pass() && !s.suspect
+	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(s.stall.delivered) >= time.Second}
 	switch isSilent := s.stall.stalled || s.stall.silent >= suspectSilence; {
 	case s.stall.frozen:
 		at.Health = evict.Frozen

@@ -28,6 +28,8 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		if cause := a.refusal(res); cause != retry.Final {
 			return cause
 		}
+	case a.hidesFailure(res):
+		a.note(toldError)
 	}
 	a.cause = retry.Final
 	switch end := a.classifyResponse(); {
@@ -55,7 +57,7 @@ func (a *attempt) regionCause(res *http.Response) retry.Cause {
 		return gatewayCause(h)
 	case isAiling(res.StatusCode): // its pods fail, or its load balancer has found no gateway
 		return retry.Ailing
-	case res.StatusCode == http.StatusInternalServerError:
+	case res.StatusCode == http.StatusInternalServerError, a.hidesFailure(res):
 		return retry.Erred
 	default:
 		return retry.Final
@@ -74,6 +76,16 @@ func gatewayCause(h http.Header) retry.Cause {
 	default:
 		return retry.Final
 	}
+}
+
+// hidesFailure reports whether a response blames the client for an engine's failure. Triton returns 400 for any
+// generation that fails before its first response.
+func (a *attempt) hidesFailure(res *http.Response) bool {
+	if res.StatusCode != http.StatusBadRequest || !a.x.generates() {
+		return false
+	}
+	text, _ := peekError(res) // a part may be enough
+	return resume.NewPodError(string(text)).Retryable
 }
 
 func isAiling(status int) bool {
@@ -96,7 +108,7 @@ func isBusy(message string) bool {
 const maxBusy = 4 << 10
 
 // refusal returns how a pod's response says that it had no room, or retry.Final if it does not. It also notes an error
-// that hides behind a client's status: Triton returns 400 for any generation that fails before its first response.
+// that hides behind a client's status.
 func (a *attempt) refusal(res *http.Response) retry.Cause {
 	x := a.x
 	if a.cause == retry.Busy { // see checkGRPCResponse
@@ -121,7 +133,7 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 	case !full && isBusy(text):
 		return retry.BusyTold
 	case !full:
-		if resume.NewPodError(text).Retryable {
+		if a.hidesFailure(res) {
 			a.note(toldError)
 		}
 		return retry.Final

@@ -161,6 +161,12 @@ func (c *copyRun) run(first *attempt) {
 	b.settle(b.classifyEnd())
 }
 
+// needsCheck reports whether the copy's pod must pass a health check first. Whatever has paused the first attempt's pod
+// may have paused that one too, and a copy is not replaced. It reports false if c is nil.
+func (c *copyRun) needsCheck() bool {
+	return c != nil && c.why == evict.ProbesFail && !c.orphaned.Load() && c.fork.ctx.Err() == nil
+}
+
 // declare makes an attempt the winner, and reports false if the other one is.
 func (c *copyRun) declare(winner evict.Role) bool {
 	return c.winner.CompareAndSwap(0, uint32(winner)) || c.winner.Load() == uint32(winner)

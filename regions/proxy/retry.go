@@ -30,6 +30,10 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			x.search.Avoid(to.PodID(), false)
 			continue
 		}
+		if to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod) {
+			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+			continue
+		}
 		a := newAttempt(x, to, body)
 		x.current = a
 		x.trackRunning(x.holder(to))
@@ -190,14 +194,25 @@ func (a *attempt) checkHealth() {
 	}
 }
 
+// check runs a health check of a lease's pod, and reports whether it ended in time.
+func (x *exchange) check(lease *pool.Lease) bool {
+	ctx, cancel := context.WithTimeout(x.ctx, checkWait)
+	defer cancel()
+	x.proxy.opts.Check(ctx, lease.Pod().ID)
+	return ctx.Err() == nil
+}
+
 // isDead reports whether a lease's pod is down. It waits for a health check unless that is known.
 func (x *exchange) isDead(lease *pool.Lease) bool {
 	if !lease.Lost() {
-		ctx, cancel := context.WithTimeout(x.ctx, checkWait)
-		defer cancel()
-		x.proxy.opts.Check(ctx, lease.Pod().ID)
+		x.check(lease)
 	}
 	return lease.Lost()
+}
+
+// responds reports whether a lease's pod passes a health check, or delivers output.
+func (x *exchange) responds(lease *pool.Lease) bool {
+	return x.check(lease) && !lease.Condition(x.proxy.opts.Now()).MissedCheck
 }
 
 // podIsDead reports whether the attempt's pod is down.
