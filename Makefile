@@ -324,12 +324,15 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 
 # The race detector runs only on packages whose files match CONCURRENT. Of those it skips the ones in
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
-# without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine.
+# without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine,
+# or whole fleets in virtual time whose code the tests of regions/proxy run under it.
 CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|AfterFunc
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
 NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
 	TestMeasurementsDoNotCauseFlapping TestAnswersMatchDecide TestLimitSurvivesFullTable TestMislocatedNetworkIsRelocated \
-	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption
+	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption \
+	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
+	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall
 RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
