@@ -11,13 +11,14 @@ import "time"
 //
 // Requests do not show everything: a draining server keeps responding on open connections. Hence the limits below.
 const (
-	// maxIntervals and maxGap bound the time between two rounds, in intervals and absolutely.
+	// maxIntervals and maxGap bound the time between two rounds of a pod that is delivering, in intervals and absolutely.
 	maxIntervals = 4
 	maxGap       = 2 * time.Second
 
-	// gapPerIdlePod, times the number of pods, is the time between the rounds of a pod without requests. Up to 250 pods,
-	// that is within the default interval.
-	gapPerIdlePod = 2 * time.Millisecond
+	// gapPerIdlePod, times the number of pods, is the time between the rounds of a pod without requests. Up to 125 pods,
+	// that is within the default interval. Idle pods thus get 250 rounds a second in all, unless that exceeds maxIdleGap.
+	gapPerIdlePod = 4 * time.Millisecond
+	maxIdleGap    = 4 * time.Second
 )
 
 // activity is what requests show about a pod.
@@ -30,11 +31,11 @@ type activity struct {
 // if it must run. probed is the start of the previous round, and pods the size of the pool.
 func (p Policy) postponement(now, probed time.Time, a activity, pods int) time.Duration {
 	elapsed := now.Sub(probed)
-	wait := p.Every - a.silence
+	wait := min(p.Every-a.silence, min(maxIntervals*p.Every, maxGap)-elapsed)
 	if a.requests == 0 {
-		wait = max(wait, time.Duration(pods)*gapPerIdlePod-elapsed)
+		wait = max(wait, min(time.Duration(pods)*gapPerIdlePod, maxIdleGap)-elapsed)
 	}
-	return min(wait, p.Every, min(maxIntervals*p.Every, maxGap)-elapsed)
+	return min(wait, p.Every)
 }
 
 // postponement returns how long a pod's round, which is due, may wait. early is the round's jitter, as a fraction of the

@@ -41,9 +41,9 @@ func TestIntervalFollowsActivity(t *testing.T) {
 		"delivering, short interval":   {100 * ms, 1, 1, 0, 400 * ms},
 		"delivering, long interval":    {3000 * ms, 1, 1, 0, 3000 * ms},
 		"silent":                       {500 * ms, 1, 1, 500 * ms, 500 * ms},
-		"idle":                         {500 * ms, 250, 0, neverDelivered, 500 * ms},
-		"idle in a large pool":         {500 * ms, 500, 0, neverDelivered, 1000 * ms},
-		"idle in a very large pool":    {500 * ms, 1100, 0, neverDelivered, 2000 * ms},
+		"idle":                         {500 * ms, 125, 0, neverDelivered, 500 * ms},
+		"idle in a large pool":         {500 * ms, 250, 0, neverDelivered, 1000 * ms},
+		"idle in a very large pool":    {500 * ms, 1100, 0, neverDelivered, 4000 * ms},
 		"with requests in a large one": {500 * ms, 500, 1, neverDelivered, 500 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
