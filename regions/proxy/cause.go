@@ -28,7 +28,8 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		if cause := a.refusal(res); cause != retry.Final {
 			return cause
 		}
-	case a.hidesFailure(res):
+	}
+	if a.hidesFailure(res) {
 		a.note(toldError)
 	}
 	a.cause = retry.Final
@@ -107,8 +108,8 @@ func isBusy(message string) bool {
 // maxBusy bounds how many bytes of an error response are inspected.
 const maxBusy = 4 << 10
 
-// refusal returns how a pod's response says that it had no room, or retry.Final if it does not. It also notes an error
-// that hides behind a client's status.
+// refusal returns how a pod's response says that it had no room, or retry.Final if it does not. It also notes a router's
+// 404 that may be its own failure.
 func (a *attempt) refusal(res *http.Response) retry.Cause {
 	x := a.x
 	if a.cause == retry.Busy { // see checkGRPCResponse
@@ -124,8 +125,8 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 		a.restoreStatus(res)
 	}
 	full := engine.MeansFull(res.StatusCode)
-	mayHideError := res.StatusCode == http.StatusBadRequest && x.generates()
-	if !full && !mayHideError {
+	mayHideRefusal := res.StatusCode == http.StatusBadRequest && x.generates()
+	if !full && !mayHideRefusal {
 		return retry.Final
 	}
 	start, _ := peekError(res) // a part may be enough
@@ -133,9 +134,6 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 	case !full && isBusy(text):
 		return retry.BusyTold
 	case !full:
-		if a.hidesFailure(res) {
-			a.note(toldError)
-		}
 		return retry.Final
 	case x.req.Aside, strings.Contains(text, queueTimeoutMessage):
 		return retry.Busy

@@ -238,7 +238,9 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	// So has one whose handover is rejected after a probe.
 	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
-	if !x.req.Aside && (rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && (a.delivered.Load() || x.produced)) {
+	reachedPod := a.delivered.Load() || x.produced
+	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
+	if !x.req.Aside && usedPod {
 		rec.Tokens = x.tokens()
 		x.timeOnPod(gaveUp)
 	}

@@ -100,5 +100,6 @@ func (s *Session) serveContinuation(p prefill, body []byte) {
 	*s = *next
 }
 
-// Measurement returns [Support.Measured] for the caller whose stream was taken over, or "".
+// Measurement returns the encoded token counts that the probes found after [Session.TakeOver], or "" if there were none.
+// The caller that handed the stream over receives them as [Support.Measured].
 func (s *Session) Measurement() string { return s.measured }
