@@ -32,6 +32,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		}
 		if to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod) {
 			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+			x.sleepUntil(x.proxy.opts.Now().Add(pool.CanariesEvery)) // the check may not have waited
 			continue
 		}
 		a := newAttempt(x, to, body)
@@ -210,7 +211,7 @@ func (x *exchange) isDead(lease *pool.Lease) bool {
 	return lease.Lost()
 }
 
-// responds reports whether a lease's pod passes a health check, or delivers output.
+// responds reports whether a lease's pod ends a health check in time, and has passed it or delivers output.
 func (x *exchange) responds(lease *pool.Lease) bool {
 	return x.check(lease) && !lease.Condition(x.proxy.opts.Now()).MissedCheck
 }
