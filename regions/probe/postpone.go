@@ -16,9 +16,10 @@ const (
 	maxGap       = 2 * time.Second
 
 	// gapPerIdlePod, times the number of pods, is the time between the rounds of a pod without requests. Up to 125 pods,
-	// that is within the default interval. Idle pods thus get 250 rounds a second in all, unless that exceeds maxIdleGap.
+	// that is within the default interval. Idle pods thus get 250 rounds a second in all, unless that makes the time
+	// more than idleFactor times that of a pod that is delivering.
 	gapPerIdlePod = 4 * time.Millisecond
-	maxIdleGap    = 4 * time.Second
+	idleFactor    = 2
 )
 
 // activity is what requests show about a pod.
@@ -31,9 +32,10 @@ type activity struct {
 // if it must run. probed is the start of the previous round, and pods the size of the pool.
 func (p Policy) postponement(now, probed time.Time, a activity, pods int) time.Duration {
 	elapsed := now.Sub(probed)
-	wait := min(p.Every-a.silence, min(maxIntervals*p.Every, maxGap)-elapsed)
+	longest := min(maxIntervals*p.Every, maxGap)
+	wait := min(p.Every-a.silence, longest-elapsed)
 	if a.requests == 0 {
-		wait = max(wait, min(time.Duration(pods)*gapPerIdlePod, maxIdleGap)-elapsed)
+		wait = max(wait, min(time.Duration(pods)*gapPerIdlePod, idleFactor*longest)-elapsed)
 	}
 	return min(wait, p.Every)
 }

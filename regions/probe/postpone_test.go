@@ -44,6 +44,7 @@ func TestIntervalFollowsActivity(t *testing.T) {
 		"idle":                         {500 * ms, 125, 0, neverDelivered, 500 * ms},
 		"idle in a large pool":         {500 * ms, 250, 0, neverDelivered, 1000 * ms},
 		"idle in a very large pool":    {500 * ms, 1100, 0, neverDelivered, 4000 * ms},
+		"idle, short interval":         {100 * ms, 500, 0, neverDelivered, 800 * ms},
 		"with requests in a large one": {500 * ms, 500, 1, neverDelivered, 500 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
