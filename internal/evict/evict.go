@@ -109,6 +109,8 @@ type Request struct {
 	Mobility Mobility
 	// Silence is how long it has waited for the destination. It is zero while it waits for its client.
 	Silence time.Duration
+	// TimedOut means that the silence has reached the operator's timeout for the first or the next output.
+	TimedOut bool
 	// EveryToken means that the engine sends every token at once.
 	EveryToken bool
 	// Hold is how much longer the request stays, because it may have paused its pod and would pause the next. It is the
@@ -127,7 +129,7 @@ type Request struct {
 // Action is what happens to a request.
 type Action uint8
 
-// The actions. Without proof, a request leaves only for a slot that is free.
+// The actions. Unless a counter proves the stall, a request leaves only for a slot that is free.
 const (
 	Stay Action = iota
 	Copy        // run a second attempt in a free slot, and end the first when that delivers
@@ -140,6 +142,7 @@ type Reason string
 
 // The reasons.
 const (
+	Timeout       Reason = "timeout"
 	CounterStill  Reason = "counter-still"
 	ProbesFail    Reason = "probes-fail"
 	StreamStopped Reason = "stream-stopped"
@@ -154,7 +157,7 @@ const (
 )
 
 // Decide returns what to do with a request. The first rule that applies decides: proof, then doubt, then a deadline.
-// A lost connection, an engine's error and the operator's timeouts end an attempt without it.
+// A lost connection, an engine's error and the timeout for a whole request end an attempt without it.
 func Decide(d Destination, r Request) (Action, Reason) {
 	var (
 		proven  = d.Health == Frozen && r.Silence > 0
@@ -165,6 +168,10 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		waitsInVain = r.Stage != Unanswered && !r.Duplex && r.Silence >= LongSilence
 	)
 	switch {
+	case r.TimedOut && d.Health != Working && movable && !held: // on a destination that works, the request is just slow
+		return Move, Timeout
+	case r.TimedOut:
+		return Fail, Timeout
 	case r.Stage == Orphaned && doubt == ProbesFail:
 		return Fail, doubt
 	case r.Role == Second && d.Wanted && r.Silence >= copyYields:

@@ -143,6 +143,8 @@ func TestSilentRequest(t *testing.T) {
 		"a withheld tool call stays":    {engine: engine.Ollama, pods: []silence{{midStream, 5 * minute, false}, {}}, starts: "a", takes: 5 * minute},
 		"a stream that cannot resume":   {body: seeded, pods: []silence{{midStream, 5 * minute, false}, {}}, starts: "a", takes: 5 * minute},
 		"a stream has nowhere to go":    {pods: []silence{{midStream, 5 * minute, false}}, starts: "a", takes: 5 * minute},
+		"no output until the timeout":   {pods: []silence{{0, forever, false}, {}}, starts: "ab", takes: 10 * minute},
+		"no token until the timeout":    {pods: []silence{{1, forever, false}, {}}, starts: "ab", takes: 10 * minute},
 		"a stream stops":                {pods: []silence{{midStream, forever, false}, {}}, starts: "ab", takes: 3 * time.Second},
 		"a stream stops at a router":    {engine: engine.VLLMRouter, pods: []silence{{midStream, forever, false}, {}}, starts: "ab", takes: 3 * time.Second},
 		"a router reads a long prompt":  {engine: engine.VLLMRouter, pods: []silence{{1, minute, false}, {}}, starts: "a", takes: minute},
@@ -176,6 +178,37 @@ func TestSilentRequest(t *testing.T) {
 					if pod.InFlight != 0 {
 						t.Errorf("pod %s still holds %d requests", pod.ID, pod.InFlight)
 					}
+				}
+			})
+		})
+	}
+}
+
+func TestTimeoutEndsARequestThatCannotGainByMoving(t *testing.T) {
+	never := silence{0, forever, false}
+	for name, c := range map[string]struct {
+		pods         []silence
+		servesOthers bool
+		starts       string
+	}{
+		"its pod works for others": {[]silence{never, {}}, true, "a"},
+		"there is no other pod":    {[]silence{never}, false, "a"},
+		"it has moved once":        {[]silence{never, never, never}, false, "a[bc]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newSilentRig(t, c.pods...)
+				if c.servesOthers {
+					var tokens int64
+					g.counter = func() int64 { tokens++; return tokens }
+				}
+				text, took, _ := g.run(streamChat)
+				timeouts := time.Duration(len(g.starts)) * 10 * time.Minute
+				if !strings.Contains(text, "first_byte_timeout") || took != timeouts {
+					t.Errorf("after %s, want %s, got\n%s", took, timeouts, text)
+				}
+				if !regexp.MustCompile("^" + c.starts + "$").MatchString(g.starts) {
+					t.Errorf("started on the pods %q, want %q", g.starts, c.starts)
 				}
 			})
 		})

@@ -43,9 +43,30 @@ func (a *attempt) newWatchdog() *vigil.Vigil {
 		a.review(p.opts.Now())
 		return false
 	}
-	watchdog := vigil.New(review, func(why error) { a.stop(why) })
+	watchdog := vigil.New(review, a.timeOut)
 	watchdog.Paused = func() bool { return true } // only the timeouts and the review end an attempt
 	return watchdog
+}
+
+// timeOut ends an attempt that has reached a timeout. why is the request's error unless it can move.
+func (a *attempt) timeOut(why error) {
+	p := a.x.proxy
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	now := p.opts.Now()
+	r := a.describe(now)
+	r.TimedOut = true
+	if do, _ := evict.Decide(a.condition(now), r); do == evict.Move && a.hasFreeSlot(now) {
+		a.abandon()
+		return
+	}
+	a.stop(why)
+}
+
+// abandon ends an attempt whose destination has stalled, so that the request goes on elsewhere.
+func (a *attempt) abandon() {
+	a.departure.Store(abandoned)
+	a.stop(vigil.ErrAbandoned)
 }
 
 // review applies the decision about a silent attempt.
@@ -60,8 +81,7 @@ func (a *attempt) review(now time.Time) {
 	case do == evict.Copy:
 		a.startCopy(now, why)
 	case do == evict.Move && why == evict.CounterStill, do == evict.Move && a.hasFreeSlot(now):
-		a.departure.Store(abandoned)
-		a.stop(vigil.ErrAbandoned)
+		a.abandon()
 	case why == evict.SlotWanted:
 		a.x.copyOf.giveUp()
 	case do == evict.Fail && a.x.outputSent(a):

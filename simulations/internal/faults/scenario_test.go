@@ -31,6 +31,10 @@ func (s scenario) name() string {
 	return strings.Join(names, ",") + "@" + s.load.name
 }
 
+func (s scenario) stallsPods() bool {
+	return slices.ContainsFunc(s.faults, func(f fault) bool { return strings.HasPrefix(f.name, "stall-") && f.hosts[0] != provider })
+}
+
 // newRandom returns a source that depends only on the seed and a name, so that a filter changes no scenario.
 func newRandom(seed uint64, name string) *rand.Rand {
 	hash := fnv.New64a()
