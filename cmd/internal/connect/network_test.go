@@ -4,13 +4,11 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
-	"google.golang.org/grpc/test/bufconn"
+	"github.com/rhumb-lb/rhumb/internal/memnet"
 )
 
 // network connects hosts in memory. A host can be killed or cut off.
@@ -21,7 +19,7 @@ type network struct {
 }
 
 type listener struct {
-	*bufconn.Listener
+	*memnet.Listener
 	addr *net.TCPAddr
 
 	dropping atomic.Bool // nothing reaches the host or leaves it
@@ -35,7 +33,8 @@ func (n *network) listen(_ context.Context, _, _ string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lastPort++
-	l := &listener{Listener: bufconn.Listen(1 << 16), addr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), n.lastPort))}
+	addr := net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), n.lastPort))
+	l := &listener{Listener: memnet.Listen(addr), addr: addr}
 	n.listeners[l.addr.String()] = l
 	return l, nil
 }
@@ -44,32 +43,21 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 	n.mu.Lock()
 	l := n.listeners[address]
 	n.mu.Unlock()
-	refused := &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 	if l == nil || l.dead.Load() {
-		return nil, refused
+		return nil, memnet.ErrRefused
 	}
 	if l.dropping.Load() {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	c, err := l.DialContext(ctx)
+	c, err := l.Dial(ctx, l.addr)
 	if err != nil {
-		return nil, refused
+		return nil, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.conns = append(l.conns, c)
 	return clientConn{c, l}, nil
-}
-
-func (l *listener) Addr() net.Addr { return l.addr }
-
-func (l *listener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, net.ErrClosed
-	}
-	return serverConn{c, l.addr}, nil
 }
 
 // reset closes the open connections.
@@ -94,14 +82,6 @@ func (l *listener) got(text string) bool {
 	defer l.mu.Unlock()
 	return strings.Contains(l.received.String(), text)
 }
-
-type serverConn struct {
-	net.Conn
-	addr net.Addr
-}
-
-func (c serverConn) LocalAddr() net.Addr  { return c.addr }
-func (c serverConn) RemoteAddr() net.Addr { return c.addr }
 
 type clientConn struct {
 	net.Conn
