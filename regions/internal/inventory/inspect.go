@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"net/netip"
 	"reflect"
@@ -64,11 +65,18 @@ func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
 	defer func() { <-v.running }()
 	v.reopen(ctx, e)
 	v.mu.RLock()
-	due := time.Since(e.inspected) >= inspectEvery
+	due := time.Since(e.inspected) >= inspectionGap(len(v.entries), e.early)
 	v.mu.RUnlock()
 	if due {
 		v.update(ctx, e)
 	}
+}
+
+// inspectionGap returns the interval between routine inspections of a pod in a pool of the given size. In a large pool,
+// early shortens it by up to a half, so that the pods are not all inspected at once.
+func inspectionGap(pods int, early float64) time.Duration {
+	longest := min(time.Duration(pods)*inspectGapPerPod, maxInspectGap)
+	return max(inspectEvery, longest-time.Duration(early*float64(longest/2)))
 }
 
 // update inspects a pod and returns its new state. If the pod cannot be identified, earlier findings are kept and an
@@ -76,7 +84,7 @@ func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
 func (v *Inventory) update(ctx context.Context, e *entry) state {
 	v.mu.Lock()
 	s, settled := e.state, !e.inspected.IsZero()
-	e.inspected = time.Now()
+	e.inspected, e.early = time.Now(), rand.Float64()
 	v.mu.Unlock()
 	found, err := v.inspect(ctx, &s, settled)
 	if !found.identified() {

@@ -21,6 +21,9 @@ import (
 const (
 	// inspectEvery is the interval between inspections of a pod in which no round has found a change.
 	inspectEvery = 5 * time.Second
+	// In a large pool, the interval is up to inspectGapPerPod for each pod, and at most maxInspectGap.
+	inspectGapPerPod = 20 * time.Millisecond
+	maxInspectGap    = 20 * time.Second
 	// inspectTimeout bounds each step of an inspection.
 	inspectTimeout = 3 * time.Second
 	// maxInspections is the maximum number of pods inspected concurrently.
@@ -55,6 +58,7 @@ type Inventory struct {
 type entry struct {
 	state
 	inspected time.Time         // when the last inspection began; zero if the pod must be inspected again
+	early     float64           // drawn from [0, 1) at that time; see inspectionGap
 	checked   time.Time         // when the pod's secondary ports last responded
 	unready   time.Time         // since when inspections have got status 503; zero if the last did not
 	logged    map[string]string // the last problem logged, by check

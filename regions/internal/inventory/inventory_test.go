@@ -311,3 +311,22 @@ func TestEngineGauges(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectionGapGrowsOnlyInLargePools(t *testing.T) {
+	for _, c := range []struct {
+		pods  int
+		early float64
+		want  time.Duration
+	}{
+		{1, 0, 5 * time.Second},
+		{250, 0, 5 * time.Second},
+		{400, 0.9, 5 * time.Second},
+		{1000, 0, 20 * time.Second},
+		{1000, 0.5, 15 * time.Second},
+		{5000, 0, 20 * time.Second},
+	} {
+		if got := inspectionGap(c.pods, c.early); got != c.want {
+			t.Errorf("%d pods, early by %v: got %v, want %v", c.pods, c.early, got, c.want)
+		}
+	}
+}
