@@ -22,11 +22,19 @@ type Futility struct {
 type futileRetry struct {
 	model regions.ModelName
 	after budget.How
+	// confined means that the request may not use every region. Its failure says nothing about one that may.
+	confined bool
 }
 
-// record notes a request that has failed. It was retried after the given failure, or not at all if that is budget.Ended.
-func (f *Futility) record(now time.Time, model regions.ModelName, after budget.How) {
-	if after == budget.Ended {
+// retryAfter describes the request's retry after the given failure.
+func (p *Policy) retryAfter(how budget.How) futileRetry {
+	req := p.Search.Request
+	return futileRetry{p.Tries.Model, how, req.Residency != "" || len(req.Only) > 0}
+}
+
+// record notes a request that has failed. It was not retried if retry.after is budget.Ended.
+func (f *Futility) record(now time.Time, retry futileRetry) {
+	if retry.after == budget.Ended {
 		return
 	}
 	f.mu.Lock()
@@ -34,13 +42,13 @@ func (f *Futility) record(now time.Time, model regions.ModelName, after budget.H
 	if f.last == nil {
 		f.last = map[futileRetry]time.Time{}
 	}
-	f.last[futileRetry{model, after}] = now
+	f.last[retry] = now
 }
 
-// none reports whether no retry after the given failure has been futile lately.
-func (f *Futility) none(now time.Time, model regions.ModelName, after budget.How) bool {
+// none reports whether no such retry has been futile lately.
+func (f *Futility) none(now time.Time, retry futileRetry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	last, ok := f.last[futileRetry{model, after}]
+	last, ok := f.last[retry]
 	return !ok || now.Sub(last) >= futileFor
 }

@@ -24,7 +24,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
 	if step.Do == Fail && r.Cause.failure() && p.Search.Request.From == "" {
-		p.Futility.record(now, p.Tries.Model, p.retriedAfter)
+		p.Futility.record(now, p.retryAfter(p.retriedAfter))
 	}
 	return step
 }
@@ -159,7 +159,7 @@ func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
 		p.doubting = true
 	}
 	if r.At == Region { // one of its gateways may have died
-		allowed = allowed || p.Futility.none(now, p.Tries.Model, budget.Lost)
+		allowed = allowed || p.Futility.none(now, p.retryAfter(budget.Lost))
 		p.retriedAfter = budget.Lost
 	}
 	return p.goOnIf(now, r, f, allowed)
@@ -168,7 +168,8 @@ func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
 // afterLastReplay decides about a request that may have run, and must not run again for that reason alone. If two
 // healthy pods have dropped it, another region shows whether they or the request are at fault.
 func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
-	if r.Cause == Aborted && f.Fate == Alive && f.Whole && p.Tries.Replayed() {
+	healthy := f.Fate == Alive || r.At == Peer // a peer has checked its pods
+	if r.Cause == Aborted && healthy && f.Whole && p.Tries.Replayed() {
 		if to, ok := p.Search.AfterError(now, r.Dest, false); ok {
 			return next(r, to)
 		}
@@ -182,7 +183,7 @@ func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
 func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
 	first, how := p.errors == 0 && p.suspect == nil, r.Cause.how()
 	charged := first && p.charge(now, how)
-	if first && !charged && !p.Futility.none(now, p.Tries.Model, how) {
+	if first && !charged && !p.Futility.none(now, p.retryAfter(how)) {
 		return Step{Do: Fail}
 	}
 	var step Step

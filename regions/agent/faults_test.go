@@ -219,6 +219,44 @@ func TestThirdRegionServesWhileTwoReturnErrors(t *testing.T) {
 	})
 }
 
+// TestThirdRegionServesWhileEnginesOfTwoAreBroken makes engines fail every request, while they pass health checks. Triton
+// then answers generate_stream with status 400, and drops the connection of a streamed completion.
+func TestThirdRegionServesWhileEnginesOfTwoAreBroken(t *testing.T) {
+	for _, spilled := range []bool{false, true} {
+		withFleet := func(f func(g *faultyFleet, breakEngines func())) {
+			withFaultyFleet(t, []int{2, 2, 1}, func(g *faultyFleet) {
+				if spilled {
+					g.emptyHome()
+				}
+				f(g, func() {
+					for _, p := range g.pods[:4] {
+						p.Zombie("llama", tritontest.Failing)
+					}
+				})
+			})
+		}
+		withFleet(func(g *faultyFleet, breakEngines func()) {
+			breakEngines()
+			g.expectServed(2, streamed, time.Second, func() {})
+		})
+		withFleet(func(g *faultyFleet, breakEngines func()) {
+			x, err := g.home.open("llama", "1", faultTokens)
+			if err != nil {
+				g.t.Fatal(err)
+			}
+			began := time.Now()
+			time.AfterFunc(time.Second, breakEngines)
+			text := x.text(g.t, -1)
+			if _, err := x.readRemaining(); err != nil || text != expectedText("llama", "hello there", faultTokens) {
+				g.t.Errorf("spilled: %t; a running stream got %q, %v", spilled, text, err)
+			}
+			if pause := time.Since(began) - faultTokens*faultToken; pause > time.Second {
+				g.t.Errorf("spilled: %t; a running stream paused for %v, want at most 1s", spilled, pause)
+			}
+		})
+	}
+}
+
 // TestLaterAttemptNoticesASilentPeer lets one attempt fail, and then silences the peer that runs the next. Only a stream
 // survives two losses, because other requests have one replay.
 func TestLaterAttemptNoticesASilentPeer(t *testing.T) {

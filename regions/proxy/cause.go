@@ -22,6 +22,8 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		return retry.Final
 	case a.kind == retry.Region:
 		return a.regionCause(res)
+	case a.kind == retry.Peer && res.Header.Get(killsHeader) == "0":
+		return retry.Aborted
 	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
 		return gatewayCause(res.Header)
 	case a.kind.Local():
@@ -70,7 +72,7 @@ func gatewayCause(h http.Header) retry.Cause {
 	switch reason := h.Get(ReasonHeader); {
 	case reason == "no-pod", reason == "connect-timeout":
 		return retry.Unserved
-	case reason == "pod-lost" && h.Get(killsHeader) != "": // without that count, two pods may have died
+	case reason == "pod-lost" && parseKills(h.Get(killsHeader)) > 0: // without that count, two pods may have died
 		return retry.Unserved
 	case reason == "pod-error":
 		return retry.Erred

@@ -23,7 +23,7 @@ import (
 
 const (
 	// killsHeader counts the pods that have died in a row while running the request. It goes with a request to another
-	// region, and with an error response.
+	// region, and with an error response. In a response to a peer, 0 means that only healthy pods dropped the request.
 	killsHeader = "Rhumb-Pods-Lost"
 	// killsMark precedes that count in the error message of a stream that has begun.
 	killsMark = "pods-lost="
@@ -56,7 +56,9 @@ func (a *attempt) reportedKills() int {
 // reportKills adds the count to the headers of an error response.
 func (x *exchange) reportKills(h http.Header) {
 	kills := min(x.policy.Kills(), retry.MaxKills)
-	if kills > 0 {
+	droppedByHealthyPod := x.current != nil && x.current.cause == retry.Aborted && x.current.fate == retry.Alive
+	guestMayGoOn := droppedByHealthyPod && x.req.From != ""
+	if kills > 0 || guestMayGoOn {
 		h.Set(killsHeader, strconv.Itoa(kills))
 	}
 	if kills == retry.MaxKills {

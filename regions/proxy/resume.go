@@ -112,6 +112,8 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 		switch {
 		case ok && len(out) > 0:
 			return out, nil // deliver the pending output before sleeping
+		case ok && s.x.req.From != "" && s.x.wantsOffer():
+			return nil, err // the region that it came from can continue it at once
 		case ok && s.x.sleepUntil(early.Until):
 			return s.Continue(s.x.proxy.opts.Now())
 		default:
@@ -281,7 +283,8 @@ func (s *stream) relaunch() error {
 		_ = res.Body.Close()
 		a.settle(a.classifyResponse())
 		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
-		if a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity { // every pod would reject it
+		invalid := a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity
+		if invalid && a.cause != retry.Erred { // every pod would reject it
 			err = fmt.Errorf("%w: %w", err, refusal)
 		}
 		return err
