@@ -119,7 +119,7 @@ type Request struct {
 	Role Role
 	// Duplex means that the client is still sending, so that the request cannot run twice at once.
 	Duplex bool
-	// Elsewhere means that another destination could serve it, or its client's retry. Only [Frozen] needs it.
+	// Elsewhere means that another destination could serve it, or its client's retry. Only [Frozen] and TimedOut need it.
 	Elsewhere bool
 	// SpilledIn means that it came from another region, and Returned that no other region took it while this one is
 	// being emptied.
@@ -129,7 +129,7 @@ type Request struct {
 // Action is what happens to a request.
 type Action uint8
 
-// The actions. Unless a counter proves the stall, a request leaves only for a slot that is free.
+// The actions. Without proof, a request leaves only for a slot that is free.
 const (
 	Stay Action = iota
 	Copy        // run a second attempt in a free slot, and end the first when that delivers
@@ -166,9 +166,13 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		held    = r.Hold > LongSilence || r.Hold > 0 && !d.Widespread
 		// A stream's keep-alives defeat its client's timeout, so nothing else would end its wait.
 		waitsInVain = r.Stage != Unanswered && !r.Duplex && r.Silence >= LongSilence
+		// A region's output may hide one pod that has stalled.
+		justSlow = d.Health == Working && d.Kind != Peer
+		// A copy is sent again to a free slot, so it needs no retry of its own.
+		survivesTimeout = !justSlow && !held && (movable || r.Role == Second)
 	)
 	switch {
-	case r.TimedOut && d.Health != Working && movable && !held: // on a destination that works, the request is just slow
+	case r.TimedOut && r.Elsewhere && survivesTimeout:
 		return Move, Timeout
 	case r.TimedOut:
 		return Fail, Timeout

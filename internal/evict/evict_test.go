@@ -15,7 +15,7 @@ func TestDecide(t *testing.T) {
 		change(&r)
 		return r
 	}
-	timeOut := func(r *Request) { r.TimedOut = true }
+	timeOut := func(r *Request) { r.TimedOut, r.Elsewhere = true, true }
 	for name, c := range map[string]struct {
 		at  Destination
 		r   Request
@@ -53,8 +53,11 @@ func TestDecide(t *testing.T) {
 		"proof, but nowhere to retry":  {Destination{Health: Frozen}, Request{Stage: Flowing, Mobility: Unique, Silence: LongSilence}, Stay, ""},
 		"a timeout":                    {Destination{Health: Silent}, with(waiting, timeOut), Move, Timeout},
 		"a timeout, others are served": {Destination{}, with(waiting, timeOut), Fail, Timeout},
-		"a timeout, and no retry":      {Destination{Health: Silent}, Request{Mobility: Unique, TimedOut: true}, Fail, Timeout},
-		"a timeout, and it is huge":    {Destination{Health: Unanswering}, Request{Mobility: Restartable, Hold: time.Hour, TimedOut: true}, Fail, Timeout},
+		"a timeout, and no retry":      {Destination{Health: Silent}, with(Request{Mobility: Unique}, timeOut), Fail, Timeout},
+		"a timeout, and it is huge":    {Destination{Health: Unanswering}, with(Request{Mobility: Restartable, Hold: time.Hour}, timeOut), Fail, Timeout},
+		"a timeout, and nowhere to go": {Destination{Health: Silent}, Request{Mobility: Restartable, TimedOut: true}, Fail, Timeout},
+		"a timeout at a working peer":  {Destination{Kind: Peer}, with(waiting, timeOut), Move, Timeout},
+		"a copy times out":             {Destination{Health: Silent}, with(Request{Mobility: Unique, Role: Second}, timeOut), Move, Timeout},
 		"a deadline":                   {Destination{Ending: PodStops}, stream, Move, Deadline},
 		"a deadline, not streamed":     {Destination{Ending: PodStops}, waiting, Stay, NotStreaming},
 		"a deadline, spilled in":       {Destination{Ending: RegionEmpties}, with(stream, func(r *Request) { r.SpilledIn = true }), Stay, IsSpilledIn},

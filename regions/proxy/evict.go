@@ -55,8 +55,8 @@ func (a *attempt) timeOut(why error) {
 	defer p.evicting.Unlock()
 	now := p.opts.Now()
 	r := a.describe(now)
-	r.TimedOut = true
-	if do, _ := evict.Decide(a.condition(now), r); do == evict.Move && a.hasFreeSlot(now) {
+	r.TimedOut, r.Elsewhere = true, a.hasDestination(now, r.Mobility == evict.Resumable, true)
+	if do, _ := evict.Decide(a.condition(now), r); do == evict.Move {
 		a.abandon()
 		return
 	}
@@ -180,6 +180,9 @@ func (a *attempt) elsewhere(resumes bool) regions.Request {
 	next := regions.Request{
 		Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter, Pods: a.allowed,
 		From: req.From, Only: req.Only, Residency: req.Residency,
+	}
+	if a.kind == retry.Peer {
+		next.Not = []regions.ID{a.dest.Region.Region()}
 	}
 	if resumes {
 		next.Same = a.fingerprint()
