@@ -14,6 +14,9 @@ const (
 	maxPause = 15 * time.Second
 	// unsavedBills is how much a killed agent may lose of its finished requests' records; see docs/usage.md.
 	unsavedBills = time.Second
+	// ackDelay is how long a client may take to acknowledge a response. A gateway that is cut off before then cannot tell
+	// that the response has arrived, and waives its bill; see docs/connect.md.
+	ackDelay = 250 * time.Millisecond
 )
 
 // rule names a way in which a run can be wrong.
@@ -148,8 +151,12 @@ func (h *history) checkBills(r request, records []usage.Record) []violation {
 	}
 }
 
-// mayLoseBill reports whether the request ended just as a gateway that it may have used was killed.
+// mayLoseBill reports whether the request ended just as a gateway that it may have used was killed, or just before
+// one was cut off from rhumb connect.
 func (r request) mayLoseBill(o outage) bool {
+	if o.Kind == unreachable {
+		return r.Entry == viaConnect && (r.Ended-o.From).Abs() < ackDelay
+	}
 	mayHaveUsed := r.Entry == o.Gateway || r.Entry == viaConnect
 	return o.Kind == killed && mayHaveUsed && (r.Ended-o.From).Abs() < unsavedBills
 }

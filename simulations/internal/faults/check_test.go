@@ -92,6 +92,8 @@ func TestCheck(t *testing.T) {
 		{"no bill for a failure", []change{pair, fail, withBills()}, ""},
 		{"no bill from a gateway killed just then", []change{withBills(), withOutage("a", killed, 12, 20)}, ""},
 		{"no bill from a gateway killed later", []change{withBills(), withOutage("a", killed, 13, 20)}, ruleUnbilled},
+		{"no bill from a gateway cut off from connect just then", []change{connect, withBills(), withOutage("a", unreachable, 12, 20)}, ""},
+		{"no bill from a gateway cut off later", []change{connect, withBills(), withOutage("a", unreachable, 13, 20)}, ruleUnbilled},
 		{"no bill from a frozen gateway", []change{withBills(), withOutage("a", unreachable, 12, 20)}, ruleUnbilled},
 	} {
 		h := goodHistory()
