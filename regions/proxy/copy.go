@@ -116,10 +116,7 @@ func (c *copyRun) forkStream(now time.Time, s *stream) error {
 
 // claimSpare claims a slot that no queued request is waiting for.
 func (x *exchange) claimSpare(now time.Time) place.Place {
-	if x.proxy.admission.WaitingFor(x.req.Model) > 0 {
-		return place.Place{}
-	}
-	return x.search.Spare(now)
+	return x.search.Spare(now, x.proxy.admission.WaitingFor(x.req.Model) > 0)
 }
 
 // awaitSpare returns the destination of a copy's next attempt. A copy never joins the queue.

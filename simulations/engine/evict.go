@@ -111,7 +111,7 @@ func (a *agent) holdCauses(p *pod) {
 // startCopy sends the rest of the request to a free slot elsewhere, if there is one.
 func (s *exchange) startCopy(why evict.Reason) {
 	resumes := s.resumes
-	if s.started && resumes.Take(s.now(), resume.DefaultLimits()) != nil || s.agent.queues.Waiting()[s.req.Model] > 0 {
+	if s.started && resumes.Take(s.now(), resume.DefaultLimits()) != nil {
 		return
 	}
 	rest, sent := s.work, s.tokensSent()
@@ -121,7 +121,7 @@ func (s *exchange) startCopy(why evict.Reason) {
 	c.search = s.search.Fork(&c.req)
 	c.policy = s.policy.Fork(&c.search)
 	c.policy.Shun(s.now(), s.result(retry.Sent, retry.Stalled), why != evict.ProbesFail)
-	if c.search.Spare(s.now()).None() {
+	if c.search.Spare(s.now(), s.agent.queues.Waiting()[s.req.Model] > 0).None() {
 		if s.req.From != "" && !s.agent.pool.HasAlternative(s.req, s.pod.id) {
 			s.copied, s.demandsCopy = true, true
 		}

@@ -37,11 +37,13 @@ func (s *Search) Fork(req *regions.Request) Search {
 }
 
 // Spare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
-// budgets.
-func (s *Search) Spare(now time.Time) Place {
+// budgets. queued means that requests wait here. They have first call on the local pods, but may be unable to use a slot in
+// another region.
+func (s *Search) Spare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	abroad := func() bool { return s.mayLeave() && s.spillTo(now, false, s.leaves) }
-	if s.leaves && abroad() || s.claimWorkingPod(now) || !s.leaves && abroad() {
+	here := func() bool { return !queued && s.claimWorkingPod(now) }
+	if s.leaves && abroad() || here() || !s.leaves && abroad() {
 		return s.found
 	}
 	return Place{}

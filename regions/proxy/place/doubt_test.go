@@ -1,0 +1,30 @@
+package place_test
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
+	for _, c := range []struct {
+		queued bool
+		room   []regions.ID
+		want   string // empty for no slot
+	}{
+		{false, []regions.ID{"eu"}, "pod a"},
+		{true, []regions.ID{"eu"}, "region eu"},
+		{true, nil, ""},
+	} {
+		places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{room: c.room}, Guests: new(place.Guests)}
+		search := place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		got := ""
+		if to := search.Spare(epoch, c.queued); !to.None() {
+			got = to.String()
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
