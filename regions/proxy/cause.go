@@ -16,14 +16,14 @@ import (
 // readCause classifies a response that the client has none of yet. Its body stays readable.
 func (a *attempt) readCause(res *http.Response) retry.Cause {
 	switch {
+	case a.readsEvents(): // its first events are part of the stream's state, so only a resumption can go on from them
+		return retry.Final
 	case a.x.lacksState(res):
 		return retry.NoState
 	case a.kind == retry.Provider: // the gateway chooses among providers
 		return retry.Final
 	case a.kind == retry.Region:
 		return a.regionCause(res)
-	case a.kind == retry.Peer && res.Header.Get(killsHeader) == "0":
-		return retry.Aborted
 	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
 		return gatewayCause(res.Header)
 	case a.kind.Local():
@@ -70,6 +70,8 @@ func (a *attempt) regionCause(res *http.Response) retry.Cause {
 // gatewayCause classifies an error that another region's gateway has generated.
 func gatewayCause(h http.Header) retry.Cause {
 	switch reason := h.Get(ReasonHeader); {
+	case h.Get(killsHeader) == "0": // healthy pods have dropped a request that spilled over
+		return retry.Aborted
 	case reason == "no-pod", reason == "connect-timeout":
 		return retry.Unserved
 	case reason == "pod-lost" && parseKills(h.Get(killsHeader)) > 0: // without that count, two pods may have died

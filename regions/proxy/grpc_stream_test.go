@@ -2,18 +2,22 @@ package proxy_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -266,4 +270,40 @@ func TestAStreamTakesTheSlotsOfItsRequests(t *testing.T) {
 	}
 	g.ended(regions.EndServed, 1)
 	regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
+}
+
+// TestGRPCStreamThatBeginsWithItsPodsDeath checks that the stream goes on at another pod, and ends with a status.
+func TestGRPCStreamThatBeginsWithItsPodsDeath(t *testing.T) {
+	var g *rig
+	dying := startH2(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = r.Body.Read(make([]byte, 1))
+		g.pool.SetState(time.Now(), "b", llama, regions.PodReady)
+		message, _ := proto.Marshal(&inferencepb.ModelStreamInferResponse{
+			ErrorMessage:  "GRPC server is shutting down and has stopped accepting new requests.",
+			InferResponse: &inferencepb.ModelInferResponse{Id: "one"},
+		})
+		w.Header().Set("Content-Type", "application/grpc")
+		_, _ = w.Write(append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...))
+	})
+	_, healthy := callPods(t, 1)
+	g = newRig(t, func(o *proxy.Options) {
+		withResume(t)(o)
+		o.Check = func(_ context.Context, id regions.PodID) {
+			if id == "a" {
+				g.pool.SetState(time.Now(), id, llama, regions.PodGone)
+			}
+		}
+	}, dying, healthy[0])
+	g.setFingerprints(2)
+	g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // until the first pod has the request
+	c := g.openGRPCStream(t)
+	if err := errors.Join(c.Send(generateRequest("one", "hi", 3)), c.CloseSend()); err != nil {
+		t.Fatal(err)
+	}
+	if heard, err := readResponses(c, "one"); err != nil || heard["one"].text.String() != written("hi", 3) {
+		t.Fatalf("got %+v, %v", heard["one"], err)
+	}
+	if _, err := c.Recv(); !errors.Is(err, io.EOF) {
+		t.Errorf("the stream ended with %v", err)
+	}
 }

@@ -284,7 +284,7 @@ func (s *stream) relaunch() error {
 		a.settle(a.classifyResponse())
 		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
 		invalid := a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity
-		if invalid && a.cause != retry.Erred { // every pod would reject it
+		if invalid && a.cause == retry.Final { // every pod would reject it
 			err = fmt.Errorf("%w: %w", err, refusal)
 		}
 		return err
