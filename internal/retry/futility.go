@@ -26,8 +26,8 @@ type futileRetry struct {
 	confined bool
 }
 
-// retryAfter describes the request's retry after the given failure.
-func (p *Policy) retryAfter(how budget.How) futileRetry {
+// futilityKey identifies the request's retry after the given failure.
+func (p *Policy) futilityKey(how budget.How) futileRetry {
 	req := p.Search.Request
 	return futileRetry{p.Tries.Model, how, req.Residency != "" || len(req.Only) > 0}
 }

@@ -12,7 +12,7 @@ import (
 func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 	retryOf := func(req regions.Request) futileRetry {
 		p := Policy{Search: &place.Search{Request: &req}}
-		return p.retryAfter(budget.Failed)
+		return p.futilityKey(budget.Failed)
 	}
 	now := time.Unix(0, 0)
 	for _, confined := range []regions.Request{{Residency: "eu"}, {Only: []regions.ID{"paris"}}} {

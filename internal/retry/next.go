@@ -24,7 +24,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
 	if step.Do == Fail && r.Cause.failure() && p.Search.Request.From == "" {
-		p.Futility.record(now, p.retryAfter(p.retriedAfter))
+		p.Futility.record(now, p.futilityKey(p.retriedAfter))
 	}
 	return step
 }
@@ -159,7 +159,7 @@ func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
 		p.doubting = true
 	}
 	if r.At == Region { // one of its gateways may have died
-		allowed = allowed || p.Futility.none(now, p.retryAfter(budget.Lost))
+		allowed = allowed || p.Futility.none(now, p.futilityKey(budget.Lost))
 		p.retriedAfter = budget.Lost
 	}
 	return p.goOnIf(now, r, f, allowed)
@@ -183,7 +183,7 @@ func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
 func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
 	first, how := p.errors == 0 && p.suspect == nil, r.Cause.how()
 	charged := first && p.charge(now, how)
-	if first && !charged && !p.Futility.none(now, p.retryAfter(how)) {
+	if first && !charged && !p.Futility.none(now, p.futilityKey(how)) {
 		return Step{Do: Fail}
 	}
 	var step Step

@@ -41,9 +41,12 @@ func (s *Search) Fork(req *regions.Request) Search {
 // another region.
 func (s *Search) Spare(now time.Time, queued bool) Place {
 	s.Begin(now)
-	abroad := func() bool { return s.mayLeave() && s.spillTo(now, false, s.leaves) }
-	here := func() bool { return !queued && s.claimWorkingPod(now) }
-	if s.leaves && abroad() || here() || !s.leaves && abroad() {
+	first := func() bool { return !queued && s.claimWorkingPod(now) }
+	second := func() bool { return s.mayLeave() && s.spillTo(now, false, s.leaves) }
+	if s.leaves {
+		first, second = second, first
+	}
+	if first() || second() {
 		return s.found
 	}
 	return Place{}

@@ -151,8 +151,8 @@ func (h *history) checkBills(r request, records []usage.Record) []violation {
 	}
 }
 
-// mayLoseBill reports whether the request ended just as a gateway that it may have used was killed, or just before
-// one was cut off from rhumb connect.
+// mayLoseBill reports whether the request ended just as a gateway that it may have used was killed, or cut off from
+// rhumb connect. A response that was on its way at that moment arrives after it.
 func (r request) mayLoseBill(o outage) bool {
 	if o.Kind == unreachable {
 		return r.Entry == viaConnect && (r.Ended-o.From).Abs() < ackDelay
