@@ -49,6 +49,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
 	g.Go(func() error { return a.records.run(parts) })
+	g.Go(func() error { return a.records.outages.Run(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
 			a.awaitChanges(parts)

@@ -41,8 +41,9 @@ func (g *Gateway) bill(v *requestState, rec *usage.Record) {
 	}
 	held, handedBack, begun := *rec, v.rec.HandedBack, cmp.Or(v.mover.billed, v.begun)
 	v.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
+	written := rec.Outcome == usage.Served || rec.Outcome == usage.Open
 	g.background.start(func() {
-		if handedBack || g.opts.Lost(g.background.ctx, v.mover.socket, begun) {
+		if handedBack || g.opts.Lost(g.background.ctx, v.mover.socket, begun, written) {
 			held.Tokens, held.Reason = usage.Tokens{}, movedReason
 		}
 		g.write(key, model, &held)

@@ -23,6 +23,7 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 		// Directors are heard every second, except from 10 s until back. All times are in tenths of a second.
 		back, begins, ends int
 		state              outage.State
+		outcome            usage.Outcome
 		direct, waived     bool
 	}{
 		"frozen":                            {back: 301, begins: 95, ends: 300, state: outage.Closed, waived: true},
@@ -34,6 +35,8 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 		"only the client left":              {back: 111, begins: 95, ends: 300, state: outage.Closed},
 		"only the client is silent":         {back: 111, begins: 95, ends: 105, state: outage.Silent},
 		"begun while directors are down":    {back: 301, begins: 160, ends: 200, state: outage.Closed},
+		"delivered as the directors died":   {back: 301, begins: 105, ends: 135, state: outage.Closed},
+		"cut off until the write failed":    {back: 301, begins: 95, ends: 200, state: outage.Closed, outcome: usage.Abandoned, waived: true},
 		"begun after the outage":            {back: 131, begins: 145, ends: 200, state: outage.Closed},
 		"directors have not been heard yet": {back: 111, begins: 1, ends: 2, state: outage.Closed},
 	} {
@@ -43,6 +46,7 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 			o := gateway.DefaultOptions(limitedPod(func(_ http.ResponseWriter, r *http.Request) {
 				<-time.After(tenths(c.ends - c.begins))
 				meter.FromContext(r.Context()).Tokens = usage.Tokens{Input: 7, Output: 3}
+				meter.FromContext(r.Context()).Outcome = c.outcome
 			}))
 			watch := outage.NewWatch(time.Now)
 			o.Policy.Keys, o.Ledger, o.Lost = keys, quota.New("", 0, time.Now()), watch.Lost

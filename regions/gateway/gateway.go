@@ -106,8 +106,9 @@ type Options struct {
 	// records of gRPC streams. It must not block or retain the record, and may be nil.
 	Record func(*usage.Record)
 	// Lost reports whether an outage of this agent has kept a response, which has just ended, from reaching its client.
-	// Its tokens are then not billed. It may wait for seconds. If it is nil, all tokens are billed.
-	Lost func(ctx context.Context, socket net.Conn, begun time.Time) bool
+	// Its tokens are then not billed. It may wait for seconds. If it is nil, all tokens are billed. written
+	// means that the whole response was written.
+	Lost func(ctx context.Context, socket net.Conn, begun time.Time, written bool) bool
 	// Tracer creates the spans of requests. Nil disables tracing.
 	Tracer Tracer
 	// Policy is the initial access policy. See [Gateway.SetPolicy].

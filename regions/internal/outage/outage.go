@@ -22,6 +22,8 @@ const (
 	onset = 5 * time.Second
 	// backlog is how long an agent that was frozen takes to read the requests that arrived meanwhile.
 	backlog = time.Second
+	// tickEvery is how often the agent looks at its clock, to notice that it has been frozen.
+	tickEvery = 500 * time.Millisecond
 	// checkEvery is how often a connection is checked after a response, for up to maxChecks times.
 	checkEvery, maxChecks = 250 * time.Millisecond, 12
 )
@@ -55,23 +57,46 @@ func (w *Watch) Heard() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	if !w.heard.IsZero() && now.Sub(w.heard) >= minSilence {
-		w.from, w.to = w.heard, now
-	}
+	w.endOutage(now)
 	w.heard = now
 }
 
-// hit reports whether a request that ran from begun until ended has met an outage that was evident by then.
-func (w *Watch) hit(begun, ended time.Time) bool {
+// Run ends an outage when the process continues after a freeze, even if the directors are down. It returns when ctx ends.
+func (w *Watch) Run(ctx context.Context) error {
+	for last := w.now(); wakeup.Sleep(ctx, tickEvery); {
+		now := w.now()
+		if now.Sub(last) >= minSilence {
+			w.mu.Lock()
+			w.endOutage(now)
+			w.mu.Unlock()
+		}
+		last = now
+	}
+	return nil
+}
+
+func (w *Watch) endOutage(now time.Time) {
+	if !w.heard.IsZero() && now.Sub(w.heard) >= minSilence {
+		w.from, w.to = w.heard, now
+	}
+}
+
+// hit reports whether a request that ran from begun until ended has met an outage that was evident by then. One that
+// has not ended counts only if ongoing is set.
+func (w *Watch) hit(begun, ended time.Time, ongoing bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	atOnset := func(from time.Time) bool { return ended.Sub(from) >= minSilence && begun.Sub(from) < onset }
-	return atOnset(w.heard) || atOnset(w.from) && begun.Before(w.to) || begun.Sub(w.to).Abs() < backlog
+	metOngoing := ongoing && atOnset(w.heard)
+	metEnded := atOnset(w.from) && begun.Before(w.to)
+	readAfterFreeze := begun.Sub(w.to).Abs() < backlog
+	return metOngoing || metEnded || readAfterFreeze
 }
 
 // Lost reports whether an outage has kept the client from receiving a response that has just ended on c. It takes a
-// quarter of a second, or three seconds if the client is silent. It reports false if ctx ends first.
-func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time) bool {
+// quarter of a second, or three seconds if the client is silent. It reports false if ctx ends first. written
+// means that the whole response was written.
+func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time, written bool) bool {
 	ended := w.now()
 	for range maxChecks {
 		if !wakeup.Sleep(ctx, checkEvery) {
@@ -80,10 +105,12 @@ func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time) bool {
 		switch w.State(c, w.now().Sub(ended)) {
 		case Alive:
 			return false
-		case Closed: // possibly after the client had it all
-			return w.hit(begun, ended)
+		case Closed:
+			// A client may close its connection once it has the whole response. That news cannot reach an agent that is
+			// still cut off, so it is then the directors that are down.
+			return w.hit(begun, ended, !written)
 		case Silent:
 		}
 	}
-	return w.hit(begun, w.now())
+	return w.hit(begun, w.now(), true)
 }

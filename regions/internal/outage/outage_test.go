@@ -1,0 +1,39 @@
+package outage
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestFreezeIsNoticedWithoutDirectors(t *testing.T) {
+	for _, frozen := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var skipped atomic.Int64
+			now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+			w := NewWatch(now)
+			w.State = func(net.Conn, time.Duration) State { return Closed }
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go func() { _ = w.Run(ctx) }()
+			w.Heard()
+			begun := now()
+			<-time.After(tickEvery - time.Millisecond)
+			if frozen {
+				skipped.Store(int64(10 * time.Second))
+			} else {
+				<-time.After(10 * time.Second)
+			}
+			if got := w.Lost(ctx, nil, begun, true); got != frozen {
+				t.Errorf("frozen: %t, but lost: %t", frozen, got)
+			}
+		})
+	}
+}
