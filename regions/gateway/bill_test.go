@@ -21,13 +21,13 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 	tenths := func(n int) time.Duration { return time.Duration(n) * 100 * time.Millisecond }
 	for name, c := range map[string]struct {
 		// Directors are heard every second, except from 10 s until back. All times are in tenths of a second.
-		back, begins, ends int
-		state              outage.State
-		outcome            usage.Outcome
-		direct, waived     bool
+		back, begins, ends     int
+		state                  outage.State
+		outcome                usage.Outcome
+		direct, waived, frozen bool
 	}{
-		"frozen":                            {back: 301, begins: 95, ends: 300, state: outage.Closed, waived: true},
-		"read after the freeze":             {back: 301, begins: 300, ends: 300, state: outage.Closed, waived: true},
+		"frozen":                            {back: 301, begins: 95, ends: 300, state: outage.Closed, frozen: true, waived: true},
+		"read after the freeze":             {back: 301, begins: 300, ends: 300, state: outage.Closed, frozen: true, waived: true},
 		"cut off":                           {back: 301, begins: 95, ends: 105, state: outage.Silent, waived: true},
 		"delivered just before the freeze":  {back: 301, begins: 95, ends: 105, state: outage.Closed},
 		"the client waited":                 {back: 301, begins: 95, ends: 300, state: outage.Alive},
@@ -37,6 +37,7 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 		"begun while directors are down":    {back: 301, begins: 160, ends: 200, state: outage.Closed},
 		"delivered as the directors died":   {back: 301, begins: 105, ends: 135, state: outage.Closed},
 		"cut off until the write failed":    {back: 301, begins: 95, ends: 200, state: outage.Closed, outcome: usage.Abandoned, waived: true},
+		"delivered as the directors return": {back: 301, begins: 305, ends: 330, state: outage.Closed},
 		"begun after the outage":            {back: 131, begins: 145, ends: 200, state: outage.Closed},
 		"directors have not been heard yet": {back: 111, begins: 1, ends: 2, state: outage.Closed},
 	} {
@@ -56,6 +57,10 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 				for _, at := range []int{min(10*(second+1), 100), c.back + 10*second} {
 					defer time.AfterFunc(tenths(at), watch.Heard).Stop()
 				}
+			}
+			if c.frozen {
+				defer time.AfterFunc(tenths(100), watch.Tick).Stop()
+				defer time.AfterFunc(tenths(300), watch.Tick).Stop()
 			}
 			r := chatRequest(tokens[0])
 			if !c.direct {

@@ -47,6 +47,8 @@ type Watch struct {
 	mu       sync.Mutex
 	heard    time.Time
 	from, to time.Time // of the latest outage that has ended
+	ticked   time.Time
+	thawed   time.Time // the end of the latest freeze
 }
 
 // NewWatch returns a Watch that has heard nothing, and reports no outage until it has.
@@ -57,40 +59,46 @@ func (w *Watch) Heard() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	w.endOutage(now)
+	if !w.heard.IsZero() && now.Sub(w.heard) >= minSilence {
+		w.from, w.to = w.heard, now
+	}
 	w.heard = now
 }
 
-// Run ends an outage when the process continues after a freeze, even if the directors are down. It returns when ctx ends.
+// Run calls [Watch.Tick] until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
-	for last := w.now(); wakeup.Sleep(ctx, tickEvery); {
-		now := w.now()
-		if now.Sub(last) >= minSilence {
-			w.mu.Lock()
-			w.endOutage(now)
-			w.mu.Unlock()
-		}
-		last = now
+	for w.Tick(); wakeup.Sleep(ctx, tickEvery); {
+		w.Tick()
 	}
 	return nil
 }
 
-func (w *Watch) endOutage(now time.Time) {
-	if !w.heard.IsZero() && now.Sub(w.heard) >= minSilence {
-		w.from, w.to = w.heard, now
+// Tick records that the process is running.
+func (w *Watch) Tick() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.now()
+	if !w.ticked.IsZero() && now.Sub(w.ticked) >= minSilence {
+		w.thawed = now
 	}
+	w.ticked = now
 }
 
-// hit reports whether a request that ran from begun until ended has met an outage that was evident by then. One that
-// has not ended counts only if ongoing is set.
-func (w *Watch) hit(begun, ended time.Time, ongoing bool) bool {
+// hit reports whether a request that ran from begun until ended has met an outage that was evident by then. If the
+// client may have the response, it takes more than the silence of the directors, which may just be down: an outage that
+// has ended since the request began, or a freeze of this process.
+func (w *Watch) hit(begun, ended time.Time, mayHaveArrived bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	atOnset := func(from time.Time) bool { return ended.Sub(from) >= minSilence && begun.Sub(from) < onset }
-	metOngoing := ongoing && atOnset(w.heard)
-	metEnded := atOnset(w.from) && begun.Before(w.to)
-	readAfterFreeze := begun.Sub(w.to).Abs() < backlog
-	return metOngoing || metEnded || readAfterFreeze
+	switch {
+	case atOnset(w.from) && begun.Before(w.to):
+		return true
+	case mayHaveArrived && !w.thawed.After(begun.Add(-backlog)):
+		return false
+	default:
+		return atOnset(w.heard) || begun.Sub(w.to).Abs() < backlog
+	}
 }
 
 // Lost reports whether an outage has kept the client from receiving a response that has just ended on c. It takes a
@@ -105,12 +113,10 @@ func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time, written b
 		switch w.State(c, w.now().Sub(ended)) {
 		case Alive:
 			return false
-		case Closed:
-			// A client may close its connection once it has the whole response. That news cannot reach an agent that is
-			// still cut off, so it is then the directors that are down.
-			return w.hit(begun, ended, !written)
+		case Closed: // possibly after the client had it all
+			return w.hit(begun, ended, written)
 		case Silent:
 		}
 	}
-	return w.hit(begun, w.now(), true)
+	return w.hit(begun, w.now(), false)
 }
