@@ -37,12 +37,12 @@ func (s *Search) Fork(req *regions.Request) Search {
 }
 
 // Spare claims a free slot at a destination that is under no suspicion, without waiting. It keeps within the spillover
-// budgets. queued means that requests wait here. They have first call on the local pods, but may be unable to use a slot in
-// another region.
+// budgets, unless the request leaves another region, whose budget it still holds. queued means that requests wait here.
+// They have first call on the local pods, but may be unable to use a slot in another region.
 func (s *Search) Spare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	first := func() bool { return !queued && s.claimWorkingPod(now) }
-	second := func() bool { return s.mayLeave() && s.spillTo(now, false, s.leaves) }
+	second := func() bool { return s.mayLeave() && s.spillTo(now, len(s.Request.Not) > 0, s.leaves) }
 	if s.leaves {
 		first, second = second, first
 	}

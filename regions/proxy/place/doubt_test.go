@@ -28,3 +28,14 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestSpareExceedsBudgetsOnlyWhenLeavingAnotherRegion(t *testing.T) {
+	for _, left := range [][]regions.ID{nil, {"ap"}} {
+		peers := &elsewhere{room: []regions.ID{"eu"}}
+		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, Guests: new(place.Guests)}
+		search := place.Search{Places: places, Request: &regions.Request{Model: llama, Not: left}}
+		if to := search.Spare(epoch, true); to.None() || peers.must[0] != (left != nil) {
+			t.Errorf("having left %v: got %v, beyond the budgets: %v", left, to, peers.must)
+		}
+	}
+}
