@@ -85,6 +85,8 @@ agent:
       host: mistral
     # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
 
+  # backends: ["http://10.0.0.20:8000"]   (for example) servers by URL, as for rhumb serve --backend
+
   # Pod discovery sources. Duplicates are merged, and a pod serves all models unless it lists some.
   # If a source is unreachable or its file is invalid, the last known pods are kept (see
   # rhumb_discovery_away).

@@ -12,13 +12,14 @@ services:
   rhumb:
     image: ${RHUMB_IMAGE:?set it to the rhumb image}
     # To serve other machines, add --listen, --tls-cert and --tls-key, and mount the certificate's directory.
-    command: [serve, "--backend=http://127.0.0.1:8080"]
+    command: [serve, --require-keys, "--backend=http://127.0.0.1:8080"]
     # The gateway sees the clients' own addresses, and the dashboard stays on the host's loopback interface.
     network_mode: host
     environment:
       RHUMB_HOME: /var/lib/rhumb
     volumes:
       - state:/var/lib/rhumb
+    stop_grace_period: 11m   # running requests get up to ten minutes to finish
     read_only: true
     tmpfs: [/tmp]   # for large request bodies
     cap_drop: [ALL]

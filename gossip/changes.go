@@ -28,6 +28,7 @@ type (
 // The values of a [Change]'s Kind.
 const (
 	KeyChange   = changeset.Key
+	GraceChange = changeset.Grace
 	RouteChange = changeset.Route
 )
 

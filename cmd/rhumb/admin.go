@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
@@ -42,7 +41,7 @@ func addCredentialFlags(flags *pflag.FlagSet, o *adminclient.Options) {
 // becomes a usage error.
 func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclient.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		fromContext, err := applyContext(cmd, o)
+		origin, err := applyContext(cmd, o)
 		if err != nil {
 			return badInput{err}
 		}
@@ -54,9 +53,8 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 		if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusBadRequest {
 			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 		}
-		if fromContext && errors.As(err, new(*url.Error)) {
-			file, _ := home.ContextFile() // it has just been read
-			return fmt.Errorf("%w; the address is from %s, and --admin selects another", err, file)
+		if origin != "" && errors.As(err, new(*url.Error)) {
+			return fmt.Errorf("%w; the address is from %s, and --admin selects another", err, origin)
 		}
 		return err
 	}

@@ -96,3 +96,9 @@ func statusOfRequest(ctx context.Context, method, target, body string) int {
 	defer res.Body.Close()
 	return res.StatusCode
 }
+
+func startBackend(t *testing.T, h http.HandlerFunc) (url string) {
+	s := httptest.NewServer(h)
+	t.Cleanup(s.Close)
+	return s.URL
+}

@@ -53,6 +53,7 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 				return badInput{err}
 			}
 		}
+		sayTarget(cmd, "the fleet, through "+f.daemon.Address)
 		err := do(c, args)
 		if status, ok := errors.AsType[*adminclient.StatusError](err); ok && status.Status == http.StatusNotFound {
 			return errNoChanges
@@ -72,8 +73,7 @@ type changer struct {
 func (c *changer) loadSigner() (err error) {
 	if c.as == "" {
 		return fmt.Errorf("%s: a change needs an operator's certificate, which joining a fleet does not grant; "+
-			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME. "+
-			"A gateway without a fleet has its routes in agent.routes", c.cmd.CommandPath())
+			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME", c.cmd.CommandPath())
 	}
 	if c.signer, err = c.identity(); err != nil {
 		return fmt.Errorf("--as %s: %w", c.as, err)
@@ -120,11 +120,7 @@ func (c *changer) change(kind, name string, decide func(current *gossip.Change) 
 		if len(list.Changes) > 0 {
 			current = &list.Changes[0]
 		}
-		record, err := decide(current)
-		next := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
-		if err == nil && record != nil {
-			err = next.SetRecord(record)
-		}
+		next, err := decideChange(kind, name, current, decide)
 		if err != nil {
 			return badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
 		}
@@ -136,6 +132,24 @@ func (c *changer) change(kind, name string, decide func(current *gossip.Change) 
 		return nil, err
 	}
 	return c.await(accepted), nil
+}
+
+func decideChange(kind, name string, current *gossip.Change, decide func(*gossip.Change) (record any, err error)) (gossip.Change, error) {
+	record, err := decide(current)
+	next := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
+	if err == nil && record != nil {
+		err = next.SetRecord(record)
+	}
+	return next, err
+}
+
+// current returns the prevailing change of a record, or nil if there is none.
+func (c *changer) current(kind, name string) (*gossip.Change, error) {
+	list, err := c.get(url.Values{"kind": {kind}, "name": {name}})
+	if len(list.Changes) == 0 {
+		return nil, err
+	}
+	return &list.Changes[0], err
 }
 
 func (c *changer) submit(changes ...gossip.Change) (accepted operator.Coverage, err error) {

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 
@@ -52,13 +53,21 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	expect(token, "chat", http.StatusOK)
 	run("keys limit team --model all --tokens-per-day 5M", exitOK, "all all normal tokens_per_day=5000000 applied in eu")
 	expect(token, "llama", http.StatusOK)
+	_, rotated, _ := rhumb(t, "keys", "rotate", "team", "--grace", "1d")
+	expect(token, "llama", http.StatusOK)
+	expect(strings.TrimSpace(rotated), "llama", http.StatusOK)
+	run("keys limit team --rate 500", exitOK, "rate=500,tokens_per_day=5000000 applied in eu")
+	expect(token, "llama", http.StatusOK)
 	run("keys revoke team", exitOK, "revoked team applied in eu")
+	expect(strings.TrimSpace(rotated), "llama", http.StatusUnauthorized)
 	expect(token, "llama", http.StatusUnauthorized)
 	run("keys limit team --rate 1", exitUsage, "revoked the key")
 	run("keys revoke taem", exitUsage, "no agent had a key")
 	run("keys limit default --rate 500", exitOK, "rate=500 applied in eu")
 	run("keys import fleet/keys/keys.yaml", exitOK, "imported 1 keys")
 	run("keys import fleet/keys/keys.yaml", exitOK, "imported 0 keys")
+	createKey(t, "foreign", "--keys", "elsewhere/keys.yaml")
+	run("keys import elsewhere/keys.yaml", exitUsage, "another pepper")
 	run("routes remove chat", exitOK, "applied in eu")
 	run("changes resign", exitOK, "signed 5 keys and routes again")
 	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
@@ -73,7 +82,7 @@ func TestKeysNeedAnOperatorOnAJoinedMachine(t *testing.T) {
 	}
 	for _, command := range []string{"keys create alice", "keys revoke alice", "routes set chat llama"} {
 		code, stdout, stderr := rhumb(t, strings.Fields(command)...)
-		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !isAbsent(homeKeysFile()) {
+		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !isAbsent(home.ServeIn(os.Getenv(home.Variable)).Keys) {
 			t.Errorf("rhumb %s: exit %d: %s%s", command, code, stdout, stderr)
 		}
 	}

@@ -16,18 +16,46 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
-// applyContext completes o and the operator's flags from the stored context, and reports whether that chose the address.
-// Flags and variables take precedence. The context's credentials are used only for its own addresses.
-func applyContext(cmd *cobra.Command, o *adminclient.Options) (chosen bool, err error) {
-	stored, err := home.LoadContext()
-	explicit := cmd.Flags().Changed("admin") || os.Getenv(adminVariable) != ""
+// knownContext is a context, and where it is from.
+type knownContext struct {
+	home.Context
+	origin string
+}
+
+// knownContexts returns the stored context, and then one for each gateway that runs here outside any fleet.
+func knownContexts() (all []knownContext, err error) {
+	stored, file, err := home.FindContext()
+	for _, g := range home.Running() {
+		if g.Admin != "" {
+			all = append(all, knownContext{home.Context{Admin: []string{g.Admin}, TokenFile: g.TokenFile}, "rhumb " + g.Command})
+		}
+	}
 	switch {
-	case explicit && !slices.Contains(stored.Admin, o.Address):
-		return false, nil
-	case err != nil || len(stored.Admin) == 0:
-		return false, err
-	case !explicit:
-		o.Address = firstListening(cmd.Context(), stored.Admin)
+	case stored.Source == home.Serve: // a process that was killed may have left it
+		all = append(all, knownContext{stored, file})
+	case len(stored.Admin) > 0:
+		all = slices.Insert(all, 0, knownContext{stored, file})
+	}
+	return all, err
+}
+
+func namesAdmin(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("admin") || os.Getenv(adminVariable) != ""
+}
+
+// applyContext completes o and the operator's flags from a context. origin is set if that chose the address. Flags and
+// variables take precedence. A context's credentials are used only for its own addresses.
+func applyContext(cmd *cobra.Command, o *adminclient.Options) (origin string, err error) {
+	all, err := knownContexts()
+	if namesAdmin(cmd) {
+		all, err = slices.DeleteFunc(all, func(c knownContext) bool { return !slices.Contains(c.Admin, o.Address) }), nil
+	}
+	if err != nil || len(all) == 0 {
+		return "", err
+	}
+	stored := all[0]
+	if !namesAdmin(cmd) {
+		o.Address, origin = firstListening(cmd.Context(), stored.Admin), stored.origin
 	}
 	if o.Token == "" {
 		o.TokenFile = cmp.Or(o.TokenFile, stored.TokenFile)
@@ -37,7 +65,7 @@ func applyContext(cmd *cobra.Command, o *adminclient.Options) (chosen bool, err 
 		_ = as.Value.Set(stored.Operator) // a string flag accepts any value
 		_ = fleet.Value.Set(cmp.Or(fleet.Value.String(), stored.Fleet))
 	}
-	return !explicit, nil
+	return origin, nil
 }
 
 // firstListening returns the first admin address that accepts a connection, so that commands work while a director is
@@ -46,16 +74,22 @@ func firstListening(ctx context.Context, addresses []string) string {
 	if len(addresses) == 1 {
 		return addresses[0]
 	}
-	dialer := net.Dialer{Timeout: 2 * time.Second}
-	for _, address := range addresses {
-		hostPort := strings.TrimSuffix(address, "/")
-		if u, err := url.Parse(address); err == nil && u.Host != "" {
-			hostPort = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme))
-		}
-		if conn, err := dialer.DialContext(ctx, "tcp", hostPort); err == nil {
-			_ = conn.Close()
-			return address
-		}
+	if i := slices.IndexFunc(addresses, func(address string) bool { return isListening(ctx, address) }); i >= 0 {
+		return addresses[i]
 	}
 	return addresses[0]
+}
+
+// isListening reports whether an admin address accepts a connection.
+func isListening(ctx context.Context, address string) bool {
+	hostPort := strings.TrimSuffix(address, "/")
+	if u, err := url.Parse(address); err == nil && u.Host != "" {
+		hostPort = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme))
+	}
+	dialer := net.Dialer{Timeout: 2 * time.Second}
+	conn, err := dialer.DialContext(ctx, "tcp", hostPort)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
 }

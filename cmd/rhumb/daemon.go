@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,16 +20,29 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-func newAgent() *cobra.Command { return agentRole().command() }
+func newAgent() *cobra.Command {
+	var requireKeys bool
+	cmd := agentRole(&requireKeys).command()
+	addRequireKeys(cmd, &requireKeys)
+	return cmd
+}
+
+const requireKeysFlag = "require-keys"
+
+func addRequireKeys(cmd *cobra.Command, value *bool) {
+	cmd.Flags().BoolVar(value, requireKeysFlag, false, "refuse a configuration with which the gateway would serve clients without an API key")
+}
 
 func newDirector() *cobra.Command { return directorRole().command() }
 
-func agentRole() role[agent.Options] {
+func agentRole(requireKeys *bool) role[agent.Options] {
 	return role[agent.Options]{
 		name: "agent", short: "Run the agent of a region",
 		long: `Run the agent of a region. It discovers and probes inference pods, proxies
@@ -37,16 +51,30 @@ client requests to them and reports the region's status to the directors.
 SIGTERM drains the agent; a second SIGTERM stops it immediately. SIGHUP or a
 file change reloads the configuration.`,
 		options: func(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
-			o, err := cfg.AgentOptions(time.Now())
-			if err != nil {
-				return o, err
+			o, err := agentOptions(cfg, k)
+			switch {
+			case err != nil:
+			case *requireKeys && o.Keys == nil:
+				err = errors.New("agent.auth.mode is none, but --require-keys is given; set it to keys, or pass --require-keys=false")
+			case o.Standalone:
+				k.gateway = describeAgent(cfg, k.file)
+				o.Routes, err = routesfile.Apply(k.gateway.Routes, o.Routes)
 			}
-			o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
-			return o, k.secureGateway(cfg, &o)
+			return o, err
 		},
 		start:        newAgentDaemon,
 		certificates: agentCertificates,
+		watched:      func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
 	}
+}
+
+func agentOptions(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
+	o, err := cfg.AgentOptions(time.Now())
+	if err != nil {
+		return o, err
+	}
+	o.Logger, o.Registry, o.Version = k.log, k.registry, k.build.Version
+	return o, k.secureGateway(cfg, &o)
 }
 
 func directorRole() role[node.Options] {
@@ -64,7 +92,7 @@ SIGTERM stops the director. SIGHUP or a file change reloads the configuration.`,
 			o.Logger, o.Registry = k.log, k.registry
 			return o, k.secureRedirector(cfg, &o)
 		},
-		start:        func(o node.Options) (daemon[node.Options], error) { return node.New(o) },
+		start:        func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) { return node.New(o) },
 		certificates: directorCertificates,
 	}
 }
@@ -95,14 +123,22 @@ type daemonEnv struct {
 	build    telemetry.Build
 	expiry   expiry.Monitor
 	acme     *autotls.Manager // nil without an automatic certificate
+
+	file    string                      // of the configuration
+	reload  func(context.Context) error // reads it again
+	gateway home.Gateway                // set for an agent outside any fleet
 }
 
 // role describes how to run one kind of daemon.
 type role[O any] struct {
 	name, short, long string
 	options           func(*config.Config, *daemonEnv) (O, error)
-	start             func(O) (daemon[O], error)
+	start             func(O, *daemonEnv) (daemon[O], error)
 	certificates      func(O) []expiry.Certificate
+	// watched, if set, returns the files that options reads although the configuration does not name them.
+	watched func(cfg *config.Config, file string) []string
+	// textLogger, if set, replaces the logger of the format text.
+	textLogger func(io.Writer, slog.Leveler) *slog.Logger
 }
 
 func (r role[O]) command() *cobra.Command {
@@ -142,14 +178,17 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 		return nil, badInput{err}
 	}
 	w := r.watcher(cfg, k, file, src)
-	w.Hangup = hangup
+	w.Hangup, k.file, k.reload = hangup, file, w.ReloadNow
+	var d daemon[O]
 	o, err := r.options(cfg, k)
-	if err != nil {
-		return nil, badInput{fmt.Errorf("%s: %w", file, err)}
+	if err == nil {
+		d, err = r.start(o, k)
 	}
-	d, err := r.start(o)
+	if err != nil && file != "" {
+		err = fmt.Errorf("%s: %w", file, err)
+	}
 	if err != nil {
-		return nil, badInput{fmt.Errorf("%s: %w", file, err)}
+		return nil, badInput{err}
 	}
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)
@@ -190,6 +229,9 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	if err != nil {
 		return nil, nil, err
 	}
+	if r.textLogger != nil && cfg.Log.Format == "text" {
+		k.log = r.textLogger(logTo, k.level)
+	}
 	adoptLog(logTo, k.log)
 	if queue, ok := logTo.(*telemetry.Queue); ok {
 		queue.Register(k.registry)
@@ -207,7 +249,11 @@ func (k *daemonEnv) warn(p config.Problem) {
 // watcher returns a watcher whose baseline is the configuration just loaded.
 func (r role[O]) watcher(cfg *config.Config, k *daemonEnv, file string, src config.Source) *reload.Watcher {
 	src.Serving, src.Warn = true, k.warn
-	w := reload.New(file, src, cfg)
+	var others []string
+	if r.watched != nil {
+		others = r.watched(cfg, file)
+	}
+	w := reload.New(file, src, cfg, others...)
 	w.Log, w.Registry = k.log, k.registry
 	return w
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 // exampleCall matches the arguments of rhumb in an example, up to the shell's next operator.
@@ -63,7 +65,7 @@ func TestVersionFlag(t *testing.T) {
 }
 
 func TestListsAndAmounts(t *testing.T) {
-	file := filepath.Join(t.TempDir(), keysName)
+	file := filepath.Join(t.TempDir(), home.KeysName)
 	createKey(t, "a", "--keys", file, "--model", "llama, mistral", "--model", "phi", "--tokens-per-day", "1.5M", "--burst", "0100", "--rate", "1")
 	_, out, _ := rhumb(t, "keys", "list", "--keys", file, "-o", "json")
 	var keys []keyInfo

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -21,16 +22,12 @@ import (
 // expirySyntax describes the values that parseExpiry accepts.
 const expirySyntax = "a duration like 90d or 12h, a date like 2030-01-31, a time like 2030-01-31T18:00:00Z, or never"
 
-// copyNote ends the output of a command that changed a keys file.
-const copyNote = "Copy the file to every region; agents reload it automatically."
-
 func newKeys() *cobra.Command {
 	var t keyTarget
-	group := newGroup("keys", "Create, list, limit, revoke and expire API keys",
-		newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
-	group.Long = `Manage API keys. After rhumb init or join, or with --admin or --as, each change is
-signed and sent to all regions. Otherwise, and with --keys, it edits a keys file.`
-	group.PersistentFlags().StringVar(&t.file, "keys", "keys.yaml", "keys `file`; if the default does not exist, and for create, the fleet or the file in the state directory")
+	group := newGroup("keys", "Create, list, limit, rotate, revoke and expire API keys",
+		newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRotate(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
+	group.Long = "Manage API keys.\n\n" + targetHelp
+	group.PersistentFlags().StringVar(&t.file, "keys", home.KeysName, "keys `file` to work on; the default applies only if there is no other target")
 	t.daemon = addAdminFlags(group)
 	for _, sub := range group.Commands() {
 		if sub.Name() == "list" {
@@ -47,13 +44,16 @@ func newKeysList(t *keyTarget) *cobra.Command {
 		Use: "list", Short: "List API keys", Args: cobra.NoArgs,
 		Long: `List API keys. For a fleet, these are the keys that operators have changed, and
 those in the keys.yaml beside the operator's certificate, if there is one.`,
-		RunE: t.either(listFleetKeys, func(cmd *cobra.Command, _ []string) error {
-			keys, err := keysfile.Load(t.file)
+		RunE: t.either(listFleetKeys, func(f keysFile, _ []string) error {
+			if f.kind == targetGateway && isAbsent(f.Keys) {
+				return show(f.cmd, keyList{})
+			}
+			keys, err := keysfile.Load(f.Keys)
 			if err != nil {
 				return badInput{err}
 			}
 			now := time.Now()
-			return show(cmd, keyList(mapSlice(keys, func(k keyring.Key) keyInfo { return describeKey(&k, now) })))
+			return show(f.cmd, keyList(mapSlice(keys, func(k keyring.Key) keyInfo { return describeKey(&k, now) })))
 		}),
 	}
 }
@@ -65,11 +65,11 @@ func newKeysRevoke(t *keyTarget) *cobra.Command {
 fleet, this also applies to a key that the agents' keys file lists.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
-		RunE: t.either(revokeFleetKey, func(cmd *cobra.Command, args []string) error {
-			if err := keysfile.Remove(t.file, args[0]); err != nil {
+		RunE: t.either(revokeFleetKey, func(f keysFile, args []string) error {
+			if err := keysfile.Remove(f.Keys, args[0]); err != nil {
 				return badInput{err}
 			}
-			return show(cmd, keyChange{ID: args[0], File: t.file, Revoked: true, result: fmt.Sprintf("removed %s from %s", args[0], t.file)})
+			return f.report(keyChange{ID: args[0], Revoked: true, result: fmt.Sprintf("removed %s from %s", args[0], f.name())})
 		}),
 	}
 }
@@ -87,16 +87,16 @@ func newKeysExpire(t *keyTarget) *cobra.Command {
 			}, func(k *keyring.Key) string {
 				return fmt.Sprintf("set the expiry of %s to %s", k.ID, formatExpiry(k.Expires))
 			})
-		}, func(cmd *cobra.Command, args []string) error {
+		}, func(f keysFile, args []string) error {
 			expires, err := parseExpiry(args[1], time.Now())
 			if err == nil {
-				err = keysfile.SetExpiry(t.file, args[0], expires)
+				err = keysfile.SetExpiry(f.Keys, args[0], expires)
 			}
 			if err != nil {
 				return badInput{err}
 			}
-			result := fmt.Sprintf("set the expiry of %s in %s to %s", args[0], t.file, formatExpiry(expires))
-			return show(cmd, keyChange{ID: args[0], File: t.file, Expires: expires, result: result})
+			result := fmt.Sprintf("set the expiry of %s in %s to %s", args[0], f.name(), formatExpiry(expires))
+			return f.report(keyChange{ID: args[0], Expires: expires, result: result})
 		}),
 	}
 }
@@ -213,18 +213,15 @@ type keyChange struct {
 	Revoked  bool      `json:"revoked"`
 	Expires  time.Time `json:"expires,omitzero"`
 	Delivery *delivery `json:"fleet,omitempty"`
+	Applied  bool      `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
 
 	result string
 }
 
 // String describes the result and the next step.
 func (c keyChange) String() string {
-	switch {
-	case c.Delivery != nil:
+	if c.Delivery != nil {
 		return c.result + "\n" + c.Delivery.keyNotes()
-	case c.File == homeKeysFile(): // rhumb serve reads this file
-		return c.result
-	default:
-		return c.result + "\n" + copyNote
 	}
+	return c.result
 }

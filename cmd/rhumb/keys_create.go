@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -55,9 +55,6 @@ func (f *keyFlags) parse(id string, now time.Time) (k keyring.Key, err error) {
 	return k, nil
 }
 
-// pepperBeside returns the path of the pepper that belongs to a keys file.
-func pepperBeside(keysFile string) string { return filepath.Join(filepath.Dir(keysFile), pepperName) }
-
 func newKeysCreate(t *keyTarget) *cobra.Command {
 	var f keyFlags
 	cmd := &cobra.Command{
@@ -65,51 +62,58 @@ func newKeysCreate(t *keyTarget) *cobra.Command {
 		Long: `Create an API key. Its token is printed once, alone on standard output, and is
 never stored. ID identifies the key in usage reports, logs and metrics.
 
-Without --keys or a fleet, the key goes to the state directory, where rhumb serve
-finds it. A file's first key also creates the secret that hashes tokens, in the
-file "pepper" beside it.`,
+A file's first key also creates the secret that hashes tokens, in the file "pepper"
+beside it.`,
 		RunE: t.either(func(c *changer, args []string) error {
 			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
 			return createFleetKey(c, k)
-		}, func(cmd *cobra.Command, args []string) error {
+		}, func(file keysFile, args []string) error {
 			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
-			return createFileKey(cmd, k, t.file)
+			return createFileKey(file, k)
 		}),
 	}
 	f.add(cmd.Flags())
 	return cmd
 }
 
-func createFileKey(cmd *cobra.Command, k keyring.Key, file string) error {
-	if !cmd.Flags().Changed("keys") {
-		dir, err := home.Dir()
-		if err != nil {
-			return badInput{err}
-		}
-		file = filepath.Join(dir, keysName)
+func createFileKey(f keysFile, k keyring.Key) error {
+	if _, _, err := keyring.Make(nil, k); err != nil { // a pepper without keys would look as if they had been lost
+		return badInput{err}
 	}
 	// A new pepper would not match the keys that the file already has.
-	if pepper := pepperBeside(file); isAbsent(pepper) && isAbsent(file) {
-		if err := saveSecret(pepper, keyring.HashSize); err != nil && isAbsent(pepper) { // another process may have been first
+	if isAbsent(f.Pepper) && isAbsent(f.Keys) {
+		if err := saveSecret(f.Pepper, keyring.HashSize); err != nil && isAbsent(f.Pepper) { // another process may have been first
 			return err
 		}
-	} else if isAbsent(pepper) {
-		return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", file, k.ID)}
+	} else if isAbsent(f.Pepper) {
+		return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", f.name(), k.ID)}
 	}
-	key, err := makeKey(k, pepperBeside(file), file)
+	key, err := makeKey(k, f.Pepper, f.Keys)
 	if err != nil {
 		return badInput{err}
 	}
+	return f.reportToken(key, fmt.Sprintf("added %s to %s", key.ID, f.name()))
+}
+
+// reportToken applies a new token that has been saved, and prints it.
+func (f keysFile) reportToken(key apiKey, result string) (err error) {
+	key.File = f.name()
+	key.Applied, err = f.apply(f.cmd)
+	return errors.Join(showToken(f.cmd, key, result+"; its token cannot be shown again"+f.note(key.Applied)), err)
+}
+
+// showToken prints a new token alone on standard output, and the notes on standard error.
+func showToken(cmd *cobra.Command, key apiKey, notes string) error {
 	if wantsJSON(cmd) {
 		return show(cmd, key)
 	}
-	cmd.PrintErrf("Added %s to %s. The token cannot be shown again.\n", key.ID, key.File)
+	cmd.PrintErrln(notes)
 	return show(cmd, lines{key.Token})
 }
 
@@ -153,6 +157,8 @@ type apiKey struct {
 	File  string `json:"keys_file,omitempty"` // set if the entry was appended
 	// Delivery is set, in place of Entry, if the key was sent to a fleet.
 	Delivery *delivery `json:"fleet,omitempty"`
+	// Applied is set if a gateway outside any fleet has confirmed the key.
+	Applied bool `json:"applied,omitempty"`
 }
 
 // makeKey generates a key and appends it to keysFile, if that is set.

@@ -1,18 +1,17 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -20,73 +19,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// keyTarget holds the flags that select what rhumb keys works on: a keys file or a fleet.
-type keyTarget struct {
-	changeFlags
-	file string
-}
-
-// isFleet reports whether a command works on a fleet. Flags decide first. A keys.yaml in the current directory comes next,
-// except for create, and then the context that rhumb init or join has stored, unless rhumb serve is running.
-func (t *keyTarget) isFleet(cmd *cobra.Command) (bool, error) {
-	named := cmd.Flags().Changed("admin") || cmd.Flags().Changed("as")
-	switch {
-	case named && cmd.Flags().Changed("keys"):
-		return false, badInput{errors.New("--keys selects a file, and --admin and --as select a fleet; give only one")}
-	case named:
-		return true, nil
-	case cmd.Flags().Changed("keys"), cmd.Name() != "create" && !isAbsent(t.file):
-		return false, nil
-	}
-	stored, _ := home.LoadContext() // a damaged context is no reason to refuse a file
-	if stored.Source != "init" && stored.Source != "join" && os.Getenv("RHUMB_OPERATOR") == "" {
-		return false, nil
-	}
-	if isServing() {
-		cmd.PrintErrln("warning: this is for rhumb serve, which is running; for the fleet, pass --admin")
-		return false, nil
-	}
-	return true, nil
-}
-
-// isServing reports whether rhumb serve holds its lock on the state directory.
-func isServing() bool {
-	dir, err := home.Dir()
-	if err != nil {
-		return false
-	}
-	lock, err := os.Open(filepath.Join(dir, lockName))
-	if err != nil {
-		return false
-	}
-	defer func() { _ = lock.Close() }()
-	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
-}
-
-// either returns a RunE that works on the fleet or on the keys file.
-func (t *keyTarget) either(inFleet func(*changer, []string) error, inFile func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		isFleet, err := t.isFleet(cmd)
-		switch {
-		case err != nil:
-			return err
-		case isFleet:
-			if err = t.inFleet(inFleet)(cmd, args); errors.As(err, new(*url.Error)) {
-				err = fmt.Errorf("%w; to use a keys file instead of the fleet, pass --keys", err)
-			}
-			return err
-		}
-		if own := homeKeysFile(); !cmd.Flags().Changed("keys") && isAbsent(t.file) && !isAbsent(own) {
-			t.file = own
-		}
-		return inFile(cmd, args)
-	}
-}
-
 // deployedKeys returns the keys of this machine's copy of the fleet's keys file, which rhumb init puts beside the
 // operator's certificate, or nil if there is none. Agents do not publish the keys in their files.
 func (c *changer) deployedKeys() (map[string]keyring.Key, error) {
-	file := filepath.Join(filepath.Dir(c.as), keysName)
+	file := filepath.Join(filepath.Dir(c.as), home.KeysName)
 	if c.as == "" || isAbsent(file) {
 		return nil, nil //nolint:nilnil // no file is no error
 	}
@@ -115,11 +51,11 @@ func createFleetKey(c *changer, k keyring.Key) error {
 		return err
 	}
 	c.warnOfUnmatched(&k)
-	if wantsJSON(c.cmd) {
-		return errors.Join(show(c.cmd, apiKey{ID: k.ID, Token: token, Delivery: d}), d.err())
-	}
-	c.cmd.PrintErrf("created %s; its token cannot be shown again\n%s\n", k.ID, d.keyNotes())
-	return errors.Join(show(c.cmd, lines{token}), d.err())
+	return c.reportToken(apiKey{ID: k.ID, Token: token, Delivery: d}, "created "+k.ID)
+}
+
+func (c *changer) reportToken(key apiKey, result string) error {
+	return errors.Join(showToken(c.cmd, key, result+"; its token cannot be shown again\n"+key.Delivery.keyNotes()), key.Delivery.err())
 }
 
 // updateFleetKey changes some settings of a key. A key from the keys file still ends with its removal from that file.
@@ -228,9 +164,27 @@ you remove it from the file; revoke it in the fleet.`,
 	}
 }
 
+// checkPepper returns an error if a file's keys are hashed with another pepper than the fleet's. It can tell only if each
+// lies beside its keys file, as rhumb init and rhumb keys create put them.
+func (c *changer) checkPepper(file string) error {
+	fleets, fleetErr := config.ReadPepper(pepperBeside(c.as))
+	files, fileErr := config.ReadPepper(pepperBeside(file))
+	switch {
+	case fleetErr != nil || fileErr != nil:
+		c.cmd.PrintErrf("warning: the keys work only if the agents have the pepper of %s, which cannot be checked here\n", file)
+	case !bytes.Equal(fleets, files):
+		return fmt.Errorf("the keys in %s are hashed with another pepper than the fleet's, so no agent would accept them; "+
+			"create new keys, or start the fleet from them with rhumb init --from-serve", file)
+	}
+	return nil
+}
+
 func importKeys(c *changer, args []string) error {
 	keys, err := keysfile.Load(args[0])
 	if err != nil {
+		return badInput{err}
+	}
+	if err := c.checkPepper(args[0]); err != nil {
 		return badInput{err}
 	}
 	known, member, err := c.list(gossip.KeyChange)

@@ -24,16 +24,16 @@ providers.`,
 		Example: "  rhumb keys limit alice --tokens-per-day 10M\n  rhumb keys limit ci --model all",
 		RunE: t.either(func(c *changer, args []string) error {
 			return updateFleetKey(c, args[0], func(k *keyring.Key) error { return f.update(c.cmd.Flags(), k) }, limited)
-		}, func(cmd *cobra.Command, args []string) error {
-			out := keyChange{ID: args[0], File: t.file}
-			if err := keysfile.Update(t.file, args[0], func(k *keyring.Key) error {
-				err := f.update(cmd.Flags(), k)
+		}, func(file keysFile, args []string) error {
+			out := keyChange{ID: args[0]}
+			if err := keysfile.Update(file.Keys, args[0], func(k *keyring.Key) error {
+				err := f.update(file.cmd.Flags(), k)
 				out.Expires, out.result = k.Expires, limited(k)
 				return err
 			}); err != nil {
 				return badInput{err}
 			}
-			return show(cmd, out)
+			return file.report(out)
 		}),
 	}
 	f.add(cmd.Flags())

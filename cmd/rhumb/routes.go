@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -26,17 +27,18 @@ var splitUnits = []string{modelroute.ByConversation: "conversation", modelroute.
 
 func newRoutes() *cobra.Command {
 	var f changeFlags
-	group := newGroup("routes", "Set, list and remove the fleet's model aliases and splits")
+	group := newGroup("routes", "Set, list and remove model aliases and splits")
+	group.Long = "Manage model aliases and splits.\n\n" + targetHelp
 	f.daemon = addAdminFlags(group)
 	remove := &cobra.Command{
-		Use: "remove NAME", Short: "Remove a route from the fleet", Args: cobra.ExactArgs(1),
+		Use: "remove NAME", Short: "Remove a route", Args: cobra.ExactArgs(1),
 		Long:    "Remove a route that rhumb routes set has made. A route of the same name in\nagent.routes then applies again.",
 		Example: "  rhumb routes remove chat",
-		RunE:    f.inFleet(removeRoute),
+		RunE:    f.withRoutes(removeRoute),
 	}
 	f.addSigning(remove)
 	group.AddCommand(newRoutesSet(&f), remove, &cobra.Command{
-		Use: "list", Short: "List the routes that operators have set", Args: cobra.NoArgs, Example: "  rhumb routes list", RunE: f.inFleet(listRoutes),
+		Use: "list", Short: "List the routes that operators have set", Args: cobra.NoArgs, Example: "  rhumb routes list", RunE: f.withRoutes(listRoutes),
 	})
 	return group
 }
@@ -54,12 +56,15 @@ func newRoutesSet(f *changeFlags) *cobra.Command {
 		Long: `Make NAME an alias of one model, or split its requests between several by weight.
 This replaces the whole route, and overrides one of that name in agent.routes.`,
 		Example: "  rhumb routes set chat llama-8b=90 llama-8b-tuned=10\n  rhumb routes set gpt-4o llama-70b --fallback llama-8b",
-		RunE: f.inFleet(func(c *changer, args []string) error {
+		RunE: f.withRoutes(func(cmd *cobra.Command, store routeStore, args []string) error {
 			r, err := settings.parse(args[0], args[1:])
 			if err != nil {
 				return badInput{fmt.Errorf("rhumb routes set: %w", err)}
 			}
-			return setRoute(c, r)
+			if err := checkTargets(cmd.Context(), store, &r, f.force); err != nil {
+				return err
+			}
+			return setRoute(store, r)
 		}),
 	}
 	f.addSigning(cmd)
@@ -112,27 +117,20 @@ func parseTarget(text string, needsWeight bool) (t modelroute.Target, err error)
 	return t, nil
 }
 
-func setRoute(c *changer, r modelroute.Route) error {
-	if err := checkTargets(c, &r); err != nil {
-		return err
-	}
+func setRoute(store routeStore, r modelroute.Route) error {
 	var replaced string
-	d, err := c.change(gossip.RouteChange, string(r.Name), func(current *gossip.Change) (any, error) {
+	return store.changeRoute(string(r.Name), func(current *gossip.Change) (any, error) {
 		if replaced = ""; current != nil && !current.Remove {
 			old := describeRoute(current)
 			replaced = fmt.Sprintf("\nreplaces %s, set by %s at %s", old.summary(), old.By, old.At.Local().Format(timeLayout))
 		}
 		return r, nil
-	})
-	if err != nil {
-		return err
-	}
-	return c.report(fmt.Sprintf("%s goes to %s%s", r.Name, infoOf(&r).summary(), replaced), d)
+	}, func() string { return fmt.Sprintf("%s goes to %s%s", r.Name, infoOf(&r).summary(), replaced) })
 }
 
 // checkTargets refuses a route that would fail requests because a target is an alias or, unless forced, has no pods.
-func checkTargets(c *changer, r *modelroute.Route) error {
-	others, _, err := c.list(gossip.RouteChange)
+func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, force bool) error {
+	others, err := store.routes()
 	if err != nil {
 		return err
 	}
@@ -142,10 +140,13 @@ func checkTargets(c *changer, r *modelroute.Route) error {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
 		}
 	}
-	if c.force {
+	if force {
 		return nil
 	}
-	all, err := c.client.Regions(c.cmd.Context())
+	all, err := store.regions(ctx)
+	if errors.Is(err, errNoGateway) {
+		return nil
+	}
 	if status, ok := errors.AsType[*adminclient.StatusError](err); ok && status.Status == http.StatusNotFound {
 		return badInput{errors.New("only a director can check that the targets have pods; point --admin at one, or use --force")}
 	} else if err != nil {
@@ -185,21 +186,17 @@ func usedModels(r *modelroute.Route) (used []regions.ModelName) {
 	return used
 }
 
-func removeRoute(c *changer, args []string) error {
-	d, err := c.change(gossip.RouteChange, args[0], func(current *gossip.Change) (record any, err error) {
+func removeRoute(_ *cobra.Command, store routeStore, args []string) error {
+	return store.changeRoute(args[0], func(current *gossip.Change) (record any, err error) {
 		if current == nil {
 			err = fmt.Errorf("no operator has set a route %q; see rhumb routes list, or edit agent.routes", args[0])
 		}
 		return nil, err
-	})
-	if err != nil {
-		return err
-	}
-	return c.report("removed the route "+args[0], d)
+	}, func() string { return "removed the route " + args[0] })
 }
 
-func listRoutes(c *changer, _ []string) error {
-	all, _, err := c.list(gossip.RouteChange)
+func listRoutes(cmd *cobra.Command, store routeStore, _ []string) error {
+	all, err := store.routes()
 	if err != nil {
 		return err
 	}
@@ -209,7 +206,7 @@ func listRoutes(c *changer, _ []string) error {
 			list = append(list, describeRoute(current))
 		}
 	}
-	return show(c.cmd, list)
+	return show(cmd, list)
 }
 
 // routeInfo is one route in the output of rhumb routes list.

@@ -18,7 +18,8 @@ import (
 )
 
 func newRun() *cobra.Command {
-	return &cobra.Command{
+	var requireKeys bool
+	cmd := &cobra.Command{
 		Use:   "run [DIRECTORY]",
 		Short: "Run this machine's agent and director",
 		Long: `Run the daemons that agent.yaml and director.yaml in DIRECTORY configure, in one
@@ -31,25 +32,27 @@ both.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return runMember(cmd, args[0])
+				return runMember(cmd, args[0], requireKeys)
 			}
 			dir, err := memberDir()
 			if err != nil {
 				return badInput{err}
 			}
-			return runMember(cmd, dir)
+			return runMember(cmd, dir, requireKeys)
 		},
 	}
+	addRequireKeys(cmd, &requireKeys)
+	return cmd
 }
 
 // runMember starts neither daemon unless both can bind their ports, and stops both if one fails.
-func runMember(cmd *cobra.Command, dir string) error {
+func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 	queueStreams(cmd)
 	var daemons []func(context.Context) error
 	for _, d := range []struct {
 		name, otherPrefix string
 		prepare           prepareFunc
-	}{{"director", "RHUMB_AGENT_", directorRole().prepare}, {"agent", "RHUMB_DIRECTOR_", agentRole().prepare}} {
+	}{{"director", "RHUMB_AGENT_", directorRole().prepare}, {"agent", "RHUMB_DIRECTOR_", agentRole(&requireKeys).prepare}} {
 		file := filepath.Join(dir, d.name+".yaml")
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			continue

@@ -1,23 +1,25 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -32,11 +34,12 @@ const (
 )
 
 type serveFlags struct {
+	config        string
 	backends      []string
 	listen, admin string
 	keyFile       string // the backends' key
 	keysFile      string // the clients' keys
-	needsKeys     bool   // keysFile was given, or has existed
+	requireKeys   bool
 	tls           config.TLS
 	cacheAware    bool
 }
@@ -46,26 +49,30 @@ func newServe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve --backend URL [--backend URL ...]",
 		Short: "Run a gateway for inference servers, with keys, usage and a dashboard",
-		Long: `Run a gateway in front of OpenAI-compatible or Triton servers, without a
-configuration file. It discovers the backends' models, waits for one to be ready,
-and prints the dashboard's address and a request to try. Backends may start later.
+		Long: `Run a gateway in front of OpenAI-compatible or Triton servers. It discovers the
+backends' models, waits for one to be ready, and prints the dashboard's address
+and a request to try. Backends may start later.
 
-Clients need an API key from the moment that rhumb keys create has made one. Keys
-and usage records are kept in the state directory, which is $RHUMB_HOME or
-~/.local/state/rhumb. Changes of keys and certificates apply without a restart.
+Clients need an API key from the moment that rhumb keys create has made one. Keys,
+routes and usage records are kept in the state directory, which is $RHUMB_HOME or
+~/.local/state/rhumb.
 
-Ctrl-C gives running requests one second to finish. For other settings, such as
-timeouts and model aliases, give rhumb agent a configuration file.`,
+--config takes an agent's settings, such as agent.backends, providers and timeouts.
+Flags override it. SIGHUP or a file change reloads it. SIGTERM or Ctrl-C lets
+running requests finish, and a second signal stops the gateway immediately.`,
 		Example: `  rhumb serve --backend http://localhost:8080,http://localhost:8081
-  rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem`,
+  rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem
+  rhumb serve --config serve.yaml --require-keys`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	flags := cmd.Flags()
+	flags.StringVarP(&f.config, "config", "c", "", "configuration `file`")
 	flags.StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, which may have a path, with or without /v1; can be repeated")
 	flags.StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
 	flags.StringVar(&f.admin, "admin", defaultServeAdmin, "loopback `address` for the dashboard, metrics and admin API")
 	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it (default: in the state directory)")
+	flags.BoolVar(&f.requireKeys, requireKeysFlag, false, "refuse clients without an API key even if there are no keys; =false also serves them if the keys are lost")
 	flags.StringVar(&f.tls.CertFile, "tls-cert", "", "PEM certificate `file`, which enables HTTPS")
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
 	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
@@ -74,158 +81,186 @@ timeouts and model aliases, give rhumb agent a configuration file.`,
 	return cmd
 }
 
-// options returns the options of a standalone agent, except for those that come from files.
-func (f *serveFlags) options() (agent.Options, error) {
-	o, build := agent.DefaultOptions(), telemetry.ReadBuild()
-	o.Standalone, o.Region, o.Listen = true, config.StandaloneName, []string{f.listen}
-	o.Gossip.Name = config.StandaloneName + "/" + config.StandaloneName
-	o.Linger, o.Grace = 0, time.Second
-	o.Version, o.Registry = build.Version, telemetry.NewRegistry(build)
-	if f.cacheAware {
-		o.Balance = balance.CacheAwareName
-	}
-	if len(f.backends) == 0 {
-		return o, errors.New("--backend is required, for example: rhumb serve --backend http://localhost:8080")
+// source checks the flags, and returns those that are settings.
+func (f *serveFlags) source() (config.Source, error) {
+	src := config.Source{Defaults: map[string]any{"log.level": "warn", "admin.listen": defaultServeAdmin, "agent.listen": []string{defaultServeAddr}}}
+	switch {
+	case f.config != "":
+		src.Environ = os.Environ()
+	case len(f.backends) == 0:
+		return src, errors.New("--backend is required, for example: rhumb serve --backend http://localhost:8080")
+	default:
+		src.Text = []byte("agent: {}")
 	}
 	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
-		return o, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
+		return src, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
 	}
 	if f.admin = strings.Replace(f.admin, "localhost:", "127.0.0.1:", 1); admin.CheckAddress(f.admin) != nil {
-		return o, fmt.Errorf("--admin %q: want a loopback address, such as %s; to reach it from elsewhere, use ssh -L or rhumb agent", f.admin, defaultServeAdmin)
+		return src, fmt.Errorf("--admin %q: want a loopback address, such as %s; to reach it from elsewhere, use ssh -L or set admin in --config", f.admin, defaultServeAdmin)
 	}
-	var err error
-	o.Sources, err = parseBackends(f.backends)
-	return o, err
+	if len(f.backends) > 0 {
+		src.Set = append(src.Set, "agent.backends="+strings.Join(f.backends, ","))
+	}
+	if f.cacheAware {
+		src.Set = append(src.Set, "agent.balance="+balance.CacheAwareName)
+	}
+	_, err := parseBackends(f.backends)
+	return src, err
 }
 
 // parseBackends returns a source for each value of --backend.
-func parseBackends(backends []string) (sources []discovery.Source, err error) {
-	paths := map[string]string{} // by server
-	for i, backend := range backends {
-		source, err := discovery.NewURL(backend)
-		if err != nil {
-			return nil, fmt.Errorf("--backend %d of %d: %w", i+1, len(backends), err) // the URL may hold a secret
-		}
-		u, _ := url.Parse(backend) // NewURL has parsed it
-		server, path := u.Scheme+"://"+u.Host, strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v1")
-		if other, listed := paths[server]; listed && other != path {
-			return nil, fmt.Errorf("--backend %d of %d: %s is listed with two paths; each backend needs its own host or port", i+1, len(backends), server)
-		}
-		sources, paths[server] = append(sources, source), path
+func parseBackends(backends []string) ([]discovery.Source, error) {
+	sources, err := config.BackendSources(backends)
+	if err != nil {
+		return nil, fmt.Errorf("--backend %w", err)
 	}
 	return sources, nil
 }
 
-// files returns the files that readFiles reads.
-func (f *serveFlags) files() []string {
-	return []string{f.keyFile, f.keysFile, pepperBeside(f.keysFile), f.tls.CertFile, f.tls.KeyFile}
+func (f *serveFlags) keyRule(cmd *cobra.Command) keyRule {
+	switch {
+	case f.requireKeys:
+		return keysAlways
+	case cmd.Flags().Changed(requireKeysFlag):
+		return keysIfFound
+	default:
+		return keysOnceCreated
+	}
 }
 
-// readFiles puts the keys and the certificate into o. Once there has been a keys file, its absence is an error, so that
-// deleting it cannot open a running gateway to everyone.
-func (f *serveFlags) readFiles(o *agent.Options) (err error) {
-	if f.keyFile != "" {
-		if o.Upstream.Credential, err = config.ReadCredential(f.keyFile); err != nil {
-			return fmt.Errorf("--backend-key-file: %w", err)
-		}
-	}
-	if f.tls != (config.TLS{}) {
-		if o.TLS, err = f.tls.Load(); err != nil {
-			return fmt.Errorf("--tls-cert and --tls-key: %w", err)
-		}
-	}
-	if f.needsKeys = f.needsKeys || !isAbsent(f.keysFile); f.needsKeys {
-		if o.Keys, err = (config.Auth{KeysFile: f.keysFile, PepperFile: pepperBeside(f.keysFile)}).LoadKeys(); err != nil {
-			return fmt.Errorf("read the API keys: %w", err)
-		}
-	}
-	return nil
+// serveRun is one run of rhumb serve.
+type serveRun struct {
+	*serveFlags
+	cmd     *cobra.Command
+	state   serveState
+	release func() // nil if another process has the state directory
+
+	adminListener net.Listener
+	gateway       standalone
+	banner        serving
+	hasKeys       atomic.Bool
 }
 
 func (f *serveFlags) run(cmd *cobra.Command) error {
-	o, err := f.options()
-	if f.needsKeys = cmd.Flags().Changed("keys"); !f.needsKeys {
-		f.keysFile = homeKeysFile()
-	}
-	version := versionOf(f.files())
-	if err == nil {
-		err = f.readFiles(&o)
-	}
+	src, err := f.source()
 	if err != nil {
 		return badInput{err}
+	}
+	if cmd.Flags().Changed("keys") && f.keysFile == "" {
+		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
 	}
 	queueStreams(cmd)
-	stderr := cmd.ErrOrStderr()
-	o.Logger = newServeLogger(stderr)
-	adoptLog(stderr, o.Logger)
-	release, err := keepUsage(&o)
+	s := &serveRun{serveFlags: f, cmd: cmd, state: openServeState(f.keysFile, f.keyRule(cmd))}
+	defer s.close()
+	if s.release, err = s.state.claim(); err != nil {
+		cmd.PrintErrf("Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
+	}
+	r := role[agent.Options]{name: "agent", options: s.options, start: s.start, certificates: agentCertificates, textLogger: newServeLogger}
+	r.watched = func(*config.Config, string) []string {
+		return []string{s.state.Keys, s.state.Pepper, s.state.Routes, f.keyFile, f.tls.CertFile, f.tls.KeyFile}
+	}
+	serve, err := r.prepare(cmd.ErrOrStderr(), f.config, src)
 	if err != nil {
-		fmt.Fprintf(stderr, "Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
-	} else {
-		defer release()
+		return err
 	}
-	adminListener, err := f.listenAdmin(cmd)
-	if err != nil {
-		return badInput{err}
-	}
-	defer func() { _ = adminListener.Close() }()
-	a, err := f.start(o)
-	if err != nil {
-		return badInput{err}
-	}
-	status := "rhumb status --admin " + adminListener.Addr().String()
-	if release != nil {
-		if restore := lendContext(adminListener.Addr().String()); restore != nil {
-			defer restore()
-			status = "rhumb status"
-		}
-	}
-	fmt.Fprint(stderr, listenNotice(a.Addrs()[0], &o))
-	banner := serving{URL: clientURL(a.Addrs()[0], o.TLS), Dashboard: "http://" + adminListener.Addr().String(), status: status}
-
-	var certificates expiry.Monitor
-	certificates.Set(appendTLS(nil, "gateway", "agent.tls", o.TLS))
-	o.Registry.MustRegister(&certificates)
-	var hasKeys atomic.Bool
-	hasKeys.Store(o.Keys != nil)
+	// The admin API stays up while requests finish.
+	running, stopped := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	g, ctx := errgroup.WithContext(cmd.Context())
-	g.Go(func() error { return a.Run(ctx) })
-	g.Go(func() error { return a.Admin().Serve(ctx, adminListener) })
-	g.Go(func() error { return certificates.Run(ctx, o.Logger) })
-	g.Go(func() error { return announce(ctx, cmd, a.Agent, banner, hasKeys.Load) })
 	g.Go(func() error {
-		watchFiles(ctx, f.files(), version, func() {
-			if updated, ok := f.reload(a, o); ok {
-				certificates.Set(appendTLS(nil, "gateway", "agent.tls", updated.TLS))
-				if !hasKeys.Swap(updated.Keys != nil) && updated.Keys != nil {
-					fmt.Fprintln(stderr, "Clients need an API key from now on.")
-				}
-			}
-		})
+		defer stopped()
+		return serve(ctx)
+	})
+	g.Go(func() error { return s.gateway.Admin().Serve(running, s.adminListener) })
+	g.Go(func() error { return announce(ctx, cmd, s.gateway.Agent, s.banner, s.hasKeys.Load) })
+	g.Go(func() error {
+		<-ctx.Done()
+		reportDrain(running, cmd)
 		return nil
 	})
 	return g.Wait()
 }
 
-// reload reads the files again and applies them to a, which was started with o.
-func (f *serveFlags) reload(a standalone, o agent.Options) (updated agent.Options, ok bool) {
-	err := f.readFiles(&o)
-	if err == nil {
-		err = a.Reload(o)
+func (s *serveRun) close() {
+	if s.adminListener != nil {
+		_ = s.adminListener.Close()
 	}
-	if err != nil {
-		o.Logger.Error("changed files not applied; keeping the previous keys and certificate", "error", err)
-		a.ReloadFailed(err)
+	if s.release != nil && s.gateway.Agent == nil { // otherwise the gateway has released it
+		s.release()
 	}
-	return o, err == nil
+}
+
+// options returns those of the configuration, with the flags and the state directory applied.
+func (s *serveRun) options(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
+	o, err := agentOptions(cfg, k)
+	switch {
+	case err != nil:
+		return o, err
+	case !o.Standalone:
+		return o, errors.New("it has settings of a fleet; use it with rhumb agent")
+	case o.Keys != nil && s.keysFile != "":
+		return o, errors.New("both --keys and agent.auth name the API keys; remove one")
+	}
+	if s.adminListener == nil {
+		if s.adminListener, err = s.listenAdmin(cfg.Admin.Listen); err != nil {
+			return o, err
+		}
+	}
+	o.Admin.Listen = ""
+	if err := s.applyFlags(&o); err != nil {
+		return o, err
+	}
+	if s.release != nil {
+		o.Usage.File = cmp.Or(o.Usage.File, filepath.Join(s.state.Dir, home.UsageName))
+		o.StateFile = cmp.Or(o.StateFile, filepath.Join(s.state.Dir, home.LimitsName))
+	}
+	g := s.state.Gateway
+	g.Admin, g.TokenFile = plainAdmin(cfg, s.adminListener.Addr().String()), absolute(cfg.Admin.TokenFile)
+	if o.Keys != nil {
+		g.Keys, g.Pepper = absolute(cfg.Agent.Auth.KeysFile), absolute(cfg.Agent.Auth.PepperFile)
+	} else if o.Keys, err = s.state.loadKeys(); err != nil {
+		return o, err
+	}
+	if o.Keys == nil && s.hasKeys.Load() {
+		return o, errors.New("only a restart can open a gateway that requires API keys")
+	}
+	if s.gateway.Agent != nil {
+		if err := checkBackends(cfg.Agent.Backends, s.gateway.Addrs()[0]); err != nil {
+			return o, err
+		}
+	}
+	s.backends, k.gateway = cfg.Agent.Backends, g
+	o.Routes, err = routesfile.Apply(g.Routes, o.Routes)
+	return o, err
+}
+
+// applyFlags puts the flags that are not settings into o.
+func (s *serveRun) applyFlags(o *agent.Options) (err error) {
+	if s.cmd.Flags().Changed("listen") {
+		o.Listen = []string{s.listen}
+	}
+	if s.keyFile != "" {
+		if o.Upstream.Credential, err = config.ReadCredential(s.keyFile); err != nil {
+			return fmt.Errorf("--backend-key-file: %w", err)
+		}
+	}
+	if s.tls != (config.TLS{}) {
+		if o.TLS, err = s.tls.Load(); err != nil {
+			return fmt.Errorf("--tls-cert and --tls-key: %w", err)
+		}
+	}
+	return nil
 }
 
 // listenAdmin binds the admin API. If the default address is taken, as by another rhumb serve, it takes a free port.
-func (f *serveFlags) listenAdmin(cmd *cobra.Command) (net.Listener, error) {
+func (s *serveRun) listenAdmin(configured string) (net.Listener, error) {
+	address, named := configured, s.cmd.Flags().Changed("admin")
+	if named {
+		address = s.admin
+	}
 	var lc net.ListenConfig
-	l, err := lc.Listen(cmd.Context(), "tcp", f.admin)
-	if err != nil && !cmd.Flags().Changed("admin") {
-		l, err = lc.Listen(cmd.Context(), "tcp", "127.0.0.1:0")
+	l, err := lc.Listen(s.cmd.Context(), "tcp", address)
+	if err != nil && !named && address == defaultServeAdmin {
+		l, err = lc.Listen(s.cmd.Context(), "tcp", "127.0.0.1:0")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--admin: %w; choose a free address", err)
@@ -234,20 +269,46 @@ func (f *serveFlags) listenAdmin(cmd *cobra.Command) (net.Listener, error) {
 }
 
 // start creates the agent and binds its gateway.
-func (f *serveFlags) start(o agent.Options) (standalone, error) {
+func (s *serveRun) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
-		return standalone{}, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", f.listen, cause.Err)
+		return nil, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", o.Listen[0], cause.Err)
 	} else if err != nil {
-		return standalone{}, err
+		return nil, err
 	}
-	for _, backend := range f.backends {
-		if pointsAt(backend, a.Addrs()[0]) {
-			a.Kill()
-			return standalone{}, fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)
+	if err := checkBackends(s.backends, a.Addrs()[0]); err != nil {
+		a.Kill()
+		return nil, err
+	}
+	s.gateway = newStandalone(a, k, s.release)
+	s.hasKeys.Store(o.Keys != nil)
+	s.banner = newBanner(a.Addrs()[0], s.adminListener.Addr().String(), &o, s.release != nil)
+	s.cmd.PrintErr(listenNotice(a.Addrs()[0], &o))
+	return servedGateway{s.gateway, s}, nil
+}
+
+// servedGateway is the daemon of rhumb serve.
+type servedGateway struct {
+	standalone
+	server *serveRun
+}
+
+// Reload applies o, and reports when that closes the gateway.
+func (g servedGateway) Reload(o agent.Options) error {
+	err := g.standalone.Reload(o)
+	if err == nil && o.Keys != nil && !g.server.hasKeys.Swap(true) {
+		g.server.cmd.PrintErrln("Clients need an API key from now on.")
+	}
+	return err
+}
+
+func checkBackends(backends []string, own netip.AddrPort) error {
+	for _, backend := range backends {
+		if pointsAt(backend, own) {
+			return fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)
 		}
 	}
-	return withDashboard(a), nil
+	return nil
 }
 
 // pointsAt reports whether a backend URL obviously refers to the gateway's own listen address,

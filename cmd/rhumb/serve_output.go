@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
@@ -35,7 +38,11 @@ func clientURL(addr netip.AddrPort, c *tls.Config) string {
 	if c == nil {
 		return localURL(addr)
 	}
-	leaf, plain := c.Certificates[0].Leaf, strings.TrimPrefix(localURL(addr), "http://")
+	var leaf *x509.Certificate
+	if len(c.Certificates) > 0 { // an automatic one comes later
+		leaf = c.Certificates[0].Leaf
+	}
+	plain := strings.TrimPrefix(localURL(addr), "http://")
 	if host, _, _ := net.SplitHostPort(plain); leaf != nil && leaf.VerifyHostname(host) != nil {
 		for _, name := range leaf.DNSNames {
 			if !strings.HasPrefix(name, "*") {
@@ -54,7 +61,7 @@ func listenNotice(addr netip.AddrPort, o *agent.Options) string {
 	case o.Keys == nil:
 		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require one, run rhumb keys create NAME.\n"
 	case o.TLS == nil:
-		text += "Warning: API keys cross the network unencrypted. Add --tls-cert and --tls-key, unless a proxy in front provides TLS.\n"
+		text += "Warning: API keys cross the network unencrypted. Add --tls-cert and --tls-key or set agent.tls, unless a proxy in front provides TLS.\n"
 	}
 	return text
 }
@@ -87,6 +94,25 @@ type serving struct {
 	status string // the command that shows the gateway's status
 }
 
+// newBanner describes a gateway. found means that admin commands find it in the state directory.
+func newBanner(addr netip.AddrPort, adminAddr string, o *agent.Options, found bool) serving {
+	s := serving{URL: clientURL(addr, o.TLS), Dashboard: "http://" + adminAddr, status: "rhumb status"}
+	if o.Admin.TLS != nil {
+		s.Dashboard = "https://" + adminAddr
+	}
+	if stored, _, _ := home.FindContext(); !found || stored.IsFleet() || o.Admin.TLS != nil {
+		s.status += " --admin " + strings.TrimPrefix(s.Dashboard, "http://")
+	}
+	return s
+}
+
+// reportDrain explains a shutdown that takes a while. running ends with the gateway.
+func reportDrain(running context.Context, cmd *cobra.Command) {
+	if wakeup.Sleep(running, time.Second) {
+		cmd.PrintErrln("Waiting for running requests to finish. Signal again to stop immediately.")
+	}
+}
+
 // String returns the text form.
 func (s serving) String() string {
 	return fmt.Sprintf("Ready at %s. Try:\n\n  %s\n\nSee %s for the dashboard, or run %s.", s.URL, s.Example, s.Dashboard, s.status)
@@ -106,9 +132,9 @@ func exampleRequest(base string, model regions.ModelName, frontend regions.Front
 // shellQuote returns s as one word of a POSIX shell.
 func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-// newServeLogger returns a logger of warnings for a terminal. It omits attributes
+// newServeLogger returns a logger for a terminal. It omits attributes
 // that matter only in a fleet and adds a hint to common connection errors.
-func newServeLogger(w io.Writer) *slog.Logger {
+func newServeLogger(w io.Writer, level slog.Leveler) *slog.Logger {
 	replace := func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == "component" || a.Key == "region" {
 			return slog.Attr{}
@@ -126,7 +152,7 @@ func newServeLogger(w io.Writer) *slog.Logger {
 		}
 		return a
 	}
-	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: replace}))
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: replace}))
 }
 
 // backendHint returns the likely remedy for a failure to reach a backend, or "".

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -143,13 +144,13 @@ func TestServeAddresses(t *testing.T) {
 
 func TestServeLogAddsHints(t *testing.T) {
 	var out strings.Builder
-	newServeLogger(&out).With("region", "local").Warn("failed", "error", fmt.Errorf("dial: %w", syscall.ECONNREFUSED))
+	newServeLogger(&out, slog.LevelWarn).With("region", "local").Warn("failed", "error", fmt.Errorf("dial: %w", syscall.ECONNREFUSED))
 	if !strings.Contains(out.String(), `msg=failed error="dial: connection refused" hint="start the backend`) {
 		t.Error(out.String())
 	}
 	for key, want := range map[string]bool{"error": true, "err": false} { // of a health check, and of a request
 		out.Reset()
-		newServeLogger(&out).Warn("failed", key, io.ErrUnexpectedEOF)
+		newServeLogger(&out, slog.LevelWarn).Warn("failed", key, io.ErrUnexpectedEOF)
 		if strings.Contains(out.String(), "https://") != want {
 			t.Errorf("want a hint about TLS: %v: %s", want, out.String())
 		}

@@ -2,33 +2,101 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"net/netip"
+	"path/filepath"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
+
+// reloadPath makes a gateway outside any fleet read its files. It responds once they are in effect.
+const reloadPath = "/api/v1/reload"
 
 // standalone is an agent outside any fleet. Its admin API also serves the dashboard and rhumb status.
 type standalone struct {
 	*agent.Agent
 	dashboard *node.Standalone
+	env       *daemonEnv
+	release   func() // nil unless it has claimed the state directory
 }
 
 // newAgentDaemon creates an agent, with a dashboard if there is no director to serve one.
-func newAgentDaemon(o agent.Options) (daemon[agent.Options], error) {
+func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 	a, err := agent.New(o)
 	if err != nil || !o.Standalone {
 		return a, err
 	}
-	return withDashboard(a), nil
+	release, err := k.gateway.Claim()
+	if err != nil {
+		k.log.Info("rhumb keys and rhumb routes will not find this agent", "why", err)
+	}
+	return newStandalone(a, k, release), nil
 }
 
-func withDashboard(a *agent.Agent) standalone {
-	return standalone{a, node.NewStandalone(a.Admin(), a.Status)}
+func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
+	a.Admin().Handle("POST "+reloadPath, func(r *http.Request) (any, error) {
+		if err := k.reload(r.Context()); err != nil {
+			return nil, &admin.Error{Status: http.StatusUnprocessableEntity, Err: err}
+		}
+		return struct{}{}, nil
+	})
+	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
+	s.announce()
+	return s
+}
+
+// describeAgent returns how commands manage an agent outside any fleet, whose configuration is in file.
+func describeAgent(cfg *config.Config, file string) home.Gateway {
+	auth := &cfg.Agent.Auth
+	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile)}
+	g.Dir, _ = home.Dir() // without one, claiming it fails
+	switch {
+	case cfg.Agent.StateFile != "":
+		g.Routes = absolute(cfg.Agent.StateFile + ".routes")
+	case g.Dir != "":
+		g.Routes = filepath.Join(g.Dir, fmt.Sprintf("routes-%08x.json", crc32.ChecksumIEEE([]byte(absolute(file)))))
+	}
+	g.Admin, g.TokenFile = plainAdmin(cfg, cfg.Admin.Listen), absolute(cfg.Admin.TokenFile)
+	return g
+}
+
+// plainAdmin returns the address of an admin API, or "" if it uses TLS, whose name and CA are not known.
+func plainAdmin(cfg *config.Config, listen string) string {
+	if _, err := netip.ParseAddrPort(listen); err != nil || cfg.Admin.TLS.CertFile != "" {
+		return ""
+	}
+	return listen
+}
+
+// absolute returns a path that is valid in any working directory. It leaves an empty one as it is.
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
+}
+
+func (s standalone) announce() {
+	if s.release == nil {
+		return
+	}
+	if err := s.env.gateway.Announce(); err != nil {
+		s.env.log.Warn("rhumb keys and rhumb routes may not find this gateway", "error", err)
+	}
 }
 
 // Run runs the agent, and keeps the dashboard current until the agent has stopped.
 func (s standalone) Run(ctx context.Context) error {
+	if s.release != nil {
+		defer s.release()
+	}
 	sampling, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var sampler sync.WaitGroup
 	defer sampler.Wait()
@@ -42,6 +110,7 @@ func (s standalone) Reload(o agent.Options) error {
 	err := s.Agent.Reload(o)
 	if err == nil {
 		s.dashboard.Reloaded(nil)
+		s.announce()
 	}
 	return err
 }

@@ -170,7 +170,7 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	await(token, 200, "the new key works")
 	expectOutput(t, "keys revoke alice", "removed alice")
 	await(token, 401, "the revoked key is refused")
-	if err := os.Remove(filepath.Join(dir, keysName)); err != nil {
+	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil {
 		t.Fatal(err)
 	}
 	expectOutput(t, "status --admin "+s.Dashboard, "warning: Configuration reload rejected")
@@ -199,7 +199,7 @@ func TestServeOverTLS(t *testing.T) {
 
 func TestAgentWithoutFleetServesKeysAndStatus(t *testing.T) {
 	dir, at := t.TempDir(), layout.Random()
-	token, file := createKey(t, "alice", "--keys", filepath.Join(dir, keysName)), filepath.Join(dir, "agent.yaml")
+	token, file := createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName)), filepath.Join(dir, "agent.yaml")
 	text := `admin: {listen: "` + at.AgentAdmin(0).String() + `"}
 agent:
   listen: ["` + at.Gateway(0).String() + `"]

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,7 +31,7 @@ func newUsage() *cobra.Command {
 		Short: "Show the tokens used per key and model",
 		Long: "Show the tokens used per key and model. A director reports the whole fleet, and an agent reports its own clients.\n" +
 			"With FILE arguments, the command sums those usage files instead, for all days unless --since or --until is given.\n" +
-			"Days are in UTC. Besides text and json, --output accepts csv.",
+			"Days are in UTC. Besides text and json, --output accepts csv.\n\n" + targetHelp,
 		Example:     "  rhumb usage\n  rhumb usage --since 2026-12-01 --by day,key -o csv\n  rhumb usage /var/lib/rhumb/usage*.jsonl",
 		Annotations: map[string]string{writesCSV: "true"},
 	}
@@ -57,9 +59,7 @@ func newUsage() *cobra.Command {
 		if len(files) > 0 {
 			table.Report, err = sumUsageFiles(q, files)
 		} else {
-			err = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-				return c.Get(cmd.Context(), "/api/v1/usage?"+params.Encode(), &table.Report)
-			})(cmd, nil)
+			table.Report, err = fetchUsage(cmd, admin, q, params)
 		}
 		if err != nil {
 			return err
@@ -71,6 +71,30 @@ func newUsage() *cobra.Command {
 		return show(cmd, table)
 	}
 	return cmd
+}
+
+// fetchUsage returns the report of the command's target. q is the parsed form of params.
+func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
+	s := look(cmd)
+	t, name := s.choose(), ""
+	files, _ := filepath.Glob(filepath.Join(t.Dir, "usage*.jsonl")) // a directory whose name is no pattern has none
+	switch {
+	case t.kind == targetGateway && t.Admin != "" && s.admin == "":
+		s.warnOfOthers(cmd, t)
+		_ = cmd.Flags().Set("admin", t.Admin) // a string flag accepts any value
+		fallthrough
+	case t.kind == targetGateway:
+		name = t.String()
+	case t.kind == targetFiles && t.Dir != "" && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
+		s.warnOfOthers(cmd, t)
+		sayTarget(cmd, t.String())
+		return sumUsageFiles(q, files)
+	}
+	err = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		sayTarget(cmd, cmp.Or(name, "the daemon at "+admin.Address))
+		return c.Get(cmd.Context(), "/api/v1/usage?"+params.Encode(), &report)
+	})(cmd, nil)
+	return report, err
 }
 
 // sumUsageFiles returns the report for the records in the given files.

@@ -36,7 +36,7 @@ func TestUsageFormats(t *testing.T) {
 `,
 	} {
 		out, errs, code := runUsage(t, "--admin", director.URL, "--by", "key", "--since", "2026-03-01", "--until", "2026-03-02", "-o", format)
-		if out != want || errs != "warning: eu/a is missing\n" || code != exitOK {
+		if out != want || !strings.HasSuffix(errs, "warning: eu/a is missing\n") || code != exitOK {
 			t.Errorf("%s: got status %d, %q and\n%swant\n%s", format, code, errs, out, want)
 		}
 	}

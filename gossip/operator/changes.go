@@ -88,8 +88,8 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if kind != gossip.KeyChange && kind != gossip.RouteChange {
-		return out, admin.Invalid("kind %q: want key or route", kind)
+	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange}, kind) {
+		return out, admin.Invalid("kind %q: want key, grace or route", kind)
 	}
 	if query.Has("name") {
 		for _, e := range set.Current(kind, query.Get("name")) {

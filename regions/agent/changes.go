@@ -23,13 +23,14 @@ type fleetAccess struct {
 	// keys has nil for a key that is refused even if the keys file lists it: a revoked one, or one with a setting that this
 	// release cannot enforce.
 	keys     map[string]*keyring.Key
+	graces   map[string]keyring.Grace
 	routes   map[regions.ModelName]modelroute.Route
 	unusable map[[2]string]bool // by kind and name
 }
 
 func newFleetAccess() *fleetAccess {
 	return &fleetAccess{
-		applied: new(gossip.ChangeSet), keys: map[string]*keyring.Key{},
+		applied: new(gossip.ChangeSet), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
 		routes: map[regions.ModelName]modelroute.Route{}, unusable: map[[2]string]bool{},
 	}
 }
@@ -38,12 +39,19 @@ func newFleetAccess() *fleetAccess {
 func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed map[string]*keyring.Key) {
 	changed = map[string]*keyring.Key{}
 	var firstErr error
+	var graced []string
 	for current := range set.Since(f.applied) {
 		c := &current[0].Change
 		var err error
 		switch c.Kind {
 		case gossip.KeyChange:
 			changed[c.Name], err = keyOf(c)
+		case gossip.GraceChange:
+			var grace keyring.Grace
+			if !c.Remove {
+				err = c.ReadRecord(&grace)
+			}
+			f.graces[c.Name], graced = grace, append(graced, c.Name)
 		case gossip.RouteChange:
 			err = f.applyRoute(c)
 		}
@@ -57,8 +65,22 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 		log.Warn("failed to apply a change; such a key is refused, and such a route stays as it was", "error", firstErr, "unusable", len(f.unusable))
 	}
 	maps.Copy(f.keys, changed)
+	for _, id := range slices.AppendSeq(graced, maps.Keys(changed)) {
+		if grace, has := f.graces[id]; has && f.keys[id] != nil {
+			f.keys[id] = withGrace(*f.keys[id], grace)
+			changed[id] = f.keys[id]
+		}
+	}
 	f.applied = set
 	return changed
+}
+
+// withGrace returns k with the previous secret that a rotation to its present one has left, if any.
+func withGrace(k keyring.Key, grace keyring.Grace) *keyring.Key {
+	if k.Previous = (keyring.Secret{}); grace.Successor == k.Hash {
+		k.Previous = grace.Secret
+	}
+	return &k
 }
 
 // keyOf returns the key that a change describes, or nil if it must be refused.

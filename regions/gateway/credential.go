@@ -83,10 +83,13 @@ func (s *authorizedStream) Read(p []byte) (int, error) {
 	n, err := s.ReadCloser.Read(p)
 	if d := s.gateway.policy.Load(); n > 0 && d.keys != nil {
 		now := s.gateway.opts.Now()
-		current := d.named(s.key.ID, now)
+		current := d.named(s.key.ID, now).WithHash(s.key.Hash)
 		// The expiry time of a token is known only from the token itself, while that of an API key may
 		// have been extended since the stream began.
-		if isToken := d.keys.Named(s.key.ID) == nil; current == nil || current.Hash != s.key.Hash || isToken && s.key.Expired(now) {
+		if isToken := d.keys.Named(s.key.ID) == nil; isToken && current != nil {
+			current = s.key
+		}
+		if current == nil || current.Expired(now) {
 			return 0, errRevoked
 		}
 	}

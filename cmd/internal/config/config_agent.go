@@ -21,7 +21,9 @@ type Agent struct {
 	Routes []Route `mapstructure:"routes" reload:"live"`
 	// Hosted providers that serve the keys that list them when the fleet has no room; see docs/providers.md.
 	Providers []Provider `mapstructure:"providers" reload:"live" file:"input"`
-	// Required. Sources of pods.
+	// URLs of inference servers, as for `rhumb serve --backend`.
+	Backends []string `mapstructure:"backends" reload:"live"`
+	// Sources of pods. Required without `backends`.
 	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
 	// Required. The gateway's listen addresses.
 	Listen []string `mapstructure:"listen"`

@@ -34,6 +34,10 @@ type Source struct {
 	Environ []string
 	// Set are "path=value" settings of the --set flag; the last one wins.
 	Set []string
+	// Defaults replace those of the settings with these paths.
+	Defaults map[string]any
+	// Text, if set, stands for the file, which is then not read.
+	Text []byte
 	// SkipFiles skips reading referenced files, for checking a configuration on another machine.
 	SkipFiles bool
 	// Serving is set by daemons. It downgrades an expired TLS certificate or an invalid pods file to a
@@ -55,6 +59,9 @@ const maxFile = 4 << 20
 
 // Load reads and validates a configuration file. The error is [Problems] or an I/O error.
 func Load(path string, src Source) (*Config, error) {
+	if src.Text != nil {
+		return Parse(path, src.Text, src)
+	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w; check the path", err)
@@ -82,6 +89,11 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 	}
 	origins := applySettings(v, doc, src)
 	setDefaults(v, doc)
+	for path, value := range src.Defaults {
+		if doc.Has(section(path)) || section(path) != "agent" { // a default must not enable the role
+			v.SetDefault(path, value)
+		}
+	}
 	cfg := new(Config)
 	if err := v.UnmarshalExact(cfg, strict.Exactly); err != nil {
 		// All values passed the schema check, so this error means that package strict and

@@ -60,7 +60,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, err
 	}
 	models, _ := a.slots()
-	o.SourcesKey, o.ExtraPaths = fmt.Sprintf("%#v %#v", a.Discovery, models(nil, 0)), a.ExtraPaths
+	o.SourcesKey, o.ExtraPaths = fmt.Sprintf("%q %#v %#v", a.Backends, a.Discovery, models(nil, 0)), a.ExtraPaths
 	if o.Upstream, err = a.Upstream.options(); err != nil {
 		return o, err
 	}
@@ -203,7 +203,10 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 
 // sources builds the pod discovery sources.
 func (a *Agent) sources() ([]discovery.Source, error) {
-	var out []discovery.Source
+	out, err := BackendSources(a.Backends)
+	if err != nil {
+		return nil, fmt.Errorf("agent.backends: %w", err)
+	}
 	for i, d := range a.Discovery {
 		s, err := d.source(a)
 		if err != nil {

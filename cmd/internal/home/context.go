@@ -19,7 +19,7 @@ const (
 
 // Context holds the defaults of the admin commands' flags. It names files, and holds no secret itself.
 type Context struct {
-	// Source is the command that wrote the context: serve, init or join.
+	// Source is the command that wrote the context: init, join, or serve up to release 0.3.0.
 	Source string `json:"source"`
 	// Admin lists admin APIs of one fleet, as for --admin, in order of preference.
 	Admin     []string `json:"admin"`
@@ -30,22 +30,31 @@ type Context struct {
 	Fleet    string `json:"fleet,omitempty"`
 }
 
-// ContextFile returns the path of the stored context.
-func ContextFile() (string, error) {
-	dir, err := Dir()
-	if err != nil {
-		return "", err
-	}
-	return filepath.Join(dir, contextName), nil
-}
+// IsFleet reports whether rhumb init or join has stored the context.
+func (c Context) IsFleet() bool { return c.Source == "init" || c.Source == "join" }
 
 // LoadContext returns the stored context, or the zero value if this user has none.
 func LoadContext() (Context, error) {
-	var c Context
-	file, err := ContextFile()
+	dir, err := Dir()
 	if err != nil {
-		return c, nil //nolint:nilerr // without a state directory there is no context
+		return Context{}, nil //nolint:nilerr // without a state directory there is no context
 	}
+	return loadContext(dir)
+}
+
+// FindContext is like [LoadContext], but returns the first context in the directories of [Searched]. file is its path.
+func FindContext() (c Context, file string, err error) {
+	for _, dir := range Searched() {
+		if c, err = loadContext(dir); err != nil || len(c.Admin) > 0 {
+			return c, filepath.Join(dir, contextName), err
+		}
+	}
+	return c, "", nil
+}
+
+func loadContext(dir string) (Context, error) {
+	var c Context
+	file := filepath.Join(dir, contextName)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return c, nil
 	}

@@ -27,6 +27,21 @@ func Dir() (string, error) {
 	return filepath.Abs(filepath.Join(user, ".local", "state", "rhumb"))
 }
 
+// ServiceDir is the state directory of the Debian package's services.
+const ServiceDir = "/var/lib/rhumb"
+
+// Searched returns the directories in which commands look for daemons: the state directory and then, unless
+// $RHUMB_HOME has chosen that, [ServiceDir].
+func Searched() (dirs []string) {
+	if dir, err := Dir(); err == nil {
+		dirs = append(dirs, dir)
+	}
+	if os.Getenv(Variable) == "" {
+		dirs = append(dirs, ServiceDir)
+	}
+	return dirs
+}
+
 // Create is like [Dir], but also creates the directory. Only its owner can enter it, because it holds secrets.
 func Create() (string, error) {
 	dir, err := Dir()

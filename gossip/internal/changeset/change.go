@@ -21,6 +21,7 @@ import (
 // The kinds of record. Members store and pass on changes of other kinds too.
 const (
 	Key   = "key"
+	Grace = "grace" // a key's previous secret
 	Route = "route"
 )
 

@@ -65,6 +65,8 @@ type Key struct {
 	// FromFile marks an operator's settings for a key of the keys file. They lapse when the file no longer has that ID
 	// and Hash, so that removing or replacing the key there still revokes it.
 	FromFile bool
+	// Previous is the secret from before the last rotation, if that has a grace period.
+	Previous Secret
 	// Models lists the models that the key may use. Empty means all.
 	Models []regions.ModelName
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
@@ -179,20 +181,30 @@ func (k *Key) Validate() (setting string, err error) {
 }
 
 // Check verifies a token and returns its key. An unknown ID and a wrong secret take the same
-// time to reject. The caller must also check [Key.Expired].
+// time to reject, unless the key has a previous secret. The caller must also check [Key.Expired].
 func (r *Ring) Check(token string) (*Key, bool) {
 	id, secret, shaped := split(token)
 	k := r.keys[id]
-	want, macs, pepper := [HashSize]byte{}, &r.macs, r.pepper
-	if k != nil {
-		want = k.Hash
+	if k == nil || !shaped {
+		r.matches(secret, [HashSize]byte{}, false)
+		return k, false
 	}
-	if k != nil && k.Unpeppered {
+	if r.matches(secret, k.Hash, k.Unpeppered) {
+		return k, true
+	}
+	if !k.Previous.Until.IsZero() && r.matches(secret, k.Previous.Hash, k.Previous.Unpeppered) {
+		return k.WithHash(k.Previous.Hash), true
+	}
+	return k, false
+}
+
+func (r *Ring) matches(secret string, want [HashSize]byte, unpeppered bool) bool {
+	macs, pepper := &r.macs, r.pepper
+	if unpeppered {
 		macs, pepper = &unpepperedMACs, nil
 	}
 	got := pooledHash(macs, pepper, secret)
-	ok := hmac.Equal(got[:], want[:])
-	return k, ok && shaped && k != nil
+	return hmac.Equal(got[:], want[:])
 }
 
 var unpepperedMACs sync.Pool // of hash.Hash

@@ -25,6 +25,9 @@ import (
 func Entry(k keyring.Key) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "- id: %q\n  hash: %q\n", k.ID, hex.EncodeToString(k.Hash[:]))
+	if previous := &k.Previous; !previous.Until.IsZero() {
+		fmt.Fprintf(&b, "  previous: {hash: %q, until: %q}\n", hex.EncodeToString(previous.Hash[:]), previous.Until.Format(time.RFC3339))
+	}
 	list(&b, "models", k.Models)
 	list(&b, "regions", k.Regions)
 	list(&b, "geographies", k.Geographies)

@@ -40,6 +40,11 @@ type entry struct {
 	Limits Limits `mapstructure:"limits"`
 	// Expires is a date or an RFC 3339 time from which the key is refused.
 	Expires string `mapstructure:"expires"`
+	// Previous is the hash from before the last rotation, which is accepted until the given time.
+	Previous struct {
+		Hash  string `mapstructure:"hash"`
+		Until string `mapstructure:"until"`
+	} `mapstructure:"previous"`
 }
 
 // maxSize bounds the file size. 32 MiB is enough for as many keys as a gateway accepts.
@@ -92,12 +97,17 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 		}
 		first[e.ID] = i
 		k := keyring.Key{ID: e.ID, Geographies: e.Geographies, Providers: e.Providers, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
-		hash, err := hex.DecodeString(e.Hash)
-		if err != nil || len(hash) != keyring.HashSize {
+		if !parseHash(e.Hash, &k.Hash) {
 			fail("hash", fmt.Sprintf("is not a hash of %d hexadecimal digits", 2*keyring.HashSize), "copy the entry that `rhumb keygen key` prints")
 			continue
 		}
-		copy(k.Hash[:], hash)
+		if previous := e.Previous; previous.Hash != "" || previous.Until != "" {
+			until, ok := ParseExpiry(previous.Until)
+			if k.Previous.Until = until; !ok || !parseHash(previous.Hash, &k.Previous.Hash) {
+				fail("previous", "needs a hash and the time until which it is accepted", "remove it, or use rhumb keys rotate")
+				continue
+			}
+		}
 		class, ok := regions.ParseClass(cmp.Or(strings.ToLower(e.Priority), regions.ClassNormal.String()))
 		if k.Class = class; !ok {
 			fail("priority", fmt.Sprintf("%q is not a priority", e.Priority), "write high, normal or low, or leave it out for normal")
@@ -124,4 +134,10 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 		return nil, err
 	}
 	return out, nil
+}
+
+func parseHash(text string, into *[keyring.HashSize]byte) bool {
+	hash, err := hex.DecodeString(text)
+	copy(into[:], hash)
+	return err == nil && len(hash) == keyring.HashSize
 }

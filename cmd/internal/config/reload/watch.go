@@ -35,6 +35,9 @@ type Watcher struct {
 	Registry *prometheus.Registry
 
 	path        string
+	others      []string          // files that Apply reads although the configuration does not name them
+	requests    chan chan<- error // from ReloadNow
+	stopped     chan struct{}     // closed when Run returns
 	source      config.Source
 	running     *config.Config
 	digestCache digestCache
@@ -46,11 +49,12 @@ type Watcher struct {
 	due         time.Time         // time to retry a deferred reload, or zero
 }
 
-// New returns a watcher for path and the files it references. running is the configuration just
+// New returns a watcher for path, the files it references and others. running is the configuration just
 // loaded from path and source; later changes trigger a reload.
-func New(path string, source config.Source, running *config.Config) *Watcher {
+func New(path string, source config.Source, running *config.Config, others ...string) *Watcher {
 	source.Previous = running
 	w := &Watcher{path: path, source: source, running: running, digestCache: digestCache{}}
+	w.others, w.requests, w.stopped = others, make(chan chan<- error), make(chan struct{})
 	w.attempted = w.poll()
 	w.polled = w.attempted
 	w.fixed, w.live = w.digestCache.contents(running, false), w.digestCache.contents(running, true)
@@ -61,15 +65,19 @@ func New(path string, source config.Source, running *config.Config) *Watcher {
 // is logged once. It waits until two polls agree, because a half-written file can be valid yet
 // lack, for example, the auth section. SIGHUP forces an immediate attempt.
 func (w *Watcher) Run(ctx context.Context) error {
+	defer close(w.stopped)
 	m := newMetrics(w.Registry)
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		var forced bool
+		var result chan<- error
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-w.Hangup:
+			forced = true
+		case result = <-w.requests:
 			forced = true
 		case <-tick.C:
 			w.review(m)
@@ -83,23 +91,44 @@ func (w *Watcher) Run(ctx context.Context) error {
 			continue
 		}
 		w.attempted, w.due = now, time.Time{}
-		live, err := w.reload()
-		var later interface{ After() time.Duration }
-		if errors.As(err, &later) {
-			w.due = time.Now().Add(later.After())
-			w.Log.Info("configuration reload deferred", "file", w.path, "for", later.After().Round(time.Second), "why", err)
-			continue
+		if err := w.attempt(m); result != nil {
+			result <- err
 		}
-		m.record(err == nil)
-		if err != nil {
-			w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
-			if w.Failed != nil {
-				w.Failed(err)
-			}
-			continue
-		}
-		w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
 	}
+}
+
+// ReloadNow makes Run attempt a reload, and returns the result.
+func (w *Watcher) ReloadNow(ctx context.Context) error {
+	result := make(chan error, 1)
+	select {
+	case w.requests <- result:
+		return <-result
+	case <-w.stopped:
+		return errors.New("it is stopping")
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// attempt reloads, and reports the result.
+func (w *Watcher) attempt(m *metrics) error {
+	live, err := w.reload()
+	var later interface{ After() time.Duration }
+	if errors.As(err, &later) {
+		w.due = time.Now().Add(later.After())
+		w.Log.Info("configuration reload deferred", "file", w.path, "for", later.After().Round(time.Second), "why", err)
+		return err
+	}
+	m.record(err == nil)
+	if err != nil {
+		w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
+		if w.Failed != nil {
+			w.Failed(err)
+		}
+		return err
+	}
+	w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
+	return nil
 }
 
 // review calls Review and records a rollback.
@@ -149,6 +178,9 @@ func (w *Watcher) poll() digest {
 	all := []digest{file}
 	for _, f := range w.references.files {
 		all = append(all, w.digestCache.of(f.path))
+	}
+	for _, path := range w.others {
+		all = append(all, w.digestCache.of(path))
 	}
 	return sum(all)
 }

@@ -1,0 +1,145 @@
+package home
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// Files of rhumb serve in the state directory.
+const (
+	KeysName   = "keys.yaml"
+	PepperName = "pepper"
+	RoutesName = "routes.json"
+	UsageName  = "usage.jsonl"
+	LimitsName = "limits.json"
+)
+
+// The commands that run a gateway outside any fleet.
+const (
+	Serve = "serve"
+	Agent = "agent"
+)
+
+// Gateway tells commands how to manage a gateway outside any fleet.
+type Gateway struct {
+	// Command is [Serve] or [Agent], and Dir is its state directory.
+	Command string `json:"-"`
+	Dir     string `json:"-"`
+	// Admin is the address of the admin API, or "" if commands cannot call it.
+	Admin     string `json:"admin,omitempty"`
+	TokenFile string `json:"token_file,omitempty"`
+	// Keys is empty if the gateway reads no keys file.
+	Keys   string `json:"keys_file,omitempty"`
+	Pepper string `json:"pepper_file,omitempty"`
+	Routes string `json:"routes_file,omitempty"`
+}
+
+// ServeIn returns the default files of rhumb serve in a state directory.
+func ServeIn(dir string) Gateway {
+	return Gateway{
+		Command: Serve, Dir: dir,
+		Keys: filepath.Join(dir, KeysName), Pepper: filepath.Join(dir, PepperName), Routes: filepath.Join(dir, RoutesName),
+	}
+}
+
+func (g *Gateway) lockFile() string   { return filepath.Join(g.Dir, g.Command+".lock") }
+func (g *Gateway) recordFile() string { return filepath.Join(g.Dir, g.Command+".json") }
+
+// Claim reserves the state directory for g's command, until the caller calls release or exits.
+func (g *Gateway) Claim() (release func(), err error) {
+	if err := os.MkdirAll(g.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := os.OpenFile(g.lockFile(), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for range 5 { // isRunning holds the lock for a moment
+		if err = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); !errors.Is(err, syscall.EWOULDBLOCK) {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	if err != nil {
+		_ = lock.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, fmt.Errorf("another rhumb %s uses %s", g.Command, g.Dir)
+		}
+		return nil, fmt.Errorf("lock %s: %w", g.Dir, err)
+	}
+	record := g.recordFile()
+	_ = os.Remove(record) // that of a process that was killed
+	return func() {
+		_ = os.Remove(record)
+		_ = lock.Close() // closing unlocks
+	}, nil
+}
+
+// Announce makes [Running] return g. The caller must have claimed the directory.
+func (g *Gateway) Announce() error {
+	text, _ := json.MarshalIndent(g, "", "  ") // strings always marshal
+	return atomicfile.Write(g.recordFile(), append(text, '\n'))
+}
+
+func (g *Gateway) isRunning() bool {
+	lock, err := os.Open(g.lockFile())
+	if err != nil {
+		return false
+	}
+	defer func() { _ = lock.Close() }()
+	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+}
+
+// Running returns the gateways that are running in the directories of [Searched], in that order.
+func Running() (all []Gateway) {
+	for _, dir := range Searched() {
+		for _, command := range []string{Serve, Agent} {
+			g := Gateway{Command: command, Dir: dir}
+			if !g.isRunning() {
+				continue
+			}
+			text, err := userfile.Read(g.recordFile(), maxContext)
+			switch {
+			case err == nil && json.Unmarshal(text, &g) == nil:
+				all = append(all, g)
+			case command == Serve: // it is starting, or its release announces nothing
+				all = append(all, ServeIn(dir))
+			}
+		}
+	}
+	return all
+}
+
+// ActAsOwner makes root act as the gateway's account until it calls restore. That account can then read the files that
+// this process creates, and cannot direct it to write any others.
+func (g *Gateway) ActAsOwner() (restore func(), err error) {
+	info, err := os.Lstat(g.lockFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		info, err = os.Stat(g.Dir)
+	}
+	if err != nil || os.Geteuid() != 0 {
+		return func() {}, nil //nolint:nilerr // a new directory has no owner yet
+	}
+	owner, group := info.Sys().(*syscall.Stat_t), os.Getegid()
+	if owner.Uid == 0 {
+		return func() {}, nil
+	}
+	restore = func() {
+		_ = syscall.Seteuid(0) // the real user is still root
+		_ = syscall.Setegid(group)
+	}
+	if err := errors.Join(syscall.Setegid(int(owner.Gid)), syscall.Seteuid(int(owner.Uid))); err != nil {
+		restore()
+		return nil, fmt.Errorf("act as the owner of %s: %w; run this command as that user", g.Dir, err)
+	}
+	return restore, nil
+}

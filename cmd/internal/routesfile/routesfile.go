@@ -1,0 +1,93 @@
+// Package routesfile stores what rhumb routes has set for a gateway outside any fleet. The file is a JSON list of changes
+// like a fleet's, without signatures.
+package routesfile
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+const maxSize = 4 << 20
+
+// Load returns the file's changes. A file that does not exist has none.
+func Load(path string) (all []gossip.Change, err error) {
+	text, err := userfile.Read(path, maxSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the routes in %s: %w; restore or delete the file", path, err)
+	}
+	return all, nil
+}
+
+// Apply returns the configured routes with those of the file in their place or after them.
+func Apply(path string, configured []modelroute.Route) ([]modelroute.Route, error) {
+	all, err := Load(path)
+	routes := slices.Clone(configured)
+	for _, c := range all {
+		var r modelroute.Route
+		if err := c.ReadRecord(&r); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		if i := slices.IndexFunc(routes, func(other modelroute.Route) bool { return other.Name == r.Name }); i >= 0 {
+			r.Host = cmp.Or(r.Host, routes[i].Host)
+			routes[i] = r
+		} else {
+			routes = append(routes, r)
+		}
+	}
+	return routes, err
+}
+
+// Update atomically replaces the change of the given name, or nil, by the one that next returns. Concurrent calls are
+// serialized.
+func Update(path, name string, next func(current *gossip.Change) (gossip.Change, error)) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // closing unlocks
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", dir.Name(), err)
+	}
+	all, err := Load(path)
+	if err != nil {
+		return err
+	}
+	var current *gossip.Change
+	named := func(c gossip.Change) bool { return c.Name == name }
+	if i := slices.IndexFunc(all, named); i >= 0 {
+		current = &all[i]
+	}
+	change, err := next(current)
+	if err != nil {
+		return err
+	}
+	if all = slices.DeleteFunc(all, named); !change.Remove {
+		all = append(all, change)
+	}
+	text, err := json.Marshal(all)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(path, append(text, '\n'))
+}

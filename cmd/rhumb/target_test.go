@@ -1,0 +1,245 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/simulations/layout"
+)
+
+func TestChooseTarget(t *testing.T) {
+	idle, service := home.ServeIn("/home"), home.ServeIn(home.ServiceDir)
+	service.Admin = "127.0.0.1:8488"
+	agent := home.Gateway{Command: home.Agent, Dir: "/home", Keys: "/cwd/keys.yaml"}
+	both := []home.Gateway{service, agent}
+	for name, c := range map[string]struct {
+		surroundings
+		kind targetKind
+		keys string
+	}{
+		"nothing yet":                {surroundings{}, targetFiles, idle.Keys},
+		"a file in the directory":    {surroundings{cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetFiles, agent.Keys},
+		"and in the state directory": {surroundings{cwdKeys: agent.Keys, keysFiles: []string{idle.Keys, agent.Keys}}, targetFiles, idle.Keys},
+		"a stale file and a fleet":   {surroundings{hasFleet: true, cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetFleet, ""},
+		"a stale file and a gateway": {surroundings{running: both[:1], cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetGateway, service.Keys},
+		"a gateway reads that file":  {surroundings{running: both, cwdKeys: agent.Keys}, targetGateway, agent.Keys},
+		"a gateway and a fleet":      {surroundings{running: both, hasFleet: true}, targetGateway, service.Keys},
+		"--keys of a gateway":        {surroundings{running: both, keysFlag: agent.Keys}, targetGateway, agent.Keys},
+		"--keys of none":             {surroundings{running: both, keysFlag: "/other.yaml"}, targetFiles, "/other.yaml"},
+		"--admin of a gateway":       {surroundings{running: both, hasFleet: true, admin: "http://127.0.0.1:8488"}, targetGateway, service.Keys},
+		"--admin of a director":      {surroundings{running: both, admin: "127.0.0.1:8088"}, targetFleet, ""},
+		"--as":                       {surroundings{running: both, signs: true}, targetFleet, ""},
+	} {
+		c.idle = idle
+		if got := c.choose(); got.kind != c.kind || got.Keys != c.keys {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+// modelStatus returns the status of a request for a model's description.
+func modelStatus(t *testing.T, base, token, model string) int {
+	t.Helper()
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, base+"/v1/models/"+model, http.NoBody)
+	req.Close = true
+	req.Header.Set("X-Api-Key", token)
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0
+	}
+	defer res.Body.Close()
+	return res.StatusCode
+}
+
+func writeText(t *testing.T, file, text string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startAgentAlone runs an agent outside any fleet, with the keys file of dir, and returns its URL once it serves.
+func startAgentAlone(t *testing.T, dir, token string) string {
+	t.Helper()
+	at, file := layout.Random(), filepath.Join(dir, "agent.yaml")
+	writeText(t, file, `admin: {listen: "`+at.AgentAdmin(0).String()+`"}
+agent:
+  listen: ["`+at.Gateway(0).String()+`"]
+  backends: ["`+chatBackend(t)+`"]
+  auth: {mode: keys, keys_file: keys.yaml, pepper_file: pepper}
+`)
+	background(t, "agent", "-c", file, "--require-keys")
+	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "it serves")
+	return at.GatewayURL(0)
+}
+
+// Each command returns only once its change is in effect, so nothing here waits.
+func TestCommandsAffectTheRunningGateway(t *testing.T) {
+	for name, start := range map[string]func(*testing.T) string{
+		"serve": func(t *testing.T) string {
+			s, _ := startServe(t, "--backend", chatBackend(t), "--require-keys")
+			return s.URL
+		},
+		"agent": func(t *testing.T) string {
+			dir := t.TempDir()
+			return startAgentAlone(t, dir, createKey(t, "first", "--keys", filepath.Join(dir, home.KeysName)))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			t.Setenv(home.Variable, t.TempDir())
+			t.Cleanup(http.DefaultClient.CloseIdleConnections)
+			createKey(t, "alice", "--keys", home.KeysName) // a stale file
+			url := start(t)
+			expect := func(token, model string, want int) {
+				t.Helper()
+				if got := modelStatus(t, url, token, model); got != want {
+					t.Fatalf("%s: status %d, want %d", model, got, want)
+				}
+			}
+			rotate := func(args ...string) string {
+				t.Helper()
+				code, out, errs := rhumb(t, append([]string{"keys", "rotate", "alice", "-o", "json"}, args...)...)
+				var key apiKey
+				if err := json.Unmarshal([]byte(out), &key); err != nil || code != exitOK || !key.Applied {
+					t.Fatalf("exit %d: %s%s", code, out, errs)
+				}
+				return key.Token
+			}
+			expect("", "m", 401)
+			first := createKey(t, "alice", "--model", "m,chat")
+			expect(first, "m", 200)
+			mustRun(t, "Target: rhumb "+name+", running", "routes", "set", "chat", "m")
+			expect(first, "chat", 200)
+			mustRun(t, "chat  m", "routes", "list")
+			if code, _, errs := rhumb(t, "routes", "set", "other", "typo"); code != exitFailed || !strings.Contains(errs, "has pods for") {
+				t.Errorf("a route to nowhere: exit %d, %s", code, errs)
+			}
+			mustRun(t, "applied by rhumb "+name, "routes", "remove", "chat")
+			expect(first, "chat", 404)
+
+			second := rotate("--grace", "7d")
+			expect(first, "m", 200)
+			expect(second, "m", 200)
+			expect(second, "other", 403)
+			third := rotate()
+			expect(first, "m", 401)
+			expect(second, "m", 401)
+			expect(third, "m", 200)
+			mustRun(t, "Target: rhumb "+name, "usage")
+			mustRun(t, "ignores keys.yaml in the working directory", "keys", "revoke", "alice")
+			expect(third, "m", 401)
+		})
+	}
+}
+
+func TestKeysSayWhenNoGatewayIsAffected(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	mustRun(t, "No running gateway is affected", "keys", "create", "alice")
+	mustRun(t, "No running gateway is affected", "routes", "set", "chat", "m", "--force")
+	config := filepath.Join(dir, "serve.yaml")
+	writeText(t, config, `agent: {backends: ["`+chatBackend(t)+`"]}`)
+	startServe(t, "--config", config)
+	writeText(t, config, "agent: {typo: 1}")
+	if code, _, errs := rhumb(t, "keys", "revoke", "alice"); code != exitFailed || !strings.Contains(errs, "has not applied it") {
+		t.Errorf("exit %d: %s", code, errs)
+	}
+}
+
+func TestRootCreatesKeysThatTheServiceCanRead(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	const service = 65534
+	dir := filepath.Join(t.TempDir(), "state")
+	for _, err := range []error{os.Mkdir(dir, 0o750), os.Chown(dir, service, service), os.Chmod(filepath.Dir(dir), 0o711), os.Chmod(filepath.Dir(filepath.Dir(dir)), 0o711)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv(home.Variable, dir)
+	createKey(t, "alice")
+	for _, name := range []string{home.KeysName, home.PepperName} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Sys().(*syscall.Stat_t).Uid != service {
+			t.Errorf("%s does not belong to the service: %v", name, err)
+		}
+	}
+	if os.Geteuid() != 0 {
+		t.Error("the process is still acting as the service")
+	}
+}
+
+func TestServeDoesNotOpenByAccident(t *testing.T) {
+	dir, backend := t.TempDir(), chatBackend(t)
+	t.Setenv(home.Variable, dir)
+	createKey(t, "alice")
+	unmounted := filepath.Join(dir, "unmounted")
+	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil || os.Symlink("absent", unmounted) != nil {
+		t.Fatal(err)
+	}
+	for state, want := range map[string]string{dir: "has had API keys", filepath.Join(unmounted, "rhumb"): "cannot look for API keys", "": "$HOME is not set"} {
+		t.Setenv(home.Variable, state)
+		t.Setenv("XDG_STATE_HOME", "")
+		t.Setenv("HOME", "")
+		if code, _, errs := rhumb(t, "serve", "--backend", backend, "--listen", "127.0.0.1:0"); code != exitUsage || !strings.Contains(errs, want) {
+			t.Errorf("%s: exit %d, %s", state, code, errs)
+		}
+		s, stop := startServe(t, "--backend", backend, "--require-keys=false")
+		if status := chatStatus(t, http.DefaultClient, s.URL, ""); status != 200 {
+			t.Errorf("%s: status %d although keys are not required", state, status)
+		}
+		stop()
+	}
+	config := filepath.Join(dir, "agent.yaml")
+	writeText(t, config, `agent: {listen: ["127.0.0.1:8400"], backends: ["`+backend+`"]}`)
+	if code, _, errs := rhumb(t, "agent", "-c", config, "--require-keys"); code != exitUsage || !strings.Contains(errs, "agent.auth.mode is none") {
+		t.Errorf("an agent without keys: exit %d, %s", code, errs)
+	}
+}
+
+func TestServeReloadsBackendsAndDrains(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	arrived, finish := make(chan struct{}), make(chan struct{})
+	slow := startBackend(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/models":
+			_, _ = io.WriteString(w, `{"object":"list","data":[{"id":"slow"}]}`)
+		case "/v1/completions":
+			close(arrived)
+			<-finish
+			_, _ = io.WriteString(w, `{"choices":[]}`)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+	config := filepath.Join(dir, "serve.yaml")
+	writeText(t, config, `agent: {backends: ["`+chatBackend(t)+`"]}`)
+	s, stop := startServe(t, "--config", config)
+	writeText(t, config, `agent: {backends: ["`+slow+`"]}`)
+	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	expectOutput(t, "status pods", `slow +serving`)
+
+	status := make(chan int)
+	go func() {
+		status <- statusOfRequest(t.Context(), http.MethodPost, s.URL+"/v1/completions", `{"model":"slow"}`)
+	}()
+	<-arrived
+	go stop()
+	regionstest.Eventually(t, waitTimeout, func() bool { return modelStatus(t, s.URL, "", "slow") == 0 }, "it takes no new requests")
+	close(finish)
+	if got := <-status; got != 200 {
+		t.Errorf("the running request got %d", got)
+	}
+}
