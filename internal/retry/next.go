@@ -119,8 +119,10 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 		// The queue deadline had passed before the attempt began. A short deadline thus still allows one failover.
 		return Step{Do: Fail}
 	}
+	// A pod that is slow to connect may be overloaded. A request that returns from a peer only rejoins its own queue.
+	gone := r.Cause != Unreached || f.Fate == Dead || r.At == Peer
 	switch mayMiss := p.Tries.Miss(); {
-	case mayMiss && (r.Cause != Unreached || f.Fate == Dead):
+	case mayMiss && gone:
 		return p.goOn(now, r, f)
 	case !mayMiss && f.Fate == Unchecked:
 		return Step{Do: Check}

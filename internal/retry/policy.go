@@ -52,6 +52,7 @@ func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 		p.Shun(now, r, true)
 	}
 	guestErred := p.Search.Request.From != "" && r.Cause.failure() && r.Cause != Lost
+	silentPeer := r.At == Peer && r.Cause == Unreached // each try would cost another timeout
 	switch {
 	case r.At.Local() && (r.Cause == Aborted || guestErred):
 		// The request itself may have caused the failure. If it cannot spill over, allow an immediate retry on the same
@@ -61,7 +62,7 @@ func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 		p.Search.Avoid(r.Dest.PodID(), r.Reused)
 	case r.Cause == Unfit:
 		p.Search.Exclude(r.Dest.Region.Region())
-	case r.Cause == NoRoom && r.At == Peer, r.Stage == Unsent: // the lease's release pauses the region
+	case r.Cause == NoRoom && r.At == Peer, r.Stage == Unsent && !silentPeer: // the lease's release pauses the region
 	case r.At == Region && r.Cause == Lost: // it is marked as down, or has another gateway
 	case r.At == Peer && p.isLastPeer(now, r), r.At != Peer && f.LastRegion:
 		return false
