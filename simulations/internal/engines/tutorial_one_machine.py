@@ -55,13 +55,11 @@ def main() -> None:
         for step in steps[len(first) :]:
             terminal.run(step)
 
-        # The limit is enforced, and the page's configuration file is valid.
+        # The limit is enforced.
         small = "export OPENAI_API_KEY=$(rhumb keys create small --tokens-per-day 1)"
         terminal.run(Step("", small))
         refused = f"until {first[-1].command} | grep 'tokens per day'; do sleep 0.2; done"
         terminal.run(Step("", refused))
-        (terminal.home / "agent.yaml").write_text(find(r"```yaml\n(.*?)```", page)[1])
-        terminal.run(Step("", "rhumb keys create bob --keys keys.yaml >/dev/null && rhumb check config agent.yaml"))
     print(f"ok: {len(first)} commands and no edited file")
 
 

@@ -1,0 +1,113 @@
+// Package backup implements the file of rhumb backup, and the operator's copy of a fleet's changes.
+//
+// A backup is a ZIP file with the directories [Fleet] and [State].
+package backup
+
+import (
+	"archive/zip"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+)
+
+// The directories of a backup.
+const (
+	Fleet = "fleet" // what rhumb init has written
+	State = "state" // files of the state directory
+)
+
+// format is the comment of the ZIP file.
+const format = "rhumb backup 1"
+
+// Files maps names in a backup to paths.
+type Files map[string]string
+
+// AddTree adds the files below dir, under the given name. It follows links to files.
+func (f Files) AddTree(name, dir string) error {
+	return fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return fmt.Errorf("%s: %w", dir, err)
+		case entry.Name() == ".git":
+			return fs.SkipDir
+		case !entry.IsDir():
+			f[name+"/"+path] = filepath.Join(dir, path)
+		}
+		return nil
+	})
+}
+
+// Write writes a backup of the files.
+func (f Files) Write(w io.Writer) error {
+	out := zip.NewWriter(w)
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		if err := add(out, name, f[name]); err != nil {
+			return err
+		}
+	}
+	return errors.Join(out.SetComment(format), out.Close())
+}
+
+func add(out *zip.Writer, name, path string) error {
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = in.Close() }()
+	header := &zip.FileHeader{Name: name, Method: zip.Deflate}
+	header.SetMode(0o600)
+	w, err := out.CreateHeader(header)
+	if err == nil {
+		_, err = io.Copy(w, in)
+	}
+	return err
+}
+
+// Open opens a backup.
+func Open(path string) (*zip.ReadCloser, error) {
+	r, err := zip.OpenReader(path)
+	if err == nil && r.Comment != format {
+		err = errors.Join(errors.New("its format is unknown"), r.Close())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; give a file that this release's rhumb backup has written", path, err)
+	}
+	return r, nil
+}
+
+// Extract copies the files below name to dir. It keeps those that exist, which may be newer, and returns their paths.
+func Extract(from fs.FS, name, dir string) (kept []string, err error) {
+	tree, err := fs.Sub(from, name)
+	if err != nil {
+		return nil, err
+	}
+	err = fs.WalkDir(tree, ".", func(path string, entry fs.DirEntry, err error) error {
+		to := filepath.Join(dir, path)
+		switch _, statErr := os.Lstat(to); {
+		case err != nil:
+			return err
+		case entry.IsDir():
+			return os.MkdirAll(to, 0o700)
+		case statErr == nil:
+			kept = append(kept, to)
+			return nil
+		}
+		in, err := tree.Open(path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = in.Close() }()
+		return atomicfile.SaveFunc(to, 0o600, func(w io.Writer) error {
+			_, err := io.Copy(w, in)
+			return err
+		})
+	})
+	return kept, err
+}
