@@ -14,7 +14,11 @@ import (
 
 // secureGateway connects an agent's listener to its automatic certificate, if it has one.
 func (k *daemonEnv) secureGateway(cfg *config.Config, o *agent.Options) error {
-	return k.useACME(o.TLS, cfg.Agent.ACME, o.SpillTLS, autotls.GatewayNames(cfg.Zone.Name, cfg.Agent.Region, cfg.GatewayHosts()...),
+	var geographies []string
+	if id := o.Gossip.Identity; id != nil {
+		geographies = id.Cert.Grant.Geographies
+	}
+	return k.useACME(o.TLS, cfg.Agent.ACME, o.SpillTLS, autotls.GatewayNames(cfg.Zone.Name, cfg.Agent.Region, cfg.GatewayHosts(geographies...)...),
 		expiry.Certificate{Name: "gateway", Setting: "agent.acme"})
 }
 

@@ -38,9 +38,11 @@ func (n *Node) handleChallenges(from *fleet.Cert, member string, all []gossip.DN
 		return nil // no authority queries this director
 	}
 	w := n.loop.state.Load()
-	zone := challenges.Zone{Name: strings.TrimSuffix(n.answerer.zone, "."), Routed: func(host string) bool {
+	zone := challenges.Zone{Name: strings.TrimSuffix(n.answerer.zone, "."), Routed: func(host string, geographies []string) bool {
 		x, known := w.names[host]
-		return known && x.service != nil && !x.why
+		planned := w.table.At(x.host).Services[x.model]
+		barred := planned != nil && !planned.Residency.Allows(geographies)
+		return known && x.service != nil && !x.why && !barred
 	}}
 	if err := n.presented.Set(zone, from, member, all, at); err != nil {
 		n.log.Warn("refused a member's ACME challenges", "member", member, "error", err)

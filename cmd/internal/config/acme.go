@@ -46,8 +46,8 @@ func listenerTLS(path string, files TLS, a ACME) (*tls.Config, error) {
 }
 
 // GatewayHosts returns the configured names under which clients reach the agent by HTTPS: those of its endpoints and
-// of zone.names.
-func (c *Config) GatewayHosts() (hosts []string) {
+// of zone.names. It omits names that are bound to other geographies than the given ones, which are the region's.
+func (c *Config) GatewayHosts(geographies ...string) (hosts []string) {
 	for _, configured := range c.Agent.Endpoints {
 		e, err := regions.ParseEndpoint(configured.URL)
 		if _, notIP := netip.ParseAddr(e.Host); err == nil && notIP != nil && e.Scheme == "https" {
@@ -55,7 +55,7 @@ func (c *Config) GatewayHosts() (hosts []string) {
 		}
 	}
 	for _, n := range c.Zone.Names {
-		if n.Name != "@" {
+		if n.Name != "@" && regions.InAnyOf(n.Geographies).Allows(geographies) {
 			hosts = append(hosts, n.Name+"."+c.Zone.Name)
 		}
 	}

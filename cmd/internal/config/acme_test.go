@@ -27,6 +27,10 @@ func TestACMESettings(t *testing.T) {
 	if got := cfg.GatewayHosts(); !slices.Equal(got, []string{"lb.example.test", "chat.eu.z.test"}) {
 		t.Errorf("hosts = %v", got)
 	}
+	cfg.Zone.Names = []ServiceName{{Name: "chat.eu", Geographies: []string{"eu"}}}
+	if in, out := cfg.GatewayHosts("eu"), cfg.GatewayHosts("us"); len(in) != 2 || len(out) != 1 {
+		t.Errorf("with a name that is bound to eu, the hosts are %v there and %v elsewhere", in, out)
+	}
 	for _, c := range []struct{ old, edited, want string }{
 		{"https://acme.test", "http://acme.test", "agent.acme.directory"},
 		{`directory: "https://acme.test/dir", `, "", "agent.acme.directory"}, // there is no default authority

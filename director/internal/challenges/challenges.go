@@ -33,12 +33,15 @@ const (
 // Zone describes the names that members may serve.
 type Zone struct {
 	Name string // without a final dot
-	// Routed reports whether a host, relative to the zone, is routed to regions.
-	Routed func(host string) bool
+	// Routed reports whether a host, relative to the zone, may be routed to a region with the given geographies.
+	Routed func(host string, geographies []string) bool
 }
 
 // Table holds each member's current records. The zero value is empty. It is safe for concurrent use.
 type Table struct {
+	// Revoked reports whether a certificate has been revoked, which ends its holder's records. It may be nil.
+	Revoked func(*fleet.Cert) bool
+
 	mu      sync.Mutex
 	members map[memberKey]entry
 }
@@ -50,7 +53,14 @@ type memberKey struct {
 
 type entry struct {
 	records []acme.Record
+	from    *fleet.Cert
 	at      time.Time
+}
+
+// isLive reports whether an entry's records are still served.
+func (t *Table) isLive(e entry, now time.Time) bool {
+	revoked := t.Revoked != nil && t.Revoked(e.from)
+	return !revoked && now.Sub(e.at) < lifetime
 }
 
 // Set replaces the records of a member, who sent them at the given time. It changes nothing if one is not allowed.
@@ -62,7 +72,7 @@ func (t *Table) Set(z Zone, from *fleet.Cert, member string, all []gossip.DNSCha
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	k := memberKey{from.Role, from.Name, member}
-	maps.DeleteFunc(t.members, func(other memberKey, e entry) bool { return other == k || at.Sub(e.at) >= lifetime })
+	maps.DeleteFunc(t.members, func(other memberKey, e entry) bool { return other == k || !t.isLive(e, at) })
 	if len(records) == 0 {
 		return nil
 	}
@@ -78,7 +88,7 @@ func (t *Table) Set(z Zone, from *fleet.Cert, member string, all []gossip.DNSCha
 	if t.members == nil {
 		t.members = map[memberKey]entry{}
 	}
-	t.members[k] = entry{records, at}
+	t.members[k] = entry{records, from, at}
 	return nil
 }
 
@@ -119,7 +129,7 @@ func (z Zone) allowance(from *fleet.Cert, host string) int {
 		switch {
 		case host == from.Name+".region", host == from.Name+".route":
 			return maxRecords
-		case host == "", z.Routed(host):
+		case host == "", z.Routed(host, from.Grant.Geographies):
 			return maxShared
 		}
 	default:
@@ -133,7 +143,7 @@ func (t *Table) All(now time.Time) []acme.Record {
 	defer t.mu.Unlock()
 	var out []acme.Record
 	for _, e := range t.members {
-		if now.Sub(e.at) < lifetime {
+		if t.isLive(e, now) {
 			out = append(out, e.records...)
 		}
 	}
@@ -147,7 +157,7 @@ func (t *Table) Texts(name string, now time.Time) (values []string) {
 	defer t.mu.Unlock()
 	for _, e := range t.members {
 		for _, r := range e.records {
-			if r.Name == name && now.Sub(e.at) < lifetime {
+			if r.Name == name && t.isLive(e, now) {
 				values = append(values, r.Value)
 			}
 		}

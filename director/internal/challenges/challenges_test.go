@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	zone = Zone{Name: "z.test", Routed: func(host string) bool { return host == "chat.eu" }}
+	zone = Zone{Name: "z.test", Routed: func(host string, _ []string) bool { return host == "chat.eu" }}
 	noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 )
 
@@ -82,5 +82,21 @@ func TestTwentyRegionsShareTheApex(t *testing.T) {
 	later := noon.Add(lifetime)
 	if err := present("r0", "new", later, "z.test"); err != nil || count(later) != 1 {
 		t.Errorf("after expiry: %d values, %v", count(later), err)
+	}
+}
+
+func TestRevocationEndsAMembersRecords(t *testing.T) {
+	eu, us := holder(fleet.RoleRegion, "eu"), holder(fleet.RoleRegion, "us")
+	var revoked *fleet.Cert
+	table := Table{Revoked: func(c *fleet.Cert) bool { return c == revoked }}
+	for _, from := range []*fleet.Cert{eu, us} {
+		if err := table.Set(zone, from, from.Name+"/a", proofs(from.Name, "z.test"), noon); err != nil {
+			t.Fatal(err)
+		}
+	}
+	revoked = us
+	got := table.Texts("_acme-challenge", noon)
+	if len(got) != 1 || got[0] != proofs("eu", "z.test")[0].Value || len(table.All(noon)) != 1 {
+		t.Errorf("served %v and listed %v, want only the value of eu", got, table.All(noon))
 	}
 }
