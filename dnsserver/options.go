@@ -22,6 +22,7 @@ type Options struct {
 	Zone Zone
 	// Listen lists the IP:port addresses to serve over both UDP and TCP. Port 0 picks one free port
 	// for both. A wildcard covers one address family; use "0.0.0.0:53" and "[::]:53" to cover both.
+	// If its port is in use on loopback only, the addresses that the machine has at that time replace it.
 	Listen []string
 	// Answerer handles queries that the zone's static records do not answer.
 	Answerer Answerer

@@ -186,28 +186,63 @@ func (s *Server) Bind(ctx context.Context) error {
 	}
 	var sockets []socket
 	for _, address := range s.opts.Listen {
-		bound, err := s.bindBoth(ctx, address)
+		bound, err := s.bindAddress(ctx, address)
+		sockets = append(sockets, bound...)
 		if err != nil {
 			for _, other := range sockets {
 				other.close()
 			}
 			return err
 		}
-		sockets = append(sockets, bound)
 	}
 	s.sockets = sockets
 	return nil
 }
 
-// bindBoth opens one address over UDP and TCP. With port 0 it retries, because a free UDP port may
-// be in use for TCP.
-func (s *Server) bindBoth(ctx context.Context, address string) (socket, error) {
-	//  attempts is the number of ports to try, which is ample unless the host is out of ports.
-	const attempts = 32
+// bindAddress opens one listen address. If a wildcard's port is in use, as by a stub resolver on a loopback address, it
+// opens the machine's other addresses instead. It returns the open sockets even if it fails.
+func (s *Server) bindAddress(ctx context.Context, address string) (sockets []socket, err error) {
 	want, err := netip.ParseAddrPort(address)
 	if err != nil {
-		return socket{}, fmt.Errorf("listen address %q: %w", address, err)
+		return nil, fmt.Errorf("listen address %q: %w", address, err)
 	}
+	bound, err := s.bindBoth(ctx, want)
+	if err == nil {
+		return []socket{bound}, nil
+	}
+	if !want.Addr().IsUnspecified() || !errors.Is(err, syscall.EADDRINUSE) {
+		return nil, err
+	}
+	own := slices.DeleteFunc(machineAddresses(), func(a netip.Addr) bool { return a.Is4() != want.Addr().Is4() })
+	if optional := want.Addr().Is6() && len(s.opts.Listen) > 1; len(own) == 0 && !optional { // many machines have only ::1
+		return nil, err
+	}
+	for _, a := range own {
+		if bound, err = s.bindBoth(ctx, netip.AddrPortFrom(a, want.Port())); err != nil {
+			return sockets, err
+		}
+		sockets = append(sockets, bound)
+	}
+	s.log.Warn("another process uses the DNS port; listening on the machine's current addresses instead of the wildcard", "wildcard", want, "addresses", own)
+	return sockets, nil
+}
+
+// machineAddresses returns this machine's addresses, except loopback and link-local ones. Tests replace it.
+var machineAddresses = func() (all []netip.Addr) {
+	found, _ := net.InterfaceAddrs() // without them, the wildcard's error is reported
+	for _, a := range found {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
+			all = append(all, p.Addr())
+		}
+	}
+	return all
+}
+
+// bindBoth opens one address over UDP and TCP. With port 0 it retries, because a free UDP port may
+// be in use for TCP.
+func (s *Server) bindBoth(ctx context.Context, want netip.AddrPort) (socket, error) {
+	//  attempts is the number of ports to try, which is ample unless the host is out of ports.
+	const attempts = 32
 	for attempt := 1; ; attempt++ {
 		bound, err := s.bindOnce(ctx, want)
 		if err == nil || want.Port() != 0 || attempt == attempts || !errors.Is(err, syscall.EADDRINUSE) {

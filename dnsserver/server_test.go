@@ -339,6 +339,26 @@ func TestBindIsAllOrNothing(t *testing.T) {
 	}
 }
 
+func TestWildcardYieldsToAStubResolver(t *testing.T) {
+	own := netip.MustParseAddr("127.0.0.2")
+	defer func(before func() []netip.Addr) { machineAddresses = before }(machineAddresses)
+	machineAddresses = func() []netip.Addr { return []netip.Addr{own} }
+	_, stub := serve(t, nil)
+	listen := func(o *Options) { o.Listen = []string{fmt.Sprint("0.0.0.0:", stub.Port())} }
+	if _, got := serve(t, listen); got != netip.AddrPortFrom(own, stub.Port()) {
+		t.Errorf("beside %v, the server listens on %v", stub, got)
+	}
+	opts := testOptions()
+	listen(&opts)
+	third, err := New(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := third.Bind(t.Context()); err == nil || !strings.Contains(err.Error(), own.String()) {
+		t.Errorf("bind while the machine's own address is taken: %v", err)
+	}
+}
+
 func TestAddressesAndFamilies(t *testing.T) {
 	s, _ := serve(t, func(o *Options) { o.Listen = []string{"127.0.0.1:0", "[::1]:0", "0.0.0.0:0", "[::]:0"} })
 	addrs := s.Addrs()
