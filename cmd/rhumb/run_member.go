@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 func newRun() *cobra.Command {
@@ -23,7 +26,8 @@ func newRun() *cobra.Command {
 		Use:   "run [DIRECTORY]",
 		Short: "Run this machine's agent and director",
 		Long: `Run the daemons that agent.yaml and director.yaml in DIRECTORY configure, in one
-process. The default is the directory that rhumb join wrote.
+process. The default is the directory that rhumb join wrote. With both, the
+gateway's port also serves the director's redirector, under the name route.ZONE.
 
 Signals and reloads work as for rhumb agent and rhumb director. RHUMB_AGENT_
 variables apply to the agent, RHUMB_DIRECTOR_ ones to the director, and others to
@@ -49,10 +53,11 @@ both.`,
 func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 	queueStreams(cmd)
 	var daemons []func(context.Context) error
+	prepareDirector, prepareAgent := sharedPortRoles(requireKeys)
 	for _, d := range []struct {
 		name, otherPrefix string
 		prepare           prepareFunc
-	}{{"director", "RHUMB_AGENT_", directorRole().prepare}, {"agent", "RHUMB_DIRECTOR_", agentRole(&requireKeys).prepare}} {
+	}{{"director", "RHUMB_AGENT_", prepareDirector}, {"agent", "RHUMB_DIRECTOR_", prepareAgent}} {
 		file := filepath.Join(dir, d.name+".yaml")
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -74,4 +79,24 @@ func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 		g.Go(func() error { return serve(ctx) })
 	}
 	return g.Wait()
+}
+
+// sharedPortRoles returns the functions that prepare a director and an agent. If the director is prepared first, the
+// agent's listeners serve its redirector too.
+func sharedPortRoles(requireKeys bool) (prepareDirector, prepareAgent prepareFunc) {
+	var intercept func(http.Handler) http.Handler
+	d, a := directorRole(), agentRole(&requireKeys)
+	d.start = func(o node.Options) (daemon[node.Options], error) {
+		n, err := node.New(o)
+		if err == nil {
+			intercept = n.Intercept
+		}
+		return n, err
+	}
+	startAgent := a.start
+	a.start = func(o agent.Options) (daemon[agent.Options], error) {
+		o.Intercept = intercept
+		return startAgent(o)
+	}
+	return d.prepare, a.prepare
 }

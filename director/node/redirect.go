@@ -85,6 +85,23 @@ func (f *redirectServer) handle(w http.ResponseWriter, r *http.Request) {
 	doh.Serve(w, r, func(query []byte) []byte { return f.dns(query, h.Client(r)) })
 }
 
+// Intercept returns a handler that serves route.<zone> like the redirector, and passes requests for other hosts to next.
+// It lets a gateway in the same process share its port. Without redirect listeners, it returns next.
+func (n *Node) Intercept(next http.Handler) http.Handler {
+	if len(n.opts.Redirect) == 0 {
+		return next
+	}
+	own := routeLabel + "." + strings.TrimSuffix(n.answerer.zone, ".")
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		host, _, _ := strings.Cut(r.Host, ":")
+		if strings.EqualFold(strings.TrimSuffix(host, "."), own) {
+			n.http.handle(w, r)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
 // serve serves a listener until it or the server is closed.
 func (f *redirectServer) serve(l net.Listener) error {
 	var err error

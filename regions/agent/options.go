@@ -10,6 +10,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -115,6 +116,8 @@ type Options struct {
 	// other regions. Nil uses package net; simulations supply their own.
 	ListenStream func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
+	// Intercept wraps the gateway's handler, so that another service can share its listeners. It may be nil.
+	Intercept func(gateway http.Handler) http.Handler
 	// Countries loads a function that maps an address to its country. Client statistics use it to
 	// group low-traffic networks; if Countries is nil, those networks are reported without a
 	// location. Loading may be slow, so it happens after the agent has started.

@@ -208,7 +208,11 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Arrived = a.recordArrival
 	a.records.connect(&gw)
 	a.gateway = gateway.New(gw)
-	a.server = &http1.Server{HTTP: gateway.NewServer(a.records.track(a.gateway), o.Head, a.log)}
+	handler := a.records.track(a.gateway)
+	if o.Intercept != nil {
+		handler = o.Intercept(handler)
+	}
+	a.server = &http1.Server{HTTP: gateway.NewServer(handler, o.Head, a.log)}
 	a.guard = guard.New(guard.Options{Limits: o.connections(), Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.guard.Attach(a.server.HTTP)
 	a.tls = livetls.New(o.serverTLS())

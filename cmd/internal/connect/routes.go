@@ -99,7 +99,7 @@ func (p *Proxy) fetchRoute(ctx context.Context, model regions.ModelName) (*route
 		r, err := p.adopt(&ranking)
 		return r, time.Duration(min(ranking.TTL, int64(maxRouteLifetime.Seconds()))) * time.Second, err
 	case json.Unmarshal(body, &refusal) != nil, refusal.Error == "", refusal.Error == "Not Found":
-		return nil, 0, fmt.Errorf("status %d without a route; use the URL of a director's redirector, not of a region (on a machine that is both, port 8443)", status)
+		return nil, 0, fmt.Errorf("status %d without a route; use the URL of a director's redirector, not of a region (port 8443 if a machine runs both without rhumb run)", status)
 	case status == http.StatusServiceUnavailable && refusal.Error == barredText:
 		return nil, 0, errBarred
 	default:

@@ -39,6 +39,7 @@ type response struct {
 	trailers []string
 	typed    bool // the handler has set Content-Type, or has disabled its detection
 	chunked  bool
+	duplex   bool  // the handler reads the request's body after it has responded
 	closes   bool  // the connection is closed after this response
 	err      error // first write error
 }
@@ -48,6 +49,12 @@ func (w *response) Header() http.Header { return w.header }
 // SetReadDeadline and SetWriteDeadline serve [http.ResponseController].
 func (w *response) SetReadDeadline(t time.Time) error  { return w.conn.socket.SetReadDeadline(t) }
 func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.socket.SetWriteDeadline(t) }
+
+// EnableFullDuplex serves [http.ResponseController]. The head is then sent without waiting for the request's body.
+func (w *response) EnableFullDuplex() error {
+	w.duplex = true
+	return nil
+}
 
 func (w *response) buffer() []byte {
 	if w.out == nil {
@@ -143,7 +150,7 @@ func (w *response) endHead() {
 	}
 	c, body := w.conn, (*w.out)[w.open:]
 	w.closes = w.closes || c.request.Close || c.server.stopping.Load() || c.body.left > maxDiscard
-	if !w.closes && c.body.left > 0 {
+	if !w.closes && !w.duplex && c.body.left > 0 {
 		_, err := io.Copy(io.Discard, (*requestBody)(c))
 		w.closes = err != nil
 	}
@@ -197,6 +204,7 @@ func (w *response) finish() bool {
 		*w.out = append(append(b, trailers...), "\r\n"...)
 	}
 	w.send()
+	w.closes = w.closes || w.conn.body.left > 0 // only a duplex handler can leave some of the body
 	return w.err == nil && !w.closes && (w.written >= w.length || !w.hasBody())
 }
 

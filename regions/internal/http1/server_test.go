@@ -108,10 +108,17 @@ func TestResponsesMatchNetHTTP(t *testing.T) {
 		"client closes":   {post + "Connection: close\r\n\r\n", echo},
 		"unread body":     {small, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusForbidden) }},
 		"unsent body":     {post + "Content-Length: 400000\r\n\r\n", func(w http.ResponseWriter, _ *http.Request) { write(w, "no") }},
-		"no content":      {small, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent); write(w, "x") }},
-		"long response":   {small, func(w http.ResponseWriter, _ *http.Request) { write(w, "a"); write(w, strings.Repeat("b", 3*holdSize)) }},
-		"handler closes":  {small, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }},
-		"short response":  {small, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "5"); write(w, "abc") }},
+		"full duplex": {post + "Content-Length: 100000\r\n\r\n" + strings.Repeat("x", 100000), func(w http.ResponseWriter, r *http.Request) {
+			control := http.NewResponseController(w)
+			fmt.Fprint(w, control.EnableFullDuplex())
+			_ = control.Flush()
+			n, err := io.Copy(io.Discard, r.Body)
+			fmt.Fprint(w, n, err)
+		}},
+		"no content":     {small, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent); write(w, "x") }},
+		"long response":  {small, func(w http.ResponseWriter, _ *http.Request) { write(w, "a"); write(w, strings.Repeat("b", 3*holdSize)) }},
+		"handler closes": {small, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }},
+		"short response": {small, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "5"); write(w, "abc") }},
 		"informational": {small, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Link", "a")
 			w.WriteHeader(http.StatusEarlyHints)

@@ -187,7 +187,7 @@ def main() -> None:
         follow_page(fleet, terminals)
 
         key = (terminals["us-east"].home / "fleet/keys/api.token").read_text().strip()
-        stream(key, f"https://route.{ZONE}:8443")
+        stream(key, f"https://route.{ZONE}")
         stream_through_renewal(fleet, key, list(MACHINES))
 
         serving = stream(key)
