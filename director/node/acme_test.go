@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
@@ -147,5 +148,31 @@ func TestMembersPresentOnlyTheirOwnChallenges(t *testing.T) {
 		if got := texts(t, d, "_acme-challenge."+host); len(got) > 0 {
 			t.Errorf("the challenge of %s has the values %v", host, got)
 		}
+	}
+}
+
+func TestChallengesFollowGeographiesAndRevocations(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	o := m.options()
+	o.Hosts = []Host{{Label: "chat.eu", Model: "llama", Geographies: []string{"eu"}}, {Label: "chat.any", Model: "llama"}, {Label: "llama", Model: "llama"}}
+	d := m.director(o)
+	us := m.agent("us-east", virginia, serves("llama", 24, 2))
+	present := func(host string, geographies ...string) error {
+		from := *us.Identity().Cert
+		from.Grant.Geographies = geographies
+		proof := gossip.DNSChallenge{Name: "_acme-challenge." + host + ".inference.test", Value: strings.Repeat("a", 43)}
+		return d.handleChallenges(&from, "us-east/a", []gossip.DNSChallenge{proof}, time.Now())
+	}
+	regionstest.Eventually(t, waitLimit, func() bool { return present("chat.any", "us") == nil }, "the director accepts an unbound name")
+	if err := present("chat.eu", "us"); err == nil {
+		t.Error("a region outside the geography proved a bound name")
+	}
+	if err := present("chat.eu", "eu"); err != nil || len(d.challengeTexts("_acme-challenge.chat.eu")) != 1 {
+		t.Fatalf("a region in the geography cannot prove its name: %v", err)
+	}
+	m.retire(d, us.Identity())
+	if got := d.challengeTexts("_acme-challenge.chat.eu"); len(got) > 0 {
+		t.Errorf("after the revocation, the director serves %v", got)
 	}
 }

@@ -59,9 +59,12 @@ type Node struct {
 	admin     *admin.Mux
 	dashboard dashboardState
 
-	stage   *rollout.Stage // config rollout state
-	current Options        // last applied options
-	before  *Options       // options to restore if the last reload is rolled back, or nil
+	stage  *rollout.Stage // config rollout state
+	before *Options       // options to restore if the last reload is rolled back, or nil
+
+	zoneMu   sync.Mutex             // held by Reload, Review and updateNameServers; guards the following
+	current  Options                // last applied options
+	servedNS []dnsserver.NameServer // those of current that are not retired
 
 	warned []string // unknown regions already logged; used only by the planning loop
 	hidden []string // hidden models already logged; used only by the planning loop
@@ -89,6 +92,7 @@ func New(o Options) (*Node, error) {
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
 	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.digest(), o.Now())
+	n.servedNS = o.Zone.NS
 	err := n.assemble()
 	if err == nil {
 		err = n.bind()
@@ -112,6 +116,7 @@ func (n *Node) assemble() error {
 	kept := n.keeper.State()
 	g.Epochs, g.Memory, g.OnRecord = n.keeper, kept.Gossip, n.handleRecord
 	g.OnChallenges = n.handleChallenges
+	n.presented.Revoked = g.Roots.Revoked
 	n.counts = keeper.New(keeper.Options{Name: g.Name, Path: o.limitsFile(), Now: o.Now, Logger: n.log, Registry: o.Registry})
 	g.Ledger = n.counts.Ledger
 	node, err := gossip.New(g)
@@ -227,6 +232,7 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		g.Go(func() error { return n.shadow.Run(parts) })
 	}
+	g.Go(func() error { return n.followRetirements(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })
 	for _, l := range n.secure {

@@ -28,6 +28,8 @@ import (
 // ProbeTLS, Dial, Now, Logger, Registry, OnPlan, Demo and the fields that [gossip.Options.Fixed] skips are ignored.
 // Reload must not be called concurrently.
 func (n *Node) Reload(o Options) error {
+	n.zoneMu.Lock()
+	defer n.zoneMu.Unlock()
 	if err := errors.Join(o.complete(), n.checkReloadable(&o)); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
@@ -72,6 +74,8 @@ func (o *Options) digest() uint64 {
 // allows, and returns the reason as an error. Some effects appear only as load changes, so the check
 // applies for the duration of [Options.Rollout]. It must not run concurrently with [Node.Reload].
 func (n *Node) Review() error {
+	n.zoneMu.Lock()
+	defer n.zoneMu.Unlock()
 	if n.before == nil {
 		return nil
 	}
@@ -106,16 +110,13 @@ func (n *Node) applyOptions(o *Options) error {
 		return fmt.Errorf("director: %w", err)
 	}
 	// This is the last step that can fail, and it is atomic.
-	if err := n.dns.Reload(n.dnsOptions(o)); err != nil {
+	if err := n.serveZone(o); err != nil {
 		return fmt.Errorf("director: %w", err)
 	}
 	n.http.handler.Store(handler)
 	n.http.tls.Set(o.RedirectTLS)
 	n.http.guard.SetLimits(o.redirectLimits(fileLimit()))
 	n.admin.Set(o.Admin)
-	n.loop.pending.Store(o.settings())
-	n.current = *o
-	n.wakePlanner()
 	return nil
 }
 

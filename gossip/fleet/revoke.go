@@ -3,12 +3,14 @@ package fleet
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -33,7 +35,7 @@ type Revoked struct {
 	list    *x509.RevocationList
 }
 
-// Count returns the number of revoked certificates.
+// Count returns the number of revoked certificates and retired name servers.
 func (l *Revoked) Count() int { return len(l.serials) }
 
 // revocations holds the newest list of each CA, or nil, indexed like Roots.certs.
@@ -42,6 +44,11 @@ type revocations []*Revoked
 // Revoke signs a new revocation list with the entries of the previous list and
 // the given PEM certificates. For the first list, previous is nil.
 func (a *Authority) Revoke(previous *Revoked, certsPEM [][]byte, now time.Time) (*Revoked, error) {
+	return a.Retire(previous, certsPEM, nil, now)
+}
+
+// Retire is like [Authority.Revoke], and also lists the host names of a retired director's name servers.
+func (a *Authority) Retire(previous *Revoked, certsPEM [][]byte, nameServers []string, now time.Time) (*Revoked, error) {
 	if a.key == nil {
 		return nil, errors.New("revoke certificates: the fleet's private key is not loaded")
 	}
@@ -50,6 +57,10 @@ func (a *Authority) Revoke(previous *Revoked, certsPEM [][]byte, now time.Time) 
 	if previous != nil {
 		number = int64(previous.Number) + 1
 		entries = previous.list.RevokedCertificateEntries
+	}
+	serials := make([]*big.Int, 0, len(certsPEM)+len(nameServers))
+	for _, host := range nameServers {
+		serials = append(serials, nameServerSerial(host))
 	}
 	for _, text := range certsPEM {
 		x, err := parseCert(text)
@@ -62,8 +73,11 @@ func (a *Authority) Revoke(previous *Revoked, certsPEM [][]byte, now time.Time) 
 		if x.Equal(a.cert) {
 			return nil, errors.New("revoke certificates: the fleet CA certificate cannot be revoked; if its key is compromised, create a new CA and make it the only one in fleet.ca_file")
 		}
-		if previous == nil || !previous.serials[x.SerialNumber.String()] {
-			entries = append(entries, x509.RevocationListEntry{SerialNumber: x.SerialNumber, RevocationTime: now})
+		serials = append(serials, x.SerialNumber)
+	}
+	for _, serial := range serials {
+		if previous == nil || !previous.serials[serial.String()] {
+			entries = append(entries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now})
 		}
 	}
 	issuer := *a.cert
@@ -77,6 +91,13 @@ func (a *Authority) Revoke(previous *Revoked, certsPEM [][]byte, now time.Time) 
 		return nil, fmt.Errorf("revoke certificates: %w", err)
 	}
 	return NewRoots(a).ParseRevoked(der)
+}
+
+// nameServerSerial returns the serial number that stands for a retired name server in a list. As an ordinary entry, it
+// is stored, forwarded and kept in later lists by all releases.
+func nameServerSerial(host string) *big.Int {
+	sum := sha256.Sum256([]byte("retired name server " + strings.ToLower(strings.TrimSuffix(host, "."))))
+	return new(big.Int).SetBytes(sum[:16])
 }
 
 // MarshalPEM encodes the list as PEM.
@@ -152,6 +173,12 @@ func (r *Roots) Continues(l *Revoked) error {
 // Revoked reports whether a certificate is revoked.
 func (r *Roots) Revoked(c *Cert) bool {
 	return slices.ContainsFunc(r.RevokedLists(), func(l *Revoked) bool { return l.serials[c.serial] })
+}
+
+// Retired reports whether [Authority.Retire] has listed the name server with this full host name.
+func (r *Roots) Retired(nameServer string) bool {
+	serial := nameServerSerial(nameServer).String()
+	return slices.ContainsFunc(r.RevokedLists(), func(l *Revoked) bool { return l.serials[serial] })
 }
 
 // RevokedLists returns the current revocation lists, at most one per CA.

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+)
+
+// retire gives a director the fleet's first revocation list, with a member and name servers.
+func (m *members) retire(d *running, member *fleet.Identity, nameServers ...string) {
+	m.t.Helper()
+	cert, _, err := member.MarshalPEM()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	list, err := m.fleet.Retire(nil, [][]byte{cert}, nameServers, time.Now())
+	if err == nil {
+		err = d.gossip.Revoke(list.DER)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// addNameServer adds a name server and its redirector to a director's options.
+func addNameServer(o *Options, name, address string) {
+	a := netip.MustParseAddr(address)
+	o.Zone.NS, o.RouteAddrs = append(o.Zone.NS, dnsserver.NameServer{Name: name, Addrs: []netip.Addr{a}}), append(o.RouteAddrs, a)
+}
+
+func TestWithoutRetiredServers(t *testing.T) {
+	o := &Options{Zone: dnsserver.Zone{Name: "z.test"}}
+	addNameServer(o, "ns1", "192.0.2.1")
+	addNameServer(o, "ns2", "192.0.2.2")
+	ns2 := func(state gossip.MemberState) []gossip.Member {
+		return []gossip.Member{{Name: "ns2", Role: gossip.RoleDirector, State: state}}
+	}
+	second := func(host string) bool { return host == "ns2.z.test" }
+	const both, first = "2 [192.0.2.1 192.0.2.2]", "1 [192.0.2.1]"
+	for name, c := range map[string]struct {
+		isRetired func(string) bool
+		members   []gossip.Member
+		want      string
+	}{
+		"only down":    {func(string) bool { return false }, ns2(gossip.MemberDead), both},
+		"retired":      {second, ns2(gossip.MemberDead), first},
+		"never joined": {second, nil, first},
+		"name reused":  {second, ns2(gossip.MemberAlive), both},
+		"all retired":  {func(string) bool { return true }, nil, both},
+	} {
+		served := o.withoutRetiredServers(c.isRetired, c.members)
+		if got := fmt.Sprint(len(served.Zone.NS), served.RouteAddrs); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestAllDirectorsDropARetiredNameServer(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	var all []*running
+	var options []Options
+	for _, name := range []string{"ns1", "ns2"} {
+		o := m.options()
+		o.Gossip = m.gossip(name, fleet.Request{Role: fleet.RoleDirector, Name: name})
+		addNameServer(&o, "ns3", "127.0.0.3")
+		all, options = append(all, m.director(o)), append(options, o)
+	}
+	m.agent("eu-west", dublin, serves("llama", 24, 2))
+	hasAddress := func(d *running, want bool) func() bool {
+		return func() bool {
+			reply, err := d.ask(dnstest.Query{Name: "ns3.inference.test"})
+			return d.Ready() == nil && len(d.directors()) == 1 && err == nil && (len(reply.Addrs) > 0) == want
+		}
+	}
+	for _, d := range all {
+		regionstest.Eventually(t, waitLimit, hasAddress(d, true), "the director serves ns3")
+	}
+	m.retire(all[0], m.gossip("ns3", fleet.Request{Role: fleet.RoleDirector, Name: "ns3"}).Identity, "NS3.inference.test.")
+	for _, d := range all {
+		regionstest.Eventually(t, waitLimit, hasAddress(d, false), "the director drops ns3")
+	}
+	if err := all[1].Reload(options[1]); err != nil || !hasAddress(all[1], false)() {
+		t.Errorf("a reload of the old configuration failed or restored ns3: %v", err)
+	}
+}
