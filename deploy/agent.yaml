@@ -162,7 +162,7 @@ agent:
   # Token counts, and a record of each request. Put the file on a persistent volume, so that
   # `rhumb usage` keeps this agent's totals across restarts.
   usage:
-    # file: usage.jsonl    (for example)
+    file: /var/lib/rhumb/usage.jsonl
     # max_size: 64MiB      # the file is rotated at this size
     # max_files: 10        # rotated files to keep; 0 keeps all
     # ask_engine: true     # ask for the token counts of streams whose clients did not

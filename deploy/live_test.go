@@ -164,7 +164,11 @@ func (c *cluster) start(d *daemon, at string, change func(map[string]any)) {
 			c.write(args[i], string(out))
 		}
 	}
-	c.process(environment(d.c, at, "pod-1"), args...)
+	env := environment(d.c, at, "pod-1")
+	for i := range env {
+		env[i] = strings.Replace(env[i], "=/var/", "="+root+"/var/", 1)
+	}
+	c.process(env, args...)
 }
 
 // process runs our binary until the test ends.

@@ -33,7 +33,7 @@ func TestChartRejectsMisspelledSettings(t *testing.T) {
 }
 
 func TestChartGivesEachAgentAUsageFile(t *testing.T) {
-	r := newFleet(t).render(t, "us-east", "--set", "agent.usage.enabled=true,agent.usage.volume.persistentVolumeClaim.claimName=bills")
+	r := newFleet(t).render(t, "us-east", "--set", "agent.usage.volume.persistentVolumeClaim.claimName=bills")
 	for _, p := range append(checkVolumes(r.fixture), checkConfigs(r.fixture)...) {
 		if !strings.Contains(p, "bills") { // the user creates the claim
 			t.Error(p)

@@ -67,7 +67,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.StringVar(&change.Image, "image", "", "container image, `REPOSITORY:TAG` (default: the chart's)")
 	flags.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
 	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
-	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file")
+	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file; a new fleet has this unless you give --usage=false")
 	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
 	f.invitations.add(flags)
 	return cmd

@@ -49,9 +49,10 @@ agent:
         write_timeout: 30s
         drain_timeout: 600s
   # Has each agent write a file of usage records, named after its pod (docs/usage.md). The default
-  # volume is deleted with the pod. For billing, use one that all agents share, such as
-  # {persistentVolumeClaim: {claimName: rhumb-usage}} with the access mode ReadWriteMany.
-  usage: {enabled: false, volume: {}}
+  # volume survives a container's restart, but is deleted with the pod. For billing, use one that all
+  # agents share, such as {persistentVolumeClaim: {claimName: rhumb-usage}} with the access mode
+  # ReadWriteMany.
+  usage: {enabled: true, volume: {}}
   replicas: 2
   # Must exceed linger plus drain_timeout above.
   terminationGracePeriodSeconds: 660

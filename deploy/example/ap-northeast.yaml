@@ -34,6 +34,7 @@ agent:
         - {name: ap-northeast-1, http: "127.0.3.12:8000", metrics: "127.0.3.12:8002"}
         - {name: ap-northeast-2, http: "127.0.3.13:8000", metrics: "127.0.3.13:8002"}
   listen: ["127.0.3.1:8080"]
+  usage: {file: ap-northeast.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.
   linger: 1s
   limits:

@@ -35,6 +35,7 @@ agent:
         - {name: eu-west-1, http: "127.0.2.12:8000", metrics: "127.0.2.12:8002"}
         - {name: eu-west-2, http: "127.0.2.13:8000", metrics: "127.0.2.13:8002"}
   listen: ["127.0.2.1:8080"]
+  usage: {file: eu-west.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.
   linger: 1s
   limits:

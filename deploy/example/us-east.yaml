@@ -35,6 +35,7 @@ agent:
         - {name: us-east-1, http: "127.0.1.12:8000", metrics: "127.0.1.12:8002"}
         - {name: us-east-2, http: "127.0.1.13:8000", metrics: "127.0.1.13:8002"}
   listen: ["127.0.1.1:8080"]
+  usage: {file: us-east.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.
   linger: 1s
   limits:

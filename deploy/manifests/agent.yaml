@@ -141,6 +141,8 @@ spec:
               value: "$(POD_IP):7946"
             - name: RHUMB_AGENT_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: RHUMB_AGENT_USAGE_FILE
+              value: /var/lib/rhumb/usage-$(RHUMB_AGENT_NAME).jsonl
             # Changes to keys and routes survive a container's restart here. A new pod fetches them.
             - name: RHUMB_HOME
               value: /tmp
@@ -181,10 +183,13 @@ spec:
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
             - {name: bodies, mountPath: /tmp}
+            - {name: usage, mountPath: /var/lib/rhumb}
       volumes:
         # Holds request bodies above 1 MiB, up to 4 GiB in total.
         - name: bodies
           emptyDir: {sizeLimit: 5Gi}
+        - name: usage
+          emptyDir: {}
         - name: config
           configMap: {name: rhumb-agent}
         - name: fleet

@@ -69,7 +69,7 @@ func TestDeployedExamples(t *testing.T) {
 				t.Errorf("options: %v", err)
 			}
 			for _, named := range names {
-				if strings.HasSuffix(named, ".state") || strings.HasSuffix(named, ".journal") {
+				if slices.Contains([]string{".state", ".journal", ".jsonl"}, filepath.Ext(named)) {
 					continue // created by the daemon
 				}
 				kept := f.Path(named) + ".kept"

@@ -116,7 +116,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 	s, err := loadState(dir)
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if isNew {
-		s = state{Version: stateVersion, Spec: Spec{Namespace: "inference"}}
+		s = state{Version: stateVersion, Spec: Spec{Namespace: "inference", Usage: true}}
 	} else if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ type Spec struct {
 	// ACME is the directory URL of the authority for TLS certificates. Empty uses a private CA.
 	ACME      string `json:"acme,omitempty"`
 	ACMEEmail string `json:"acme_email,omitempty"`
-	// Usage is set if agents write a usage file.
+	// Usage is set if agents write a usage file, which is the default for a new fleet.
 	Usage bool `json:"usage,omitempty"`
 
 	Models    []Model    `json:"models"`
