@@ -45,6 +45,7 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 		if err != nil {
 			return badInput{err}
 		}
+		warnOfOperatorExpiry(cmd, time.Now())
 		c, err := adminclient.New(*o)
 		if err != nil {
 			return badInput{err}

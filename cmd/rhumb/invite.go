@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,8 +46,10 @@ func newInvite() *cobra.Command {
 have not joined, and wait until they have. Run this where rhumb init wrote the
 fleet's keys. This machine is needed only until the command ends.
 
-An invitation works once, and only for its own name and addresses. Invite a
-machine again to renew its certificates, or to give it new settings and API keys.`,
+An invitation works once, only for its own name and addresses, and not after
+rhumb retire. Invite a machine again to renew its certificates, or to give it new
+settings and API keys. The operator's certificate in keys/ is renewed too, if it has
+less than half a year left.`,
 		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --valid 5m",
 		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, dir, names) },
 	}
@@ -74,6 +77,9 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 	machines, err := inviter.Select(names)
 	if err != nil {
 		return badInput{err}
+	}
+	if err := renewOperator(cmd, filepath.Join(dir, scaffold.KeysDir), time.Now()); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate was not renewed: %v\n", err)
 	}
 	all := mapSlice(inviter.Spec.Machines(), scaffold.Machine.Name)
 	if len(machines) == 0 {

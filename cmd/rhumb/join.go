@@ -40,8 +40,9 @@ machine that runs rhumb invite. Then start it with rhumb run. If INVITATION is -
 it is read from standard input.
 
 Joining again renews the certificates and updates the settings and API keys. Your
-edits are kept. The files are in member/ under $RHUMB_HOME, by default
-~/.local/state/rhumb.`,
+edits are kept, also in the list of pods. If an edited file needs an update, that
+is written to FILE.new and the command exits with 1. The files are in member/
+under $RHUMB_HOME, by default ~/.local/state/rhumb.`,
 		Example: "  rhumb join eu-west@192.0.2.10:7948/CODE --backend http://localhost:8000",
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return runJoin(cmd, args[0], backends) },
@@ -66,14 +67,18 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 		return badInput{err}
 	}
 	before := loadMember(dir)
+	var labels []string
+	if agent := before["agent"]; agent != nil {
+		labels = mapSlice(agent.Zone.Names, func(n config.ServiceName) string { return n.Name })
+	}
 	machine, result, err := scaffold.Join{
-		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: backends, DNSAddresses: nameServerAddresses(),
+		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: backends, Labels: labels, DNSAddresses: nameServerAddresses(),
 		Redeem: func(request []byte) ([]byte, error) { return invitation.Redeem(cmd.Context(), request) },
 	}.Run()
 	if err != nil {
 		return err
 	}
-	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Unused: result.Unused}
+	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Unused: result.Unused}
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
@@ -120,6 +125,7 @@ type joined struct {
 	Again    bool     `json:"again"`
 	Restart  []string `json:"restart,omitempty"`
 	NoPods   bool     `json:"no_pods,omitempty"`
+	Edited   []string `json:"edited,omitempty"`
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -161,6 +167,9 @@ func sameContent(a, b string) bool {
 // String reports the result and the next step.
 func (j joined) String() string {
 	text := formatWarnings(j.Warnings) + fmt.Sprintf("Joined %s as %s. Files are in %s.\n", j.Zone, j.Roles, j.Dir)
+	if len(j.Edited) > 0 {
+		text += "Kept your edits in " + strings.Join(j.Edited, ", ") + ".\n"
+	}
 	for _, name := range j.Unused {
 		text += fmt.Sprintf("Delete %s and restart, because this machine has lost that role.\n", shellWord(filepath.Join(j.Dir, name)))
 	}

@@ -2,6 +2,9 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"io"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -89,6 +92,7 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	mustRun(t, "eu", "status")
 	mustRun(t, "eu", "weight", "eu", "90", "--force", "--reason", "the context has the operator")
 	changeKeysAndRoutes(t, "https://"+at+":9443")
+	checkRedirectsOn(t, "https://"+at+":9443")
 
 	keyIDs := func() (ids string) {
 		var all []operator.Certificate
@@ -120,9 +124,37 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	t.Setenv(home.Variable, "other")
 	joinThrough(t, []string{"init", "--invite", "--region", "us,location=aws/us-east-1,address=192.0.2.20"}, "--backend", "http://"+pod.Addr())
 	t.Setenv(home.Variable, "home")
-	mustRun(t, "revoked its certificates", "retire", "region", "us")
+	mustRun(t, "the gossip key: run rhumb gossip key rotate\n  a TLS certificate", "retire", "region", "us")
 	if _, _, stderr := rhumb(t, "renew", "--dir", "fleet/keys"); !strings.Contains(stderr, "skipping eu, ns1, which") {
 		t.Errorf("renew still knows the retired region: %s", stderr)
+	}
+}
+
+// checkRedirectsOn checks that a gateway's port serves the redirector under its name, over both versions of HTTP.
+func checkRedirectsOn(t *testing.T, gateway string) {
+	t.Helper()
+	for _, h2 := range []bool{false, true} {
+		transport := &http.Transport{ForceAttemptHTTP2: h2, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+		for _, c := range []struct {
+			method, host, path string
+			want               int
+		}{
+			{http.MethodGet, "route.inference.test", "/v1/route?model=llama", http.StatusOK},
+			{http.MethodPost, "Route.inference.test.:443", "/v2/models/llama/generate", http.StatusTemporaryRedirect},
+			{http.MethodPost, "eu.route.inference.test", "/v2/models/llama/generate", http.StatusUnauthorized},
+		} {
+			req, _ := http.NewRequestWithContext(t.Context(), c.method, gateway+c.path, strings.NewReader("{}"))
+			req.Host = c.host
+			res, err := transport.RoundTrip(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, res.Body)
+			if _ = res.Body.Close(); res.StatusCode != c.want {
+				t.Errorf("%s %s%s: status %d, want %d", res.Proto, c.host, c.path, res.StatusCode, c.want)
+			}
+		}
+		transport.CloseIdleConnections()
 	}
 }
 

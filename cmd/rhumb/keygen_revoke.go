@@ -93,8 +93,8 @@ func isRegularFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// revoke adds the named certificate files to the revocation list and replaces it atomically.
-func revoke(authority *fleet.Authority, file string, names []string) (list *fleet.Revoked, err error) {
+// revoke adds the named certificate files and retired name servers to the revocation list, and replaces it atomically.
+func revoke(authority *fleet.Authority, file string, names []string, nameServers ...string) (list *fleet.Revoked, err error) {
 	old, err := userfile.ReadPEM(file)
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if err == nil {
@@ -111,7 +111,7 @@ func revoke(authority *fleet.Authority, file string, names []string) (list *flee
 		}
 		certs = append(certs, b)
 	}
-	if list, err = authority.Revoke(list, certs, time.Now()); err != nil {
+	if list, err = authority.Retire(list, certs, nameServers, time.Now()); err != nil {
 		return nil, err
 	}
 	if isNew {

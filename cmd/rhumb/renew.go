@@ -24,6 +24,9 @@ import (
 
 const certificatesPath = "/api/v1/certificates"
 
+// defaultRenewalDays is the validity of a renewed certificate.
+const defaultRenewalDays = 365
+
 type renewFlags struct {
 	dir, caKey, apply string
 	days              int
@@ -50,7 +53,7 @@ switched.`,
 	cmd.RunE = withClient(daemon, f.run)
 	cmd.Flags().StringVar(&f.dir, "dir", ".", "`directory` with fleet.pem and the members' files")
 	cmd.Flags().StringVar(&f.caKey, "fleet-key", "", "the fleet's key `file` (default: fleet.key in --dir)")
-	cmd.Flags().IntVar(&f.days, "days", 365, "validity in `days`, at most until the CA expires")
+	cmd.Flags().IntVar(&f.days, "days", defaultRenewalDays, "validity in `days`, at most until the CA expires")
 	cmd.Flags().StringVar(&f.apply, "apply", "", "shell `command` that copies the new files to the members")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum `time` to wait until every member uses its new certificate; 0 does not check")
 	return cmd

@@ -31,7 +31,8 @@ func newRetire() *cobra.Command {
 // retirement is one run of a rhumb retire command.
 type retirement struct {
 	issuer
-	dir   string // of rhumb init; empty if the fleet has none
+	dir   string         // of rhumb init; empty if the fleet has none
+	spec  *scaffold.Spec // as in dir when the command began, or nil
 	wait  time.Duration
 	caKey string
 	certs []string
@@ -100,6 +101,7 @@ func (r *retirement) findDir() error {
 	if spec.Zone != r.seen.Zone {
 		return fmt.Errorf("%s describes the fleet of %s, but the director serves %s; set --dir or --admin", r.dir, spec.Zone, r.seen.Zone)
 	}
+	r.spec = &spec
 	keys := filepath.Join(r.dir, scaffold.KeysDir)
 	r.as, r.fleet = cmp.Or(r.as, filepath.Join(keys, "operator")), cmp.Or(r.fleet, filepath.Join(keys, "fleet.pem"))
 	return nil
@@ -144,6 +146,8 @@ type retireResult struct {
 	Name string   `json:"name"`
 	Done []string `json:"done"`
 	Next []string `json:"next"` // what is left to the operator
+	// Secrets lists what a retired member's machines still hold.
+	Secrets []scaffold.Secret `json:"secrets,omitempty"`
 
 	conflicts []string
 }
@@ -161,6 +165,12 @@ func (r *retireResult) String() string {
 	text := fmt.Sprintf("%s %s:\n  %s", r.Kind, r.Name, strings.Join(r.Done, "\n  "))
 	if len(r.Next) > 0 {
 		text += "\nNext:\n  " + strings.Join(r.Next, "\n  ")
+	}
+	if len(r.Secrets) > 0 {
+		text += "\nIt still holds these secrets. Erase its disks, or replace them as docs/certificates.md describes:"
+	}
+	for _, s := range r.Secrets {
+		text += "\n  " + s.Name + ": " + s.Remedy
 	}
 	return text
 }

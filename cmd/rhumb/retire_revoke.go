@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -36,8 +35,9 @@ type revocation struct {
 	role      fleet.Role
 	name      string
 	authority *fleet.Authority
-	certs     []string // files
 	listFile  string
+	// nameServers are the host names that the other directors must drop from the zone.
+	nameServers []string
 }
 
 // prepareRevocation loads the CA and finds a member's certificates, so that a missing file stops the command before it
@@ -50,35 +50,33 @@ func (r *retirement) prepareRevocation(role fleet.Role, name string, described b
 		return nil, fmt.Errorf("%w; revoking needs the fleet's certificate and key, so set --fleet and --fleet-key", err)
 	}
 	v := &revocation{role: role, name: name, authority: authority, listFile: filepath.Join(keys, "revoked.pem")}
-	for _, file := range slices.Concat(r.certs, scaffold.CertificatesOf(keys, name)) {
-		cert, err := readIssued(file, authority)
+	certs, err := r.findCertificates(v)
+	if err == nil && len(certs) == 0 && !described {
+		err = fmt.Errorf("%s has no certificate of %s %s; check the name, or give the file with --cert", keys, role, name)
+	}
+	return v, err
+}
+
+// findCertificates returns the files with a member's certificates.
+func (r *retirement) findCertificates(v *revocation) (files []string, err error) {
+	for _, file := range slices.Concat(r.certs, scaffold.CertificatesOf(filepath.Dir(r.fleet), v.name)) {
+		cert, err := readIssued(file, v.authority)
 		switch {
 		case errors.Is(err, fleet.ErrRefused) && !slices.Contains(r.certs, file): // from a CA that has been replaced
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", file, err)
-		case cert.Role != role || cert.Name != name:
-			return nil, fmt.Errorf("%s is the certificate of %s %s, not of %s %s", file, cert.Role, cert.Name, role, name)
+		case cert.Role != v.role || cert.Name != v.name:
+			return nil, fmt.Errorf("%s is the certificate of %s %s, not of %s %s", file, cert.Role, cert.Name, v.role, v.name)
 		default:
-			v.certs = append(v.certs, file)
+			files = append(files, file)
 		}
 	}
-	if len(v.certs) == 0 && !described {
-		return nil, fmt.Errorf("%s has no certificate of %s %s; check the name, or give the file with --cert", keys, role, name)
-	}
-	return v, nil
+	return files, nil
 }
 
 // readIssued reads a certificate that a CA has issued, even if it has expired.
 func readIssued(file string, authority *fleet.Authority) (*fleet.Cert, error) {
-	text, err := userfile.ReadPEM(file)
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, errors.New("not a PEM certificate")
-	}
-	x, err := x509.ParseCertificate(block.Bytes)
+	x, err := readCertificate(file)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +84,13 @@ func readIssued(file string, authority *fleet.Authority) (*fleet.Cert, error) {
 }
 
 // revoke adds the member's certificates to the fleet's list, and waits until the director has dropped the member.
+// The member must be out of the fleet's description, so that no invitation can give it another certificate.
 func (r *retirement) revoke(v *revocation) error {
-	if len(v.certs) > 0 {
+	certs, err := r.findCertificates(v)
+	if err != nil {
+		return err
+	}
+	if len(certs) > 0 || len(v.nameServers) > 0 {
 		var current operator.Revocation
 		if err := r.client.Get(r.cmd.Context(), revokedPath, &current); err != nil {
 			return err
@@ -95,14 +98,17 @@ func (r *retirement) revoke(v *revocation) error {
 		if err := v.adoptList([]byte(current.List)); err != nil {
 			return err
 		}
-		list, err := revoke(v.authority, v.listFile, v.certs)
+		list, err := revoke(v.authority, v.listFile, certs, v.nameServers...)
 		if err != nil {
 			return err
 		}
 		if err := r.client.Post(r.cmd.Context(), revokedPath, operator.Revocation{List: string(list.MarshalPEM())}, &revoked{}); err != nil {
 			return err
 		}
+	}
+	if len(certs) > 0 {
 		r.out.done("revoked its certificates in %s and in the fleet", v.listFile)
+		r.out.Secrets = scaffold.SecretsOf(r.spec, v.role)
 	}
 	if err := awaitMembers(r.cmd, evictionTime, "been evicted", func() ([]string, error) { return r.remaining(v) }); err != nil {
 		return fmt.Errorf("%w; if they have another certificate, run the command again with --cert FILE", err)

@@ -8,10 +8,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -64,9 +68,12 @@ func TestRetire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runDaemon(t, "director", "fleet/machines/ns1", at(1), "director.dns.listen="+at(1)+":5300", "director.redirect.listen="+at(1)+":8443",
-		"admin.tls.cert_file=", "admin.tls.key_file=", "fleet.gateway_ca_file="+gatewayCA,
-		"gossip.seeds="+at(2)+":7946") // with constant seeds, a reload stands in for the restart
+	// The director runs from a copy, which the retirement of ns2 does not update.
+	if err := os.CopyFS("ns1", os.DirFS("fleet/machines/ns1")); err != nil {
+		t.Fatal(err)
+	}
+	runDaemon(t, "director", "ns1", at(1), "director.dns.listen="+at(1)+":5300", "director.redirect.listen="+at(1)+":8443",
+		"admin.tls.cert_file=", "admin.tls.key_file=", "fleet.gateway_ca_file="+gatewayCA)
 	for region, host := range map[string]string{"eu": at(3), "us": at(4)} {
 		runRegionOnPort8443(t, region, host, pod.Addr())
 	}
@@ -111,7 +118,7 @@ func TestRetire(t *testing.T) {
 		{"weight eu 50 --reason test", exitOK, ""},
 		{"retire region eu --wait 1ms", exitFailed, "run the command again"},
 		{"retire region eu --wait 1ms --force --cert eu/eu.pem", exitOK, "ended the override weight eu 50%"},
-		{"retire director ns2 --wait " + waitTimeout.String(), exitOK, "revoked its certificates"},
+		{"retire director ns2 --dns-port 5300 --wait " + waitTimeout.String(), exitOK, "no longer list it"},
 	} {
 		if code, stdout, stderr := rhumb(t, strings.Fields(step.args)...); code != step.code || !strings.Contains(stdout+stderr, step.want) {
 			t.Fatalf("%s: exit %d, want %d with %q\n%s%s", step.args, code, step.code, step.want, stdout, stderr)
@@ -129,6 +136,48 @@ func TestRetire(t *testing.T) {
 	if _, stdout, stderr := rhumb(t, "renew", "--dir", "fleet/keys"); regexp.MustCompile(`\b(eu|ns2)\b`).MatchString(stdout + stderr) {
 		t.Errorf("renew knows a retired member:\n%s%s", stdout, stderr)
 	}
+}
+
+func TestRetirementAsksEveryNameServer(t *testing.T) {
+	a := layout.Random().Net.Addr().As4()
+	at := func(host byte) netip.Addr { return netip.AddrFrom4([4]byte{a[0], a[1], 6, host}) }
+	r := directorRetirement{dnsPort: 5300}
+	r.cmd, r.seen.Zone = &cobra.Command{}, "z.test"
+	r.cmd.SetContext(t.Context())
+	var servers []dnsserver.NameServer
+	for i := range byte(4) {
+		name := fmt.Sprint("ns", i+1)
+		servers = append(servers, dnsserver.NameServer{Name: name, Addrs: []netip.Addr{at(i + 1)}})
+		r.seen.NameServers = append(r.seen.NameServers, adminapi.NameServer{Name: name, Addresses: []string{at(i + 1).String()}})
+	}
+	// ns1 has dropped ns4, ns2 has not, and ns3 is down.
+	for i, listed := range [][]dnsserver.NameServer{servers[:3], servers} {
+		o := dnsserver.DefaultOptions()
+		o.Zone.Name, o.Zone.Serial, o.Zone.NS, o.Answerer = "z.test", 1, listed, noNames{}
+		o.Listen = []string{netip.AddrPortFrom(servers[i].Addrs[0], r.dnsPort).String()}
+		s, err := dnsserver.New(o)
+		if err == nil {
+			err = s.Bind(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		var running sync.WaitGroup
+		running.Go(func() { _ = s.Run(t.Context()) })
+		t.Cleanup(running.Wait)
+	}
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		return slices.Equal(r.unconfirmed([]string{"ns4.z.test."}), []string{"ns2 (still lists it)", "ns3 (no answer)"})
+	}, "only ns1 confirms the retirement")
+}
+
+// noNames is an answerer for a zone that has only static records.
+type noNames struct{}
+
+func (noNames) Generation() uint64 { return 1 }
+
+func (noNames) Lookup(string, dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
+	return nil, 0, dnsserver.NotFound
 }
 
 func TestSoleModels(t *testing.T) {

@@ -10,11 +10,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
@@ -22,12 +22,14 @@ import (
 // that they can be revoked.
 const joinedDir = "joined"
 
-// application is what a joining machine sends: one DER certificate request for each key that it may need. It says
-// nothing about names or endpoints, which come from the invitation and the fleet's description.
+// application is what a joining machine sends: one DER certificate request for each key that it may need. The
+// machine's own names and endpoints come from the invitation and the fleet's description.
 type application struct {
 	Region   []byte `json:"region"`
 	Director []byte `json:"director"`
 	TLS      []byte `json:"tls"`
+	// Labels are the agent's zone.names. Only those that a model could have are granted.
+	Labels []string `json:"labels,omitempty"`
 }
 
 // welcome is the response to an application. It holds no private key. The machine renders its own configuration from
@@ -49,6 +51,7 @@ type welcome struct {
 type Inviter struct {
 	Spec Spec
 
+	dir       string
 	keys      *keyStore
 	authority *fleet.Authority
 	gossipKey string // path
@@ -65,7 +68,7 @@ func NewInviter(dir, localMember string) (*Inviter, error) {
 		return nil, fmt.Errorf("the fleet in %s is not deployed by invitation; to change that, run rhumb init --deploy join", dir)
 	}
 	keys := &keyStore{dir: filepath.Join(dir, KeysDir)}
-	i := &Inviter{Spec: spec, keys: keys, gossipKey: keys.path("gossip.key")}
+	i := &Inviter{Spec: spec, dir: dir, keys: keys, gossipKey: keys.path("gossip.key")}
 	if i.authority, err = fleet.LoadAuthority(keys.path("fleet.pem"), keys.path("fleet.key")); err != nil {
 		return nil, fmt.Errorf("%w; put the fleet's key at %s while you invite", err, keys.path("fleet.key"))
 	}
@@ -109,9 +112,9 @@ func (i *Inviter) Select(names []string) (selected []Machine, err error) {
 
 // Admit answers the application of the named machine.
 func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, error) {
-	m, ok := i.Spec.machine(name)
-	if !ok {
-		return nil, fmt.Errorf("the fleet has no machine %q", name)
+	m, err := i.invited(name)
+	if err != nil {
+		return nil, err
 	}
 	var a application
 	if err := json.Unmarshal(request, &a); err != nil {
@@ -120,7 +123,7 @@ func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, err
 	i.keys.now = now
 	w, err := i.sharedFiles(m)
 	if err == nil && i.Spec.ACME == "" {
-		w.TLSCert, err = i.certifyListener(m, a.TLS)
+		w.TLSCert, err = i.certifyListener(m, &a)
 	}
 	if err != nil {
 		return nil, err
@@ -145,7 +148,26 @@ func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, err
 			return nil, fmt.Errorf("record the certificate: %w", err)
 		}
 	}
+	// A retirement first changes the description, and then revokes the recorded certificates. So one that has begun
+	// meanwhile either shows here or finds the new certificates.
+	if _, err := i.invited(name); err != nil {
+		return nil, err
+	}
 	return json.Marshal(w)
+}
+
+// invited returns the named machine, unless it has been retired or changed since the inviter read the description.
+func (i *Inviter) invited(name string) (Machine, error) {
+	spec, err := Load(i.dir)
+	if err != nil {
+		return Machine{}, err
+	}
+	before, _ := i.Spec.machine(name)
+	m, ok := spec.machine(name)
+	if !ok || !reflect.DeepEqual(m, before) {
+		return Machine{}, fmt.Errorf("the invitation has ended, because %s was retired or changed; if it is to join, run rhumb invite again", name)
+	}
+	return m, nil
 }
 
 // sharedFiles returns a welcome without the machine's own certificates. Only regions get the API keys.
@@ -192,9 +214,9 @@ func (i *Inviter) record(c *fleet.Cert) error {
 	return writeFile(i.keys.path(name+".pem"), encodeCert(c.DER))
 }
 
-// certifyListener returns a PEM certificate from the private CA, for the same names as an ACME certificate would have.
-func (i *Inviter) certifyListener(m Machine, csr []byte) (string, error) {
-	request, err := x509.ParseCertificateRequest(csr)
+// certifyListener returns a PEM certificate from the private CA.
+func (i *Inviter) certifyListener(m Machine, a *application) (string, error) {
+	request, err := x509.ParseCertificateRequest(a.TLS)
 	if err == nil {
 		err = request.CheckSignature()
 	}
@@ -205,13 +227,8 @@ func (i *Inviter) certifyListener(m Machine, csr []byte) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("load the private CA for TLS: %w", err)
 	}
-	t := i.keys.template("rhumb-gateway", gatewayLifetime)
-	if r := m.Region; r != nil {
-		t.DNSNames = autotls.GatewayNames(i.Spec.Zone, r.Name, i.Spec.host(r)).Hosts
-	}
-	if d := m.Director; d != nil {
-		t.DNSNames = append(t.DNSNames, autotls.RedirectorNames(i.Spec.Zone, d.Name).Hosts...)
-	}
+	t := i.keys.template(gatewaySubject, gatewayLifetime)
+	t.DNSNames = i.Spec.listenerNames(m, a.Labels)
 	cert, err := sign(t, request.PublicKey, ca)
 	return string(cert), err
 }

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -16,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 )
 
 // Files in a joined machine's directory that other commands read.
@@ -23,6 +25,7 @@ const (
 	joinFile       = "join.json"
 	AdminTokenFile = "admin.token"
 	PodsFile       = "pods.yaml"
+	apiKeysFile    = "keys.yaml"
 )
 
 // joinVersion is the format version of joinFile.
@@ -44,8 +47,11 @@ type Join struct {
 	Name   string
 	Pins   func(caDER []byte) bool
 	Redeem func(request []byte) (response []byte, err error)
-	// Backends are the URLs of the region's inference servers. If there are none, an existing list is kept.
+	// Backends are the URLs of the region's inference servers. They replace an existing list only if the user has
+	// not edited it.
 	Backends []string
+	// Labels are the names under the zone, besides those of the fleet's models, that the gateway's certificate needs.
+	Labels []string
 	// DNSAddresses are the local addresses for the name server. Empty means all.
 	DNSAddresses []netip.Addr
 }
@@ -57,7 +63,7 @@ func (j Join) Run() (Machine, *Result, error) {
 	if err != nil {
 		return Machine{}, nil, err
 	}
-	keys, request, err := newApplication()
+	keys, request, err := newApplication(j.Labels...)
 	if err != nil {
 		return Machine{}, nil, err
 	}
@@ -94,7 +100,7 @@ func (j Join) checkDir() (s joinState, err error) {
 		return s, err
 	case json.Unmarshal(data, &s) != nil || s.Version != joinVersion:
 		return s, fmt.Errorf("%s is damaged or from a newer rhumb; delete it to join anew", file)
-	case s.Name != j.Name:
+	case s.Name != j.Name && !(&keyStore{dir: j.Dir}).has(j.Name+".pem"): // a director names its machine once the region is retired
 		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or delete %s", s.Name, j.Name, j.Dir)
 	case !holdsCA(filepath.Join(j.Dir, "fleet.pem"), j.Pins):
 		return s, fmt.Errorf("this machine has joined another fleet, or the invitation was altered; to leave that fleet, delete %s", j.Dir)
@@ -106,14 +112,14 @@ func (j Join) checkDir() (s joinState, err error) {
 type machineKeys struct{ region, director, tls []byte }
 
 // newApplication makes all keys that a machine may need, and the encoded application for them.
-func newApplication() (keys machineKeys, request []byte, err error) {
+func newApplication(labels ...string) (keys machineKeys, request []byte, err error) {
 	_, region, regionErr := ed25519.GenerateKey(rand.Reader)
 	_, director, directorErr := ed25519.GenerateKey(rand.Reader)
 	listener, listenerErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err := errors.Join(regionErr, directorErr, listenerErr); err != nil {
 		return keys, nil, err
 	}
-	var a application
+	a := application{Labels: labels}
 	for _, k := range []struct {
 		key      crypto.Signer
 		pem, csr *[]byte
@@ -144,18 +150,22 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	}
 	store := &keyStore{dir: j.Dir}
 	r := &renderer{files: map[string][]byte{}}
+	result := &Result{Spec: w.Fleet}
 	secrets := w.secrets(m, keys)
-	// The daemons maintain their gossip keys, and the user the list of pods.
+	if own, err := store.loadPair("tls"); err == nil && w.TLSCert != "" && own.cert.Subject.CommonName != gatewaySubject {
+		delete(secrets, "tls.crt")
+		delete(secrets, "tls.key")
+		result.Edited = append(result.Edited, "tls.crt")
+	}
+	// The daemons maintain their gossip keys.
 	initial := map[string][]byte{AdminTokenFile: newSecret()}
 	for _, d := range w.Fleet.daemons(m) {
 		d.HasCA, d.DNSAddresses, d.Backends = w.TLSCA != "", j.DNSAddresses, j.Backends
 		r.add(d.Daemon+".yaml", d)
 		initial[d.GossipFile()] = []byte(w.GossipKey)
-		if d.Region != nil && (len(j.Backends) > 0 || !store.has(PodsFile)) {
-			var err error
-			if secrets[PodsFile], err = execute(PodsFile, d); err != nil {
-				return m, nil, err
-			}
+		if d.Region != nil {
+			r.add(PodsFile, d)
+			r.files[apiKeysFile] = []byte(w.APIKeys)
 		}
 	}
 	if r.err != nil {
@@ -168,8 +178,7 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 			return m, nil, err
 		}
 	}
-	result := &Result{Spec: w.Fleet}
-	hashes, err := result.write(j.Dir, r.files, previous.Files)
+	hashes, err := j.writeEditable(result, r.files, previous.Files)
 	if err != nil {
 		return m, nil, err
 	}
@@ -177,12 +186,33 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	return m, result, writeFile(store.path(joinFile), append(data, '\n'))
 }
 
+// writeEditable stores the files that the user may edit, like [Result.write].
+func (j Join) writeEditable(r *Result, files map[string][]byte, previous map[string]string) (map[string]string, error) {
+	known := map[string]string{}
+	if _, isRegion := files[PodsFile]; isRegion {
+		// Earlier releases recorded no hash of this file. It counts as unedited, so that it gets the fleet's revocations.
+		known[apiKeysFile], _ = hashFile(filepath.Join(j.Dir, apiKeysFile)) // write reports the error
+	}
+	maps.Copy(known, previous)
+	if pods, err := readFile(filepath.Join(j.Dir, PodsFile)); err == nil && files[PodsFile] != nil {
+		edited := hash(pods) != known[PodsFile]
+		lacks := func(url string) bool { return !bytes.Contains(pods, []byte(strconv.Quote(url))) }
+		switch {
+		case len(j.Backends) == 0 && !edited:
+			files[PodsFile] = pods
+		case edited && !slices.ContainsFunc(j.Backends, lacks): // the list needs no update
+			known[PodsFile] = hash(files[PodsFile])
+		}
+	}
+	return r.write(j.Dir, files, known)
+}
+
 // secrets returns the certificates and keys that every join replaces, by file name.
 func (w *welcome) secrets(m Machine, keys machineKeys) map[string][]byte {
 	files := map[string][]byte{"fleet.pem": []byte(w.CA)}
 	if r := m.Region; r != nil {
 		files[r.Name+".pem"], files[r.Name+".key"] = []byte(w.RegionCert), keys.region
-		files["pepper"], files["keys.yaml"] = []byte(w.Pepper), []byte(w.APIKeys)
+		files["pepper"] = []byte(w.Pepper)
 	}
 	if d := m.Director; d != nil {
 		files[d.Name+".pem"], files[d.Name+".key"] = []byte(w.DirectorCert), keys.director

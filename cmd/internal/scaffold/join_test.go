@@ -78,7 +78,6 @@ func decodePEM(text string) []byte {
 func TestAMachineCanBeRegionAndDirector(t *testing.T) {
 	c := threeMachines("")
 	c.Directors[0] = "ns1,address=192.0.2.10,region=us"
-	c.Usage = new(true)
 	d := newFleet(t, c)
 	agent, director := d.load("machines/us/agent.yaml"), d.load("machines/us/director.yaml")
 	ports := slices.Concat(agent.Agent.Listen, director.Director.Redirect.Listen,
@@ -147,8 +146,10 @@ func TestPrivateKeysStayWhereTheyAreMade(t *testing.T) {
 }
 
 func TestARegionGetsOnlyItsOwnName(t *testing.T) {
-	d := newFleet(t, threeMachines(DeployJoin))
-	keys, request, err := newApplication()
+	c := threeMachines(DeployJoin)
+	c.Models = []string{"llama"}
+	d := newFleet(t, c)
+	keys, request, err := newApplication("chat", "route", "ns1", "*", "us.region")
 	d.must(err)
 	var a application
 	d.must(json.Unmarshal(request, &a))
@@ -189,7 +190,10 @@ func TestARegionGetsOnlyItsOwnName(t *testing.T) {
 	}
 	listener, err := x509.ParseCertificate(decodePEM(w.TLSCert))
 	d.must(err)
-	for host, valid := range map[string]bool{"z.test": true, "llama.z.test": true, "eu.route.z.test": true, "us.region.z.test": false, "us.route.z.test": false} {
+	for host, valid := range map[string]bool{
+		"z.test": true, "llama.z.test": true, "chat.z.test": true, "eu.route.z.test": true,
+		"us.region.z.test": false, "us.route.z.test": false, "route.z.test": false, "ns1.z.test": false,
+	} {
 		if err := listener.VerifyHostname(host); (err == nil) != valid {
 			t.Errorf("TLS certificate for %s: %v", host, err)
 		}
@@ -227,7 +231,7 @@ func TestJoiningAgainRenews(t *testing.T) {
 			changed = append(changed, name)
 		}
 	}
-	if slices.Sort(changed); strings.Join(changed, " ") != "keys.yaml ns1.key ns1.pem tls.crt tls.key us.key us.pem" {
+	if slices.Sort(changed); strings.Join(changed, " ") != "join.json keys.yaml ns1.key ns1.pem tls.crt tls.key us.key us.pem" {
 		t.Errorf("changed files: %v", changed)
 	}
 	if got := CertificatesOf(d.file(KeysDir), "us"); len(got) != 2 {
@@ -266,5 +270,98 @@ func TestJoinWithACME(t *testing.T) {
 	}
 	if _, err := os.Stat(d.file(CAFile)); err == nil {
 		t.Error("there is a private CA")
+	}
+}
+
+func TestJoiningAgainKeepsPods(t *testing.T) {
+	const first, second, added = "http://localhost:8000", "http://localhost:9000", "  - {name: added, http: \"10.0.0.2:8000\"}\n"
+	for name, c := range map[string]struct {
+		edit, backend    string
+		oldState         bool // of a release that recorded no hash of the list
+		kept, conflicted bool
+	}{
+		"same command":          {edit: added, backend: first, kept: true},
+		"same command, 0.3.0":   {edit: added, backend: first, oldState: true, kept: true},
+		"no backend":            {edit: added, kept: true},
+		"no backend, unedited":  {kept: true},
+		"new backend":           {edit: added, backend: second, kept: true, conflicted: true},
+		"new backend, unedited": {backend: second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newFleet(t, threeMachines(DeployJoin))
+			eu := d.newMachine()
+			j := d.invitation("eu", eu)
+			j.Backends = []string{first}
+			d.join(j)
+			before := eu.files()[PodsFile] + c.edit
+			eu.write(PodsFile, before)
+			if c.oldState {
+				eu.write(joinFile, strings.NewReplacer(PodsFile, "a", apiKeysFile, "b").Replace(eu.files()[joinFile]))
+			}
+			d.write("keys/keys.yaml", "keys: []\n")
+			j.Backends = strings.Fields(c.backend)
+			for range 2 {
+				result := d.join(j)
+				if got := eu.files()[PodsFile]; (got == before) != c.kept || (len(result.Conflicts) > 0) != c.conflicted {
+					t.Errorf("conflicts %v, pods:\n%s", result.Conflicts, got)
+				}
+			}
+			if got := eu.files()[apiKeysFile]; got != "keys: []\n" {
+				t.Errorf("the API keys were not updated: %s", got)
+			}
+		})
+	}
+}
+
+func TestJoiningAgainKeepsOwnCertificateAndKeys(t *testing.T) {
+	d := newFleet(t, threeMachines(DeployJoin))
+	eu := d.newMachine()
+	d.join(d.invitation("eu", eu))
+	eu.remove("tls.crt", "tls.key")
+	store := &keyStore{dir: eu.path, now: start}
+	d.must(store.createPair("tls", store.template("own", day), nil))
+	eu.write(apiKeysFile, "keys: []\n")
+	before := eu.files()
+	result := d.join(d.invitation("eu", eu))
+	for _, name := range []string{"tls.crt", "tls.key", apiKeysFile} {
+		if eu.files()[name] != before[name] {
+			t.Errorf("%s was replaced", name)
+		}
+	}
+	if !slices.Equal(result.Edited, []string{"tls.crt", apiKeysFile}) {
+		t.Errorf("reported edits: %v", result.Edited)
+	}
+}
+
+func TestRetirementEndsInvitations(t *testing.T) {
+	for name, retire := range map[string]Retirement{"region": RetireRegion("us"), "director": RetireDirector("ns1")} {
+		t.Run(name, func(t *testing.T) {
+			d := newFleet(t, threeMachines(DeployJoin))
+			us := d.newMachine()
+			d.join(d.invitation("us", us))
+			retired, other := d.invitation("us", us), d.invitation("eu", d.newMachine())
+			_, err := retire.Apply(d.path, d.now)
+			d.must(err)
+			if _, _, err := retired.Run(); err == nil || !strings.Contains(err.Error(), "the invitation has ended") {
+				t.Errorf("joining after the retirement: %v", err)
+			}
+			d.join(other)
+			d.join(d.invitation(map[string]string{"region": "ns1", "director": "us"}[name], us)) // the role that stays can renew
+		})
+	}
+}
+
+func TestUsageIsTheDefaultOfANewFleet(t *testing.T) {
+	d := newDirectory(t)
+	for _, step := range []struct {
+		flag *bool
+		want bool
+	}{{nil, true}, {new(false), false}, {nil, false}, {new(true), true}} {
+		d.run(Change{Usage: step.flag})
+		onMachine := d.load("machines/us-east/agent.yaml").Agent.Usage.File != ""
+		inChart := !strings.Contains(d.files()["us-east/values.yaml"], "usage:\n    enabled: false")
+		if onMachine != step.want || inChart != step.want {
+			t.Errorf("usage on a machine: %v, in the chart: %v, want %v", onMachine, inChart, step.want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -15,11 +16,17 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // tlsCA is the base name of the private CA that signs the gateways' certificate. It is separate from the
 // fleet's CA, because many clients do not support that one's ed25519 keys.
 const tlsCA = "tls-ca"
+
+// gatewaySubject is the common name of the certificates that the private CA issues.
+const gatewaySubject = "rhumb-gateway"
 
 const (
 	// gatewayLifetime is the longest lifetime that Apple's platforms accept, less a margin.
@@ -80,10 +87,31 @@ func (s *Spec) hosts() []string {
 	return names
 }
 
+// listenerNames returns the names of a joined machine's certificate. The wildcard for models also matches route.<zone>,
+// so a machine without a director gets the names of the fleet's models and of the requested labels in its place.
+func (s *Spec) listenerNames(m Machine, labels []string) (names []string) {
+	if r := m.Region; r != nil {
+		names = autotls.GatewayNames(s.Zone, r.Name, s.host(r)).Hosts
+	}
+	if d := m.Director; d != nil {
+		return append(names, autotls.RedirectorNames(s.Zone, d.Name).Hosts...)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "*."+s.Zone })
+	for _, model := range s.Models { // all of them, because a region forwards requests for those that it lacks
+		labels = append(labels, cmp.Or(model.Host, regions.ModelName(model.Name).Label()))
+	}
+	for _, label := range slices.Compact(slices.Sorted(slices.Values(labels))) {
+		if labelPattern.MatchString(label) && regions.ReservedLabel(label) == "" {
+			names = append(names, label+"."+s.Zone)
+		}
+	}
+	return names
+}
+
 // ensureGatewayCert creates or renews the certificate of the gateways and the redirector. A renewal keeps
 // the key. A certificate that the private CA did not issue is the user's own, and is only checked.
 func (k *keyStore) ensureGatewayCert(s *Spec) error {
-	t := k.template("rhumb-gateway", gatewayLifetime)
+	t := k.template(gatewaySubject, gatewayLifetime)
 	t.DNSNames = s.hosts()
 	if !k.has("tls.crt") {
 		ca, err := k.ensureCA(s)
