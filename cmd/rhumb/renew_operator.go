@@ -34,7 +34,7 @@ func readCertificate(file string) (*x509.Certificate, error) {
 // warnOfOperatorExpiry prints a warning if the certificate that --as or the stored context selects is due for renewal.
 // No daemon can do that, because none holds the certificate.
 func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
-	stored, _ := home.LoadContext() // without a context, only the flag counts
+	stored, _, _ := home.FindContext() // without a context, only the flag counts
 	name := cmp.Or(os.Getenv("RHUMB_OPERATOR"), stored.Operator)
 	if as := cmd.Flag("as"); as != nil {
 		name = as.Value.String()

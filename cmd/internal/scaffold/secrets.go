@@ -30,5 +30,5 @@ func SecretsOf(s *Spec, role fleet.Role) []Secret {
 	if role == fleet.RoleRegion {
 		all = append(all, Secret{"the pepper, and its backends' and providers' keys", "replace the latter; the pepper reveals no API key"})
 	}
-	return append(all, Secret{"any API key that a client sent to it", "give those clients new keys, and run rhumb keys revoke"})
+	return append(all, Secret{"any API key that a client sent to it", "run rhumb keys rotate ID"})
 }

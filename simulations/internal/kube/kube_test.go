@@ -200,11 +200,11 @@ func testQuiet(t *testing.T, monitor prometheus) {
 
 // testUpgrade puts the fleet on the last release and then upgrades it under load.
 func testUpgrade(t *testing.T, monitor prometheus) {
-	// The last release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz.
+	// The last release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz or usage file.
 	sh(t, `for region in "${@:2}"; do
 			kubectl --context $region -n inference patch service triton-llama -p '{"spec":{"ports":[{"port":8002,"targetPort":8002}]}}'
 			helm upgrade rhumb deploy/chart --kube-context $region -n inference --reset-then-reuse-values \
-				--set image.tag=$1,agent.readinessPath=/healthz
+				--set image.tag=$1,agent.readinessPath=/healthz,agent.usage.enabled=false
 		done
 		for region in "${@:2}"; do kubectl --context $region -n inference rollout status deployment,statefulset --timeout 5m; done`,
 		append([]string{released}, regions...)...)
@@ -216,7 +216,7 @@ func testUpgrade(t *testing.T, monitor prometheus) {
 	// A director of the last release breaks its redirector's connections when it stops, so no client uses the redirector
 	// here. testDirectorRestart covers it.
 	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
-	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz", 1))
+	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz,agent.usage.enabled=true", 1))
 	awaitDaemons(t, monitor)
 	monitor.await(t, time.Minute, `count(`+memberExpiry+`) == count(up)`)
 	load.finish(t, regions...)
