@@ -86,7 +86,7 @@ func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 func sharedPortRoles(requireKeys bool) (prepareDirector, prepareAgent prepareFunc) {
 	var intercept func(http.Handler) http.Handler
 	d, a := directorRole(), agentRole(&requireKeys)
-	d.start = func(o node.Options) (daemon[node.Options], error) {
+	d.start = func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) {
 		n, err := node.New(o)
 		if err == nil {
 			intercept = n.Intercept
@@ -94,9 +94,9 @@ func sharedPortRoles(requireKeys bool) (prepareDirector, prepareAgent prepareFun
 		return n, err
 	}
 	startAgent := a.start
-	a.start = func(o agent.Options) (daemon[agent.Options], error) {
+	a.start = func(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 		o.Intercept = intercept
-		return startAgent(o)
+		return startAgent(o, k)
 	}
 	return d.prepare, a.prepare
 }

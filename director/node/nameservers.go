@@ -15,22 +15,19 @@ import (
 // retirementPoll is how often a director checks which of its name servers are retired.
 const retirementPoll = 500 * time.Millisecond
 
-// withoutRetiredServers returns a copy of o without the retired name servers and their redirectors. A name server that a
-// live director runs stays, so that a new director can have a retired one's name. So do all, if none would be left.
-func (o *Options) withoutRetiredServers(isRetired func(host string) bool, members []gossip.Member) *Options {
-	var dropped []netip.Addr
+// withoutServers returns a copy of o without the name servers that match, and without their redirectors. If none would
+// be left, it returns o.
+func (o *Options) withoutServers(match func(dnsserver.NameServer) bool) *Options {
 	out := *o
-	out.Zone.NS = slices.DeleteFunc(slices.Clone(o.Zone.NS), func(server dnsserver.NameServer) bool {
-		runsIt := func(m gossip.Member) bool {
-			_, placed := addrsOfDirector(m.Name, m.Addr.Addr(), []dnsserver.NameServer{server})
-			return placed && m.Role == gossip.RoleDirector && m.State == gossip.MemberAlive
+	out.Zone.NS = nil
+	var dropped []netip.Addr
+	for _, server := range o.Zone.NS {
+		if match(server) {
+			dropped = append(dropped, server.Addrs...)
+		} else {
+			out.Zone.NS = append(out.Zone.NS, server)
 		}
-		if !isRetired(nameServerHost(server, o.Zone.Name)) || slices.ContainsFunc(members, runsIt) {
-			return false
-		}
-		dropped = append(dropped, server.Addrs...)
-		return true
-	})
+	}
 	if len(out.Zone.NS) == 0 {
 		return o
 	}
@@ -38,18 +35,32 @@ func (o *Options) withoutRetiredServers(isRetired func(host string) bool, member
 	return &out
 }
 
-// nameServerHost returns a name server's full host name.
-func nameServerHost(server dnsserver.NameServer, zone string) string {
-	if strings.HasSuffix(server.Name, ".") {
-		return server.Name
+// isRetired reports whether the revocation list retires a name server, and no new director has taken its place.
+func (n *Node) isRetired(server dnsserver.NameServer) bool {
+	host := server.Name
+	if !strings.HasSuffix(host, ".") {
+		host += "." + n.opts.Zone.Name
 	}
-	return server.Name + "." + zone
+	return n.opts.Gossip.Roots.Retired(host) && !hasDirector(server, n.gossip.Members(), n.gossip.Certificates())
+}
+
+// hasDirector reports whether a live director with a verified certificate runs a name server. Membership alone proves
+// nothing: a revoked director that still runs appears as alive to one that has just started.
+func hasDirector(server dnsserver.NameServer, members []gossip.Member, certs []gossip.MemberCert) bool {
+	return slices.ContainsFunc(certs, func(c gossip.MemberCert) bool {
+		m := findMember(members, c.Member)
+		if m == nil || m.Role != gossip.RoleDirector || m.State != gossip.MemberAlive || c.Expires.IsZero() {
+			return false
+		}
+		_, placed := addrsOfDirector(m.Name, m.Addr.Addr(), []dnsserver.NameServer{server})
+		return placed
+	})
 }
 
 // serveZone applies the zone and routing settings of o, without the retired name servers. It changes nothing if it
 // fails. The caller must hold zoneMu.
 func (n *Node) serveZone(o *Options) error {
-	served := o.withoutRetiredServers(n.opts.Gossip.Roots.Retired, n.gossip.Members())
+	served := o.withoutServers(n.isRetired)
 	if err := n.dns.Reload(n.dnsOptions(served)); err != nil {
 		return err
 	}
@@ -74,7 +85,7 @@ func (n *Node) followRetirements(ctx context.Context) error {
 func (n *Node) updateNameServers() error {
 	n.zoneMu.Lock()
 	defer n.zoneMu.Unlock()
-	servers := n.current.withoutRetiredServers(n.opts.Gossip.Roots.Retired, n.gossip.Members()).Zone.NS
+	servers := n.current.withoutServers(n.isRetired).Zone.NS
 	if slices.EqualFunc(servers, n.servedNS, func(a, b dnsserver.NameServer) bool { return a.Name == b.Name }) {
 		return nil
 	}

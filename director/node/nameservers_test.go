@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,29 +36,34 @@ func addNameServer(o *Options, name, address string) {
 	o.Zone.NS, o.RouteAddrs = append(o.Zone.NS, dnsserver.NameServer{Name: name, Addrs: []netip.Addr{a}}), append(o.RouteAddrs, a)
 }
 
-func TestWithoutRetiredServers(t *testing.T) {
-	o := &Options{Zone: dnsserver.Zone{Name: "z.test"}}
+func TestWithoutServers(t *testing.T) {
+	o := &Options{}
 	addNameServer(o, "ns1", "192.0.2.1")
 	addNameServer(o, "ns2", "192.0.2.2")
-	ns2 := func(state gossip.MemberState) []gossip.Member {
-		return []gossip.Member{{Name: "ns2", Role: gossip.RoleDirector, State: state}}
+	for retired, want := range map[string]string{"": "2 [192.0.2.1 192.0.2.2]", "ns2": "1 [192.0.2.1]", "ns1 ns2": "2 [192.0.2.1 192.0.2.2]"} {
+		served := o.withoutServers(func(s dnsserver.NameServer) bool { return strings.Contains(retired, s.Name) })
+		if got := fmt.Sprint(len(served.Zone.NS), served.RouteAddrs); got != want {
+			t.Errorf("without %q: %s, want %s", retired, got, want)
+		}
 	}
-	second := func(host string) bool { return host == "ns2.z.test" }
-	const both, first = "2 [192.0.2.1 192.0.2.2]", "1 [192.0.2.1]"
+}
+
+func TestOnlyAVerifiedDirectorRestoresANameServer(t *testing.T) {
+	valid := time.Now().Add(time.Hour)
 	for name, c := range map[string]struct {
-		isRetired func(string) bool
-		members   []gossip.Member
-		want      string
+		member  string
+		state   gossip.MemberState
+		expires time.Time
+		want    bool
 	}{
-		"only down":    {func(string) bool { return false }, ns2(gossip.MemberDead), both},
-		"retired":      {second, ns2(gossip.MemberDead), first},
-		"never joined": {second, nil, first},
-		"name reused":  {second, ns2(gossip.MemberAlive), both},
-		"all retired":  {func(string) bool { return true }, nil, both},
+		"name reused":         {"ns2", gossip.MemberAlive, valid, true},
+		"revoked but running": {"ns2", gossip.MemberAlive, time.Time{}, false},
+		"down":                {"ns2", gossip.MemberDead, valid, false},
+		"another director":    {"ns1", gossip.MemberAlive, valid, false},
 	} {
-		served := o.withoutRetiredServers(c.isRetired, c.members)
-		if got := fmt.Sprint(len(served.Zone.NS), served.RouteAddrs); got != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
+		members := []gossip.Member{{Name: c.member, Role: gossip.RoleDirector, State: c.state}}
+		if got := hasDirector(dnsserver.NameServer{Name: "ns2"}, members, []gossip.MemberCert{{Member: c.member, Expires: c.expires}}); got != c.want {
+			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
