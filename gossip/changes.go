@@ -38,7 +38,9 @@ const saveRetry = 5 * time.Second
 type changeStore struct {
 	mu       sync.Mutex
 	set      *changeset.Set
-	replaced chan struct{} // closed when set is replaced
+	replaced chan struct{} // closed when set is replaced or becomes complete
+	// complete is true if set comes from this member's own file, or has been confirmed; see changeorigin.go.
+	complete atomic.Bool
 
 	saveMu  sync.Mutex
 	file    *changeset.File // nil if nothing may be saved
@@ -51,7 +53,8 @@ func SignChanges(by *fleet.Identity, changes ...Change) (ChangeBatch, error) {
 	return changeset.Sign(by, changes)
 }
 
-// ChangeSet returns the changes that this member holds, and a channel that is closed when it holds others.
+// ChangeSet returns the changes that this member holds, and a channel that is closed when it holds others or
+// [Node.ChangesMissing] changes.
 func (n *Node) ChangeSet() (set *ChangeSet, outdated <-chan struct{}) {
 	n.changeStore.mu.Lock()
 	defer n.changeStore.mu.Unlock()
@@ -72,9 +75,14 @@ func (s *changeStore) update(change func(*changeset.Set) (*changeset.Set, error)
 	if err != nil || next == s.set {
 		return false, err
 	}
-	close(s.replaced)
-	s.set, s.replaced = next, make(chan struct{})
+	s.set = next
+	s.notifyLocked()
 	return true, nil
+}
+
+func (s *changeStore) notifyLocked() {
+	close(s.replaced)
+	s.replaced = make(chan struct{})
 }
 
 // SubmitChanges verifies changes that an operator has sent to this member, stores and saves them, and passes them on.
@@ -86,6 +94,26 @@ func (n *Node) SubmitChanges(b *ChangeBatch) error {
 	if !n.changeSync.isCaughtUp() {
 		return fmt.Errorf("%s has just started and is fetching the fleet's changes; %w", n.opts.Name, changeset.ErrConflict)
 	}
+	if err := n.ChangesMissing(); err != nil {
+		return fmt.Errorf("%w; %w", err, changeset.ErrConflict)
+	}
+	return n.takeChanges(b, (*changeset.Set).Submit)
+}
+
+// RestoreChanges is like [Node.SubmitChanges] for the changes of a backup, which a current operator has signed again
+// with their old versions. Later changes prevail over them, wherever those are held. After the last batch, which may be
+// empty, this member no longer waits for the fleet's changes.
+func (n *Node) RestoreChanges(b *ChangeBatch, last bool) error {
+	if err := n.takeChanges(b, (*changeset.Set).Restore); err != nil || !last {
+		return err
+	}
+	n.confirmChanges("an operator restored a backup")
+	n.saveChanges()
+	return nil
+}
+
+// takeChanges verifies an operator's batch, adds it to the set, saves it and passes it on.
+func (n *Node) takeChanges(b *ChangeBatch, add func(*changeset.Set, []*changeset.Entry, time.Time) (*changeset.Set, error)) error {
 	held, _ := n.ChangeSet()
 	entries, err := changeset.Verifier{Roots: n.opts.Roots, Now: n.now()}.Verify(b, held)
 	if err != nil {
@@ -94,7 +122,7 @@ func (n *Node) SubmitChanges(b *ChangeBatch) error {
 		}
 		return err
 	}
-	changed, err := n.changeStore.update(func(s *changeset.Set) (*changeset.Set, error) { return s.Submit(entries, n.now()) })
+	changed, err := n.changeStore.update(func(s *changeset.Set) (*changeset.Set, error) { return add(s, entries, n.now()) })
 	if !changed {
 		return err
 	}
@@ -138,20 +166,26 @@ func (n *Node) loadChanges() {
 		n.log.Warn("failed to restore all changes to keys and routes; fetching them from the fleet", "file", file.Path, "err", result.warning)
 	}
 	s.set, s.file = result.set, file
+	s.complete.Store(file.Found)
 }
 
-// saveChanges brings the file up to date.
+// saveChanges brings the file up to date. The file lets a member restart without waiting, so an empty set is saved too,
+// and one that may lack changes is not.
 func (n *Node) saveChanges() {
 	s := &n.changeStore
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
+	if n.ChangesMissing() != nil {
+		return
+	}
 	set, _ := n.ChangeSet()
-	if s.file == nil || set.Len() == 0 {
+	needsFile := set.Len() > 0 || n.opts.RequireChanges
+	if s.file == nil || !needsFile {
 		s.unsaved.Store(set.Len() > 0)
 		return
 	}
 	err := s.disk.Do(func() error { return s.file.Save(set) })
-	if failedBefore := s.unsaved.Swap(err != nil); err != nil && !failedBefore {
+	if failedBefore := s.unsaved.Swap(err != nil && set.Len() > 0); err != nil && !failedBefore {
 		n.log.Warn("failed to save the changes to keys and routes; retrying", "file", s.file.Path, "err", err)
 	}
 }

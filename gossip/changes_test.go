@@ -26,8 +26,14 @@ func (w *cluster) keeper(member, dir string) *proc {
 			o.ChangesFile = filepath.Join(dir, member)
 		}
 	})
+	w.report(member, p)
+	return p
+}
+
+// report makes an agent publish statuses with the digest of its changes.
+func (w *cluster) report(member string, p *proc) {
 	if !strings.Contains(member, "/") {
-		return p
+		return
 	}
 	w.wg.Go(func() {
 		for {
@@ -45,7 +51,6 @@ func (w *cluster) keeper(member, dir string) *proc {
 			}
 		}
 	})
-	return p
 }
 
 func (w *cluster) issueOperator(name string, lifetime time.Duration) *fleet.Identity {

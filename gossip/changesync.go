@@ -54,6 +54,9 @@ const (
 type changeMessage struct {
 	From   string `json:"from"`
 	Digest uint64 `json:"digest"`
+	// Complete is false while the sender waits for the fleet's changes. Members that would not wait, such as those of
+	// release 0.3.0, omit it.
+	Complete *bool `json:"complete,omitempty"`
 	// Ask requests the recipient's digest if that is equal, and otherwise its sums.
 	Ask      bool               `json:"ask,omitempty"`
 	Sums     []byte             `json:"sums,omitempty"`
@@ -80,6 +83,7 @@ type changeSync struct {
 	pulling    map[string]time.Time // last request of a pull that is making progress
 	logged     map[string]bool
 	progressed time.Time // last receipt of a new change
+	search     changeSearch
 }
 
 func newChangeSync() *changeSync {
@@ -101,7 +105,7 @@ func (s *changeSync) isCaughtUp() bool {
 }
 
 // CaughtUp returns a channel that is closed once this member has fetched the changes that it missed before it started,
-// or has waited 3 s for a peer in vain. Without [Options.ChangesFile] it is closed at once.
+// or has waited 3 s for a peer in vain. It is closed at once without [Options.ChangesFile] and [Options.RequireChanges].
 func (n *Node) CaughtUp() <-chan struct{} { return n.changeSync.caughtUp }
 
 // offer queues v unless the queue is full, and reports whether it did.
@@ -116,9 +120,10 @@ func offer[T any](queue chan<- T, v T) bool {
 
 // changeSyncLoop runs the exchange until ctx is canceled. It runs apart from the receiver so that verifying many changes
 // does not delay statuses.
-func (n *Node) changeSyncLoop(ctx context.Context) {
+func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 	s, started := n.changeSync, n.now()
 	s.progressed = started
+	s.search = changeSearch{started: started, doubted: started}
 	timer := time.NewTimer(catchUpPoll)
 	defer timer.Stop()
 	for {
@@ -130,6 +135,7 @@ func (n *Node) changeSyncLoop(ctx context.Context) {
 		case d := <-s.digests:
 			n.compareDigest(d.member, d.digest, n.opts.role() == RoleDirector)
 		case <-timer.C:
+			n.searchChanges(allReached())
 			if now := n.now(); now.Sub(s.progressed) >= catchUpWait || now.Sub(started) >= catchUpLimit {
 				s.catchUp()
 			}
@@ -142,9 +148,16 @@ func (n *Node) changeSyncLoop(ctx context.Context) {
 func (n *Node) announceDigest() time.Duration {
 	s, directors := n.changeSync, Audience{Role: RoleDirector}
 	set, _ := n.ChangeSet()
-	if !s.isCaughtUp() {
-		to := slices.DeleteFunc(n.members.audience(n.opts.Name, directors), func(d *memberlist.Node) bool { return !allowSend(s.compared, d.Name, n.now()) })
-		n.sendChangeMessage("digest", changeMessage{Digest: set.Digest(), Ask: true}, to)
+	overdue := s.isCaughtUp() && n.ChangesMissing() != nil
+	if overdue || !s.isCaughtUp() {
+		ask, to := changeMessage{Digest: set.Digest(), Ask: true}, n.members.audience(n.opts.Name, directors)
+		if overdue {
+			// With sums, the question takes a stream. A director that receives no packets is then not taken for an old one.
+			ask.Sums = set.Sums()
+			to = append(to, n.members.audience(n.opts.Name, Audience{Role: RoleAgent, Region: n.opts.region()})...)
+		}
+		to = slices.DeleteFunc(to, func(d *memberlist.Node) bool { return !allowSend(s.compared, d.Name, n.now()) })
+		n.sendChangeMessage("digest", ask, to)
 		return catchUpPoll
 	}
 	if n.opts.role() == RoleDirector && set.Len() > 0 {
@@ -163,7 +176,7 @@ func (n *Node) compareDigest(peer string, digest uint64, conclusive bool) {
 	case digest == set.Digest():
 		delete(s.differing, peer)
 		delete(s.pulling, peer)
-		if conclusive {
+		if conclusive && n.ChangesMissing() == nil {
 			s.catchUp()
 		}
 	case !differed:
@@ -184,8 +197,9 @@ func (n *Node) handleChangeMessage(raw []byte) {
 		return
 	}
 	s, now, fromDirector := n.changeSync, n.now(), sender.Role == fleet.RoleDirector
-	progress := m.Batch != nil && n.mergeChanges(m.From, m.Batch, fromDirector)
+	progress := m.Batch != nil && n.mergeChanges(m.From, m.Batch, n.historyFrom(sender))
 	set, _ := n.ChangeSet()
+	n.notePeerChanges(&m, sender, set)
 	switch {
 	case m.Digest == set.Digest():
 		n.compareDigest(m.From, m.Digest, fromDirector)
@@ -216,10 +230,10 @@ func (n *Node) handleChangeMessage(raw []byte) {
 }
 
 // mergeChanges adds the authentic changes of a peer's batch, and reports whether any was new.
-func (n *Node) mergeChanges(peer string, b *changeset.Batch, fromDirector bool) bool {
+func (n *Node) mergeChanges(peer string, b *changeset.Batch, history changeset.History) bool {
 	s := n.changeSync
 	held, _ := n.ChangeSet()
-	entries, err := changeset.Verifier{Roots: n.opts.Roots, Now: n.now(), History: fromDirector}.Verify(b, held)
+	entries, err := changeset.Verifier{Roots: n.opts.Roots, Now: n.now(), History: history}.Verify(b, held)
 	// Honest agents hold the changes of former operators too. Another agent gets those from a director.
 	isHistory := errors.As(err, new(changeset.FormerOperatorError))
 	if err != nil && (!isHistory || n.opts.role() == RoleDirector) {
@@ -262,6 +276,9 @@ func (n *Node) sendChangeMessage(step string, m changeMessage, to []*memberlist.
 		return
 	}
 	m.From = n.opts.Name
+	if n.opts.RequireChanges {
+		m.Complete = new(n.changeSync.isCaughtUp() && n.ChangesMissing() == nil)
+	}
 	raw := sealChangeMessage(n.Identity(), &m)
 	for _, node := range to {
 		n.metrics.sent.WithLabelValues(changeKind, n.sendMessage(node, "changes "+step, raw)).Inc()

@@ -158,7 +158,7 @@ func (n *Node) open() error {
 	}
 	n.restore(n.opts.Memory)
 	n.loadChanges()
-	if n.opts.ChangesFile == "" {
+	if n.opts.ChangesFile == "" && !n.opts.RequireChanges {
 		n.changeSync.catchUp()
 	}
 	if n.transport = n.opts.Transport; n.transport == nil {
@@ -238,7 +238,7 @@ func (n *Node) Run(ctx context.Context) error {
 	wg.Go(func() { n.keyLoop(work, c.Keyring) })
 	wg.Go(func() { n.linkLoop(work) })
 	wg.Go(func() { n.usageLoop(work) })
-	wg.Go(func() { n.changeSyncLoop(work) })
+	wg.Go(func() { n.changeSyncLoop(work, look.Reached) })
 	wg.Go(func() { n.saveChangesLoop(work) })
 	select {
 	case <-ctx.Done():

@@ -96,6 +96,8 @@ type Options struct {
 	Memory Memory
 	// ChangesFile, if set, keeps the operators' changes to keys and routes across restarts; see [Node.ChangeSet].
 	ChangesFile string
+	// RequireChanges makes a member that finds no such file wait for the fleet's changes; see [Node.ChangesMissing].
+	RequireChanges bool
 	// Forget is how long a status is retained after its last update.
 	Forget time.Duration
 
@@ -208,6 +210,7 @@ func (o *Options) Fixed(other *Options) []string {
 		{"gossip encryption", len(o.Keys) == 0 != (len(other.Keys) == 0) || o.AllowPlaintext != other.AllowPlaintext},
 		{"gossip.links", !slices.Equal(o.Links, other.Links)},
 		{"gossip.allow", !slices.Equal(o.Allowed, other.Allowed)},
+		{"gossip.require_changes", o.RequireChanges != other.RequireChanges},
 		{"the gossip label", o.Label != other.Label},
 		{"the status retention period", o.Forget != other.Forget},
 	} {

@@ -22,7 +22,7 @@ type Memory struct {
 	Marks []Mark
 	// Revoked are the latest revocation lists in DER form.
 	Revoked [][]byte
-	// Complete is the value of [Node.Complete] when the state was saved.
+	// Complete is the value of [Node.Complete] when the state was saved, or false during [Node.ChangesMissing].
 	Complete bool
 }
 
@@ -51,7 +51,7 @@ type Mark struct {
 // included so that it can choose higher versions after the restart.
 func (n *Node) Memory() Memory {
 	m := n.store.persistedState(n.isOwn)
-	m.Complete = n.Complete()
+	m.Complete = n.Complete() && n.ChangesMissing() == nil
 	for _, l := range n.opts.Roots.RevokedLists() {
 		m.Revoked = append(m.Revoked, l.DER)
 	}

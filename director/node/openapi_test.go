@@ -97,6 +97,8 @@ var operations = []operation{
 	{pattern: "GET /api/v1/changes", id: "listChanges", summary: "List operators' current changes to API keys or model routes", response: operator.Changes{},
 		params: []string{"kind!: key or route", "name: List only this key or route", "page: The value of next in the previous response"}},
 	{pattern: "POST /api/v1/changes", id: "submitChanges", summary: "Submit changes signed by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{}},
+	{pattern: "POST /api/v1/changes/restore", id: "restoreChanges", summary: "Merge a backup's changes, signed again by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{},
+		params: []string{"last: true in the last request, after which the member no longer waits for the fleet's changes"}},
 	{pattern: "GET /api/v1/coverage", id: "getCoverage", summary: "List the changes that each agent has applied", response: operator.Coverage{}},
 	{pattern: "GET /api/v1/challenges", id: "listChallenges", summary: "List ACME challenge records", response: []adminapi.Challenge{}},
 	{pattern: "POST /api/v1/challenges", id: "changeChallenge", summary: "Add or remove an ACME challenge record", request: adminapi.ChallengeChange{}, response: []adminapi.Challenge{}},

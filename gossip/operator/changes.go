@@ -15,8 +15,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
-// pageSize is the approximate size in bytes of a page of changes.
-const pageSize = 2 << 20
+const (
+	// pageSize is the approximate size in bytes of a page of changes.
+	pageSize = 2 << 20
+	// maxConcurrent is the number of changes that are listed for one name. It keeps the response readable, so that no
+	// number of changes prevents a revocation.
+	maxConcurrent = 32
+)
 
 // Changes is a list of the current changes to keys or routes.
 type Changes struct {
@@ -62,21 +67,28 @@ type AgentCoverage struct {
 func MountChanges(m *admin.Mux, n *gossip.Node) {
 	m.Handle("GET /api/v1/changes", func(r *http.Request) (any, error) { return listChanges(n, r) })
 	m.Handle("GET /api/v1/coverage", func(*http.Request) (any, error) { return coverageOf(n, time.Now()), nil })
-	m.Handle("POST /api/v1/changes", func(r *http.Request) (any, error) {
-		var in gossip.ChangeBatch
-		if err := admin.Read(r, &in); err != nil {
-			return nil, err
-		}
-		switch err := n.SubmitChanges(&in); {
-		case errors.Is(err, changeset.ErrConflict):
-			return nil, &admin.Error{Status: http.StatusConflict, Err: err}
-		case errors.Is(err, fleet.ErrRefused):
-			return nil, &admin.Error{Status: http.StatusForbidden, Err: err}
-		case err != nil:
-			return nil, admin.Invalid("%w", err)
-		}
-		return coverageOf(n, time.Now()), nil
+	m.Handle("POST /api/v1/changes", func(r *http.Request) (any, error) { return takeChanges(n, r, n.SubmitChanges) })
+	m.Handle("POST /api/v1/changes/restore", func(r *http.Request) (any, error) {
+		last := r.URL.Query().Get("last") == "true"
+		return takeChanges(n, r, func(b *gossip.ChangeBatch) error { return n.RestoreChanges(b, last) })
 	})
+}
+
+// takeChanges passes a request's batch to take, and returns the coverage.
+func takeChanges(n *gossip.Node, r *http.Request, take func(*gossip.ChangeBatch) error) (any, error) {
+	var in gossip.ChangeBatch
+	if err := admin.Read(r, &in); err != nil {
+		return nil, err
+	}
+	switch err := take(&in); {
+	case errors.Is(err, changeset.ErrConflict):
+		return nil, &admin.Error{Status: http.StatusConflict, Err: err}
+	case errors.Is(err, fleet.ErrRefused):
+		return nil, &admin.Error{Status: http.StatusForbidden, Err: err}
+	case err != nil:
+		return nil, admin.Invalid("%w", err)
+	}
+	return coverageOf(n, time.Now()), nil
 }
 
 func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
@@ -86,13 +98,17 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	default:
 		return out, &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s has just started and is fetching the fleet's changes; try again", n.Name())}
 	}
+	if err := n.ChangesMissing(); err != nil {
+		return out, &admin.Error{Status: http.StatusConflict, Err: err}
+	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
 	if kind != gossip.KeyChange && kind != gossip.RouteChange {
 		return out, admin.Invalid("kind %q: want key or route", kind)
 	}
 	if query.Has("name") {
-		for _, e := range set.Current(kind, query.Get("name")) {
+		current := set.Current(kind, query.Get("name"))
+		for _, e := range current[:min(len(current), maxConcurrent)] {
 			out.Changes = append(out.Changes, e.Change)
 		}
 		return out, nil

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -76,6 +77,8 @@ type Loop struct {
 	alone  time.Time // start of the current isolation, or zero
 	warned time.Time // time of the last isolation warning
 
+	reached atomic.Bool
+
 	mu      sync.Mutex
 	err     error                   // most recent join error
 	joining map[netip.AddrPort]bool // joins in progress
@@ -108,6 +111,8 @@ func (r *Loop) Run(ctx context.Context) {
 		case <-timer.C:
 		}
 		missing := r.missing(ctx)
+		unresolved := slices.ContainsFunc(slices.Collect(maps.Values(r.byName)), func(a []netip.AddrPort) bool { return len(a) == 0 })
+		r.reached.Store(len(missing) == 0 && !unresolved)
 		r.warnIfIsolated(missing)
 		r.startJoins(missing)
 		if r.opts.Now().Before(settled) {
@@ -116,6 +121,9 @@ func (r *Loop) Run(ctx context.Context) {
 		timer.Reset(joinInterval + rand.N(jitter))
 	}
 }
+
+// Reached reports whether the last round found all seeds and known members reachable.
+func (r *Loop) Reached() bool { return r.reached.Load() }
 
 // warnIfIsolated logs a warning if peers are expected but none is reachable. Otherwise a member with
 // the wrong key would retry silently forever.

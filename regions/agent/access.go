@@ -59,6 +59,7 @@ func (a *Agent) newAccess(o *Options) *access {
 	}
 	x.policy.Tokens, x.policy.Origins, x.policy.ShareResponses = a.tokens, o.Origins, o.ShareResponses
 	if a.gossip != nil {
+		x.policy.KeysPending = a.keysPending(x)
 		set, _ := a.gossip.ChangeSet()
 		a.fleetAccess.advance(set, a.log)
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -179,15 +180,23 @@ func (a *Agent) followChanges(ctx context.Context) error {
 func (a *Agent) applyChanges() {
 	a.accessMu.Lock()
 	defer a.accessMu.Unlock()
+	x := *a.access.Load()
+	pending := a.keysPending(&x)
 	set, _ := a.gossip.ChangeSet()
-	if set == a.fleetAccess.applied {
+	if set == a.fleetAccess.applied && pending == x.policy.KeysPending {
 		return
 	}
-	x := *a.access.Load()
+	x.policy.KeysPending = pending
 	x.policy.Keys = x.policy.Keys.With(withoutLapsed(a.fleetAccess.advance(set, a.log), x.configuredKeys))
 	a.fleetAccess.complete(&x)
 	a.setAccess(&x)
 	a.requestPublish()
+}
+
+// keysPending reports whether x requires keys and the agent lacks the fleet's changes to them. Call it before reading
+// the set, which may otherwise be older than the result.
+func (a *Agent) keysPending(x *access) bool {
+	return x.configuredKeys != nil && a.gossip.ChangesMissing() != nil
 }
 
 // complete sets the routes and the report of x, whose keys are up to date.
@@ -199,17 +208,22 @@ func (f *fleetAccess) complete(x *access) {
 	}
 }
 
-// caughtUp reports whether the agent has had its chance to fetch the changes that it missed before it started.
-func (a *Agent) caughtUp() bool {
+// checkChanges returns an error until the agent has had its chance to fetch the changes that it missed before it started,
+// and while its gateway cannot judge keys.
+func (a *Agent) checkChanges() error {
 	if a.gossip == nil {
-		return true
+		return nil
 	}
+	fetching := errors.New("fetching the fleet's changes to keys and routes")
 	select {
 	case <-a.gossip.CaughtUp():
-		return true
 	default:
-		return false
+		return fetching
 	}
+	if a.access.Load().policy.KeysPending {
+		return cmp.Or(a.gossip.ChangesMissing(), fetching)
+	}
+	return nil
 }
 
 // awaitChanges delays a gateway that requires keys until the agent has caught up. It could otherwise accept a key that

@@ -3,6 +3,7 @@ package agent
 import (
 	"net/http"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,5 +102,49 @@ func TestChangesOverrideFiles(t *testing.T) {
 			m.t.Fatal(err)
 		}
 		expect("that key after its removal from the file", "team", 401, "")
+	})
+}
+
+func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
+	inVirtualTime(t, func(m *members) {
+		m.count = 1
+		m.change(gossip.KeyChange, "leaked", nil)
+		var reachable atomic.Bool
+		o, pods := m.options("eu-west", "v1")
+		seeds := o.Gossip.Seeds()
+		o.Gossip.RequireChanges = true
+		o.Gossip.Seeds = func() []string {
+			if reachable.Load() {
+				return seeds
+			}
+			return nil
+		}
+		s := m.start(o, pods)
+		expect := func(when string, ready bool, leaked, team, health int) {
+			t.Helper()
+			<-time.After(time.Minute)
+			for key, want := range map[string]int{"leaked": leaked, "team": team} {
+				res, text, err := s.do(http.MethodPost, s.url("/v2/models/v1/generate"), unaryPrompt("", 1), "X-Api-Key", tokenOf(key))
+				if err != nil || res.StatusCode != want {
+					m.t.Errorf("%s, the key %s gets %v, %s, %v; want %d", when, key, res, text, err, want)
+				}
+			}
+			for _, path := range []string{"/rhumb/health", "/health"} {
+				if res, _, err := s.do(http.MethodGet, s.url(path), ""); err != nil || res.StatusCode != health {
+					m.t.Errorf("%s, %s gives %v, %v; want %d", when, path, res, err, health)
+				}
+			}
+			if err := s.checkChanges(); (err == nil) != ready {
+				m.t.Errorf("%s, the check for readiness gives %v", when, err)
+			}
+		}
+		expect("without keys", true, 200, 200, 200)
+		o.Keys = ringOf(m.t, "leaked", "team")
+		if err := s.Reload(o); err != nil {
+			m.t.Fatal(err)
+		}
+		expect("with keys but no changes", false, 503, 503, 503)
+		reachable.Store(true)
+		expect("with the changes", true, 401, 200, 200)
 	})
 }

@@ -112,6 +112,9 @@ func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residen
 
 // checkHealth implements gateway.Options.Health.
 func (a *Agent) checkHealth(name regions.ModelName, within regions.Residency) (state string, passes bool) {
+	if a.access.Load().policy.KeysPending {
+		return "no-keys", false
+	}
 	h := a.health.Load()
 	if name != "" {
 		var listed bool

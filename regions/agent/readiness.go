@@ -45,8 +45,8 @@ func (a *Agent) checkReadiness() error {
 	if err := a.checkLiveness(); err != nil || a.wasReady.Load() {
 		return err
 	}
-	if !a.caughtUp() {
-		return errors.New("fetching the fleet's changes to keys and routes")
+	if err := a.checkChanges(); err != nil {
+		return err
 	}
 	now := a.opts.Now()
 	s := startup{running: now.Sub(a.created), complete: a.foundAll(), pods: podsTaking(a.pool.Models(now, nil))}

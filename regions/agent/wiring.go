@@ -239,9 +239,9 @@ func (a *Agent) handleRecord(r gossip.Received) {
 }
 
 // ready backs /v2/health/ready. It reports whether the region is not draining
-// and has at least one pod in rotation.
+// and has at least one pod in rotation, and whether the gateway can judge keys.
 func (a *Agent) ready() bool {
-	return !a.drains() && slices.ContainsFunc(a.models(), a.pool.Takes)
+	return !a.drains() && !a.access.Load().policy.KeysPending && slices.ContainsFunc(a.models(), a.pool.Takes)
 }
 
 // inFlight returns this agent's request count on each pod.

@@ -30,6 +30,8 @@ var (
 	errNoTickets  = errors.New("this gateway does not accept tickets")
 	errInvalidKey = unauthenticated(invalidKeyText)
 	errTwoKeys    = unauthenticated(invalidKeyText)
+
+	errKeysPending = notStarted("this gateway has not received the fleet's API keys yet; try again")
 )
 
 // takeTicket removes the redirect ticket (an encrypted API key in the query)
@@ -83,6 +85,9 @@ func (g *Gateway) bearerToken(v *requestState, r *http.Request, sealed string) (
 func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request, path, sealed string) error {
 	if d.keys == nil || v.route.name == routeHealth || strings.HasPrefix(path, healthPrefix) {
 		return nil
+	}
+	if d.pending {
+		return errKeysPending
 	}
 	if err := g.findKey(d, v, r, sealed); err != nil {
 		return err
@@ -153,6 +158,9 @@ func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, pa
 		return notStarted("invalid Rhumb-Spill token: only regions of this fleet may set this header")
 	}
 	guard.ForPeer(r.Context())
+	if d.pending {
+		return errKeysPending
+	}
 	if d.keys != nil {
 		if v.key = d.named(guest.Key, v.begun); v.key == nil {
 			return notStarted("the spillover request's API key is not configured in this region")

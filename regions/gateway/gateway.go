@@ -192,6 +192,8 @@ type Policy struct {
 	TrustedProxies []netip.Prefix
 	// Keys holds the API keys. Nil disables authentication.
 	Keys *keyring.Ring
+	// KeysPending means that Keys may lack keys and revocations. Requests that need a key then get 503.
+	KeysPending bool
 	// ExtraPaths are further paths whose POST requests are forwarded to the OpenAI
 	// port of pods.
 	ExtraPaths []string
@@ -213,6 +215,7 @@ type accessPolicy struct {
 	extraPaths []string
 	keys       *keyring.Ring
 	limiter    *keyring.Limiter // nil without keys
+	pending    bool
 
 	tokens         *issuer.Verifier
 	origins        cors.Origins
@@ -256,7 +259,7 @@ func New(o Options) *Gateway {
 
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
-	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, extraPaths: p.ExtraPaths}
+	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
 	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, modelroute.NewTable(p.Routes)
 	d.responses, d.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
 	if p.Keys != nil {

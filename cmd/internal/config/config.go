@@ -113,6 +113,9 @@ type Gossip struct {
 	Label string `mapstructure:"label" default:"rhumb"`
 	// Networks from which gossip is accepted. Empty allows all.
 	Allow []netip.Prefix `mapstructure:"allow"`
+	// Whether a member without state waits for the fleet's changes to keys and routes. If false, it goes on after 3 s,
+	// and may accept revoked keys.
+	RequireChanges bool `mapstructure:"require_changes" default:"true"`
 }
 
 // Fleet configures the daemon's identity.

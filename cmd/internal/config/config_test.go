@@ -46,7 +46,7 @@ func TestDefaults(t *testing.T) {
 	want := &Config{
 		Log:    Log{Level: "info", Format: "text"},
 		Admin:  Admin{Listen: "127.0.0.1:8088"},
-		Gossip: Gossip{Bind: "0.0.0.0:7946", Advertise: "192.0.2.1:7946", KeyFile: "dir/g", Label: "rhumb"},
+		Gossip: Gossip{Bind: "0.0.0.0:7946", Advertise: "192.0.2.1:7946", KeyFile: "dir/g", Label: "rhumb", RequireChanges: true},
 		Fleet:  Fleet{CAFile: "dir/a", CertFile: "dir/b", KeyFile: "dir/c"},
 		Zone: Zone{
 			Name: "inference.example.com", Serial: 7, TTL: 5 * time.Second,

@@ -46,6 +46,7 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 	o.SaveKeys = func(r ring.Ring) error { return atomicfile.Replace(c.Gossip.KeyFile, []byte(r.Text())) }
 	o.KeysReadOnly = keysfile.ReadOnly(c.Gossip.KeyFile)
 	o.Allowed = c.Gossip.Allow
+	o.RequireChanges = c.Gossip.RequireChanges
 	if file := c.Fleet.RevokedFile; file != "" {
 		list, err := userfile.ReadPEM(file)
 		if err == nil {

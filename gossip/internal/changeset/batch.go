@@ -2,6 +2,7 @@ package changeset
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -75,6 +76,7 @@ func decodeBody(body []byte) (c Change, err error) {
 	if err := json.Unmarshal(body, &c); err != nil {
 		return c, fmt.Errorf("decode change: %w", err)
 	}
+	c.At = c.At.UTC() // some offsets can be decoded but not encoded, which would make the record unlistable
 	return c, c.validate()
 }
 
@@ -118,10 +120,24 @@ func (b *Batch) decode() ([]*Entry, error) {
 type Verifier struct {
 	Roots *fleet.Roots
 	Now   time.Time
-	// History also accepts changes whose signer's certificate has since expired or been revoked. A key must outlive its
-	// creator's certificate, but whoever has stolen that certificate's key can put any date on a change. So this is
-	// only for batches from a director, which accepted each change while its certificate was valid.
-	History bool
+	// History is what is accepted from signers whose certificates have since expired or been revoked.
+	History History
+}
+
+// History is a degree of trust in the changes of former operators. A key must outlive its creator's certificate, but
+// whoever has stolen that certificate's key can put any date on a change. So the trust depends on who presents it.
+type History int
+
+// The degrees of trust.
+const (
+	NoHistory      History = iota
+	KeyRevocations         // which grant nothing, and must never be lost
+	AllHistory
+)
+
+func (h History) accepts(e *Entry) bool {
+	revokesKey := e.Kind == Key && e.Remove
+	return h == AllHistory || h == KeyRevocations && revokesKey
 }
 
 // Verify returns the authentic changes of b that are not in held, and the first reason for leaving out any other.
@@ -131,6 +147,7 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 		return nil, err
 	}
 	signers := map[unique.Handle[string]]*fleet.Cert{}
+	former := map[*fleet.Cert]error{}
 	for _, e := range entries {
 		if held.has(e) {
 			continue
@@ -140,9 +157,15 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 			if signer, err = v.operator(e); refusal == nil {
 				refusal = err
 			}
-			signers[e.cert] = signer
+			if signers[e.cert] = signer; signer != nil {
+				_, former[signer] = v.Roots.Verify(signer.DER, v.Now)
+			}
 		}
 		if signer == nil {
+			continue
+		}
+		if former[signer] != nil && !v.History.accepts(e) {
+			refusal = cmp.Or(refusal, error(FormerOperatorError{former[signer]}))
 			continue
 		}
 		// No honest member passes on a bad signature, so the rest of the batch is not worth the time.
@@ -157,22 +180,13 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 	return authentic, refusal
 }
 
-// operator returns the verified certificate of an entry's signer.
+// operator returns the certificate of an entry's signer, verified as of the entry's date.
 func (v Verifier) operator(e *Entry) (*fleet.Cert, error) {
-	der := []byte(e.cert.Value())
-	cert, err := v.Roots.VerifyIssued(der, e.At)
-	switch {
-	case err != nil:
-		return nil, err
-	case cert.Role != fleet.RoleOperator:
+	cert, err := v.Roots.VerifyIssued([]byte(e.cert.Value()), e.At)
+	if err == nil && cert.Role != fleet.RoleOperator {
 		return nil, notOperator(cert)
-	case v.History:
-		return cert, nil
 	}
-	if _, err := v.Roots.Verify(der, v.Now); err != nil {
-		return nil, FormerOperatorError{err}
-	}
-	return cert, nil
+	return cert, err
 }
 
 // FormerOperatorError is the error for a change whose signer's certificate has expired or was revoked.
@@ -192,24 +206,36 @@ const (
 	maxAhead = time.Minute
 )
 
-// Submit returns s with an operator's new changes, or an error unless all of them supersede what s holds.
+// Submit returns s with an operator's new changes, or an error unless all of them displace what s holds.
 func (s *Set) Submit(entries []*Entry, now time.Time) (*Set, error) {
 	for _, e := range entries {
-		if ahead := e.At.Sub(now); ahead > maxAhead {
-			return nil, fmt.Errorf("%w: the change is dated %s ahead of this machine's clock; synchronize the clocks", fleet.ErrRefused, ahead.Round(time.Second))
-		}
 		for _, current := range s.Current(e.Kind, e.Name) {
-			if !e.supersedes(&current.Change) {
+			if !e.displaces(&current.Change) {
 				return nil, fmt.Errorf("%s changed the %s %q at %s; %w", current.By, e.Kind, e.Name, current.At.Format(time.RFC3339), ErrConflict)
 			}
 		}
 	}
-	next := s.Add(entries)
-	if next.records > maxRecords && next.records > s.records {
-		// A full set still takes revocations, with as much room again.
-		if next.records > 2*maxRecords || slices.ContainsFunc(entries, func(e *Entry) bool { return !e.Remove }) {
-			return nil, fmt.Errorf("the fleet has %d keys and routes, including removed ones; reuse the ID of a revoked key", s.records)
+	return s.addWithinLimits(entries, now)
+}
+
+// Restore returns s with the changes of a backup. They keep their versions, so whatever was changed later prevails.
+func (s *Set) Restore(entries []*Entry, now time.Time) (*Set, error) {
+	isKnown := func(e *Entry) bool {
+		return slices.ContainsFunc(s.Current(e.Kind, e.Name), func(held *Entry) bool { return held.includes(&e.Change) })
+	}
+	return s.addWithinLimits(slices.DeleteFunc(slices.Clone(entries), isKnown), now)
+}
+
+func (s *Set) addWithinLimits(entries []*Entry, now time.Time) (*Set, error) {
+	for _, e := range entries {
+		if ahead := e.At.Sub(now); ahead > maxAhead {
+			return nil, fmt.Errorf("%w: the change is dated %s ahead of this machine's clock; synchronize the clocks", fleet.ErrRefused, ahead.Round(time.Second))
 		}
+	}
+	next := s.Add(entries)
+	onlyRemoves := !slices.ContainsFunc(entries, func(e *Entry) bool { return !e.Remove })
+	if next.records > maxRecords && next.records > s.records && !onlyRemoves {
+		return nil, fmt.Errorf("the fleet has %d keys and routes, including removed ones; reuse the ID of a revoked key", s.records)
 	}
 	if next.routes > maxRoutes && next.routes > s.routes {
 		return nil, fmt.Errorf("a fleet can have at most %d routes; remove one", maxRoutes)

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -54,6 +55,8 @@ type Counter struct {
 
 // Follow makes c the successor of current, the changes that member holds for the same record. Counters are at least the
 // time, so that a member that has lost its state does not issue a version twice.
+//
+// A removal prevails whatever the numbers in current. If their versions are too long to repeat, it starts a new one.
 func (c *Change) Follow(current []Change, member string, now time.Time) {
 	c.At, c.Version, c.Generation = now.UTC().Truncate(time.Microsecond), nil, 0
 	for _, earlier := range current {
@@ -62,9 +65,26 @@ func (c *Change) Follow(current []Change, member string, now time.Time) {
 			c.raise(counter.Member, counter.Count)
 		}
 	}
+	version, _ := json.Marshal(c.Version) // strings and numbers always marshal
+	startsAnew := c.Remove && len(version) > maxBody/2
+	if startsAnew || c.count(member) == math.MaxInt64 {
+		member = c.unusedCounter(member)
+	}
+	if startsAnew {
+		c.Version = nil
+	}
 	c.raise(member, max(c.count(member)+1, now.UnixMicro()))
-	if c.Remove {
+	if c.Remove && c.Generation < math.MaxInt64 {
 		c.Generation = max(c.Generation+1, now.UnixMicro())
+	}
+}
+
+// unusedCounter returns a name for a member's counter that c's version lacks.
+func (c *Change) unusedCounter(member string) string {
+	for i := c.At.UnixMicro(); ; i++ {
+		if name := fmt.Sprintf("%s@%d", member, i); c.count(name) == 0 {
+			return name
+		}
 	}
 }
 
@@ -95,6 +115,14 @@ func (c *Change) includes(other *Change) bool {
 
 // supersedes reports whether c was made in view of other.
 func (c *Change) supersedes(other *Change) bool { return c.includes(other) && !other.includes(c) }
+
+// displaces reports whether c may be submitted in place of other. A removal need not supersede it, but only prevail.
+func (c *Change) displaces(other *Change) bool {
+	if c.Remove {
+		return c.Generation >= other.Generation && !other.includes(c)
+	}
+	return c.supersedes(other)
+}
 
 // compare orders concurrent changes, the prevailing one first. A removal prevails over every change that was not made
 // in view of it or of a later removal.

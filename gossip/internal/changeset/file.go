@@ -40,6 +40,8 @@ type File struct {
 	Path string
 	// Fleet holds the IDs of the trusted CAs. A file that names none of them is from another fleet.
 	Fleet []string
+	// Found is set by Load if the file exists and is this fleet's, even if it holds no changes.
+	Found bool
 
 	saved   *Set // nil if the file has to be rewritten
 	entries int  // in the file, including superseded ones
@@ -74,7 +76,7 @@ func (f *File) Load() (set *Set, warning string, err error) {
 		kept, err := userfile.SetAside(f.Path)
 		return set, "it names none of this fleet's CAs, and is kept as " + kept, err
 	}
-	set = set.Add(entries)
+	set, f.Found = set.Add(entries), true
 	if damaged > 0 {
 		// The file stays in place until its replacement is complete.
 		warning = fmt.Sprintf("%d of its lines are damaged", damaged)
@@ -123,10 +125,9 @@ func decodeLine(line []byte) ([]*Entry, bool) {
 	return entries, err == nil
 }
 
-// Save brings the file up to date with set, which must have been made from the last one. It creates no file for an
-// empty set.
+// Save brings the file up to date with set, which must have been made from the last one.
 func (f *File) Save(set *Set) (err error) {
-	if set == f.saved || set.Len() == 0 {
+	if set == f.saved {
 		return nil
 	}
 	if f.saved == nil || f.entries > 2*set.Len()+spareEntries {
