@@ -20,6 +20,7 @@ import (
 
 const (
 	changesPath  = "/api/v1/changes"
+	restorePath  = "/api/v1/changes/restore"
 	coveragePath = "/api/v1/coverage"
 
 	// conflictWait is how long a command retries while a member is starting, or while other operators change the same record.
@@ -129,7 +130,7 @@ func (c *changer) change(kind, name string, decide func(current *gossip.Change) 
 			return badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
 		}
 		next.Follow(list.Changes, list.Member, time.Now())
-		accepted, err = c.submit(next)
+		accepted, err = c.submit(changesPath, next)
 		return err
 	})
 	if err != nil {
@@ -138,30 +139,36 @@ func (c *changer) change(kind, name string, decide func(current *gossip.Change) 
 	return c.await(accepted), nil
 }
 
-func (c *changer) submit(changes ...gossip.Change) (accepted operator.Coverage, err error) {
+func (c *changer) submit(path string, changes ...gossip.Change) (accepted operator.Coverage, err error) {
 	batch, err := gossip.SignChanges(c.signer, changes...)
 	if err != nil {
 		return accepted, badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
 	}
-	err = c.client.Post(c.cmd.Context(), changesPath, batch, &accepted)
+	err = c.client.Post(c.cmd.Context(), path, batch, &accepted)
 	return accepted, err
 }
 
 // submitAll submits any number of changes, and waits for the agents.
 func (c *changer) submitAll(changes []gossip.Change) (*delivery, error) {
-	var accepted operator.Coverage
-	err := c.client.Get(c.cmd.Context(), coveragePath, &accepted)
+	accepted, err := c.submitInParts(changesPath, changes)
 	if err != nil {
 		return nil, err
 	}
+	return c.await(accepted), nil
+}
+
+func (c *changer) submitInParts(path string, changes []gossip.Change) (accepted operator.Coverage, err error) {
+	if err := c.client.Get(c.cmd.Context(), coveragePath, &accepted); err != nil {
+		return accepted, err
+	}
 	for done := 0; done < len(changes); {
 		end := done + fitting(changes[done:])
-		if accepted, err = c.submit(changes[done:end]...); err != nil {
-			return nil, fmt.Errorf("after %d of %d changes: %w", done, len(changes), err)
+		if accepted, err = c.submit(path, changes[done:end]...); err != nil {
+			return accepted, fmt.Errorf("after %d of %d changes: %w", done, len(changes), err)
 		}
 		done = end
 	}
-	return c.await(accepted), nil
+	return accepted, nil
 }
 
 // fitting returns how many of the first changes go into one request, which is at least one.
@@ -218,8 +225,8 @@ have changed. Agents with equal hashes have the same keys or routes in effect.`,
 	resign := &cobra.Command{
 		Use: "resign", Short: "Sign all current keys and routes again, in your own name", Args: cobra.NoArgs,
 		Long: `Sign all current keys, revocations and routes again. Do this before you stop
-trusting the CA that issued their signers' certificates. If all directors have lost
-their state, point --admin at an agent to restore the changes of former operators.`,
+trusting the CA that issued their signers' certificates. Point --admin at an agent
+to recover the changes of former operators that only that agent still has.`,
 		Example: "  rhumb changes resign --as alice",
 		RunE:    f.inFleet(resignChanges),
 	}

@@ -5,10 +5,12 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -63,6 +65,18 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("changes resign", exitOK, "signed 5 keys and routes again")
 	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
+
+	var backup []gossip.Change
+	for _, id := range []string{"team", "saved"} {
+		c := gossip.Change{Kind: gossip.KeyChange, Name: id, By: "former"}
+		_ = c.SetRecord(keyring.Key{Hash: keyring.Hash(nil, id), Unpeppered: true})
+		c.Follow(nil, "ns1", time.Now().AddDate(-2, 0, 0))
+		backup = append(backup, c)
+	}
+	restoreKeys(t, backup...)
+	restoreKeys(t, backup...)
+	run("keys list", exitOK, "saved active")
+	run("keys list", exitOK, "team revoked")
 }
 
 // A machine that has only joined must not write a key that the fleet never sees.
