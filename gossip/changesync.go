@@ -176,7 +176,8 @@ func (n *Node) compareDigest(peer string, digest uint64, conclusive bool) {
 	case digest == set.Digest():
 		delete(s.differing, peer)
 		delete(s.pulling, peer)
-		if conclusive && n.ChangesMissing() == nil {
+		awaitsAgents := n.opts.role() == RoleDirector && n.ChangesMissing() != nil
+		if conclusive && !awaitsAgents {
 			s.catchUp()
 		}
 	case !differed:

@@ -205,6 +205,7 @@ func listFleetKeys(c *changer, _ []string) error {
 		info := keyInfo{ID: id, State: "revoked"}
 		if !current[0].Remove {
 			if info.State = "unreadable"; current[0].ReadRecord(&k) == nil {
+				k.ID = id // as agents do, whatever the record says
 				info = describeKey(&k, now)
 			}
 		}

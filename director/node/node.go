@@ -167,7 +167,7 @@ func (n *Node) assemble() error {
 		n.http.dns = n.dns.Answer
 	}
 	n.admin = n.adminMux()
-	n.admin.HandleReadiness(n.checkReadiness)
+	n.admin.HandleReadiness(func() error { return errors.Join(n.checkReadiness(), n.gossip.ChangesMissing()) })
 	n.admin.SetLiveness(n.loop.watchdog.Check)
 	n.loop.watchdog.Register(o.Registry)
 	n.admin.Set(o.Admin)

@@ -51,7 +51,7 @@ const (
 // operations is the source of the OpenAPI document. TestOpenAPIMatchesHandlers checks it against a running director.
 var operations = []operation{
 	{pattern: "GET /healthz", id: "getHealth", summary: "Report whether the director can serve", response: mediaType("text/plain"), public: true},
-	{pattern: "GET /readyz", id: "getReadiness", summary: "Report whether the director has an address to answer with and is not cut off", response: mediaType("text/plain"), public: true},
+	{pattern: "GET /readyz", id: "getReadiness", summary: "Report whether the director has an address to answer with and the fleet's changes, and is not cut off", response: mediaType("text/plain"), public: true},
 	{pattern: "GET /metrics", id: "getMetrics", summary: "Get Prometheus metrics", response: mediaType("text/plain")},
 	{pattern: "GET /api/v1/openapi.json", id: "getOpenAPI", summary: "Get this document", response: map[string]any{}, public: true},
 	{pattern: "GET /api/v1/overview", id: "getOverview", summary: "Get regions, models, client flows and what needs attention", response: adminapi.Overview{}},

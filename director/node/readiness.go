@@ -8,8 +8,7 @@ import (
 )
 
 // checkReadiness backs /readyz. It passes once the director has an address to answer with, which for an endpoint that
-// has only a host name is after the first lookup. It fails while the director is cut off from the fleet, or lacks the
-// fleet's changes to keys and routes.
+// has only a host name is after the first lookup. It fails while the director is cut off from the fleet.
 func (n *Node) checkReadiness() error {
 	if err := n.Ready(); err != nil {
 		return err
@@ -20,5 +19,5 @@ func (n *Node) checkReadiness() error {
 	if n.loop.state.Load().contact.cutOff {
 		return errCutOff
 	}
-	return n.gossip.ChangesMissing()
+	return nil
 }

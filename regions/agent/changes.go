@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -226,11 +227,27 @@ func (a *Agent) checkChanges() error {
 	return nil
 }
 
+// missingChangesWait is how long an agent without state leaves connections waiting before it responds with 503. It covers
+// the time in which a director finds that its fleet is new.
+const missingChangesWait = 5 * time.Second
+
 // awaitChanges delays a gateway that requires keys until the agent has caught up. It could otherwise accept a key that
 // was revoked while it was down, or refuse a new one. Connections wait in the listener's queue meanwhile.
 func (a *Agent) awaitChanges(ctx context.Context) {
 	if a.gossip == nil || a.opts.Keys == nil {
 		return
+	}
+	limited, cancel := context.WithTimeout(ctx, missingChangesWait)
+	defer cancel()
+	for limited.Err() == nil {
+		_, outdated := a.gossip.ChangeSet()
+		if a.gossip.ChangesMissing() == nil {
+			break
+		}
+		select {
+		case <-limited.Done():
+		case <-outdated:
+		}
 	}
 	select {
 	case <-ctx.Done():

@@ -98,6 +98,9 @@ func startCluster(t *testing.T, bin string) *cluster {
 	c.await(t, "gateway", "/v2/health/ready")
 	c.await(t, "agent", "/healthz")
 	c.await(t, "director", "/healthz")
+	regionstest.Eventually(t, timeout, func() bool { // older directors have no such route
+		return !strings.HasPrefix(c.request("director", http.MethodGet, "/readyz", ""), "503")
+	}, "the director is ready")
 	for _, m := range opts.Models {
 		c.await(t, "gateway", "/v2/models/"+m.Name+"/ready")
 		c.await(t, "redirector", "/v1/route?model="+m.Name)
