@@ -51,7 +51,7 @@ const (
 // operations is the source of the OpenAPI document. TestOpenAPIMatchesHandlers checks it against a running director.
 var operations = []operation{
 	{pattern: "GET /healthz", id: "getHealth", summary: "Report whether the director can serve", response: mediaType("text/plain"), public: true},
-	{pattern: "GET /readyz", id: "getReadiness", summary: "Report whether the director has an address to answer with and is not cut off", response: mediaType("text/plain"), public: true},
+	{pattern: "GET /readyz", id: "getReadiness", summary: "Report whether the director has an address to answer with and the fleet's changes, and is not cut off", response: mediaType("text/plain"), public: true},
 	{pattern: "GET /metrics", id: "getMetrics", summary: "Get Prometheus metrics", response: mediaType("text/plain")},
 	{pattern: "GET /api/v1/openapi.json", id: "getOpenAPI", summary: "Get this document", response: map[string]any{}, public: true},
 	{pattern: "GET /api/v1/overview", id: "getOverview", summary: "Get regions, models, client flows and what needs attention", response: adminapi.Overview{}},
@@ -97,6 +97,8 @@ var operations = []operation{
 	{pattern: "GET /api/v1/changes", id: "listChanges", summary: "List operators' current changes to API keys or model routes", response: operator.Changes{},
 		params: []string{"kind!: key or route", "name: List only this key or route", "page: The value of next in the previous response"}},
 	{pattern: "POST /api/v1/changes", id: "submitChanges", summary: "Submit changes signed by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{}},
+	{pattern: "POST /api/v1/changes/restore", id: "restoreChanges", summary: "Merge a backup's changes, signed again by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{},
+		params: []string{"last: true in the last request, after which the member no longer waits for the fleet's changes"}},
 	{pattern: "GET /api/v1/coverage", id: "getCoverage", summary: "List the changes that each agent has applied", response: operator.Coverage{}},
 	{pattern: "GET /api/v1/challenges", id: "listChallenges", summary: "List ACME challenge records", response: []adminapi.Challenge{}},
 	{pattern: "POST /api/v1/challenges", id: "changeChallenge", summary: "Add or remove an ACME challenge record", request: adminapi.ChallengeChange{}, response: []adminapi.Challenge{}},

@@ -3,10 +3,12 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -201,15 +203,23 @@ func (a *Agent) followChanges(ctx context.Context) error {
 func (a *Agent) applyChanges() {
 	a.accessMu.Lock()
 	defer a.accessMu.Unlock()
+	x := *a.access.Load()
+	pending := a.keysPending(&x)
 	set, _ := a.gossip.ChangeSet()
-	if set == a.fleetAccess.applied {
+	if set == a.fleetAccess.applied && pending == x.policy.KeysPending {
 		return
 	}
-	x := *a.access.Load()
+	x.policy.KeysPending = pending
 	x.policy.Keys = x.policy.Keys.With(withoutLapsed(a.fleetAccess.advance(set, a.log), x.configuredKeys))
 	a.fleetAccess.complete(&x)
 	a.setAccess(&x)
 	a.requestPublish()
+}
+
+// keysPending reports whether x requires keys and the agent lacks the fleet's changes to them. Call it before reading
+// the set, which may otherwise be older than the result.
+func (a *Agent) keysPending(x *access) bool {
+	return x.configuredKeys != nil && a.gossip.ChangesMissing() != nil
 }
 
 // complete sets the routes and the report of x, whose keys are up to date.
@@ -221,24 +231,45 @@ func (f *fleetAccess) complete(x *access) {
 	}
 }
 
-// caughtUp reports whether the agent has had its chance to fetch the changes that it missed before it started.
-func (a *Agent) caughtUp() bool {
+// checkChanges returns an error until the agent has had its chance to fetch the changes that it missed before it started,
+// and while its gateway cannot judge keys.
+func (a *Agent) checkChanges() error {
 	if a.gossip == nil {
-		return true
+		return nil
 	}
+	fetching := errors.New("fetching the fleet's changes to keys and routes")
 	select {
 	case <-a.gossip.CaughtUp():
-		return true
 	default:
-		return false
+		return fetching
 	}
+	if a.access.Load().policy.KeysPending {
+		return cmp.Or(a.gossip.ChangesMissing(), fetching)
+	}
+	return nil
 }
+
+// missingChangesWait is how long an agent without state leaves connections waiting before it responds with 503. It covers
+// the time in which a director finds that its fleet is new.
+const missingChangesWait = 5 * time.Second
 
 // awaitChanges delays a gateway that requires keys until the agent has caught up. It could otherwise accept a key that
 // was revoked while it was down, or refuse a new one. Connections wait in the listener's queue meanwhile.
 func (a *Agent) awaitChanges(ctx context.Context) {
 	if a.gossip == nil || a.opts.Keys == nil {
 		return
+	}
+	limited, cancel := context.WithTimeout(ctx, missingChangesWait)
+	defer cancel()
+	for limited.Err() == nil {
+		_, outdated := a.gossip.ChangeSet()
+		if a.gossip.ChangesMissing() == nil {
+			break
+		}
+		select {
+		case <-limited.Done():
+		case <-outdated:
+		}
 	}
 	select {
 	case <-ctx.Done():
