@@ -56,7 +56,7 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 		}
 		sayTarget(cmd, "the fleet, through "+f.daemon.Address)
 		err := do(c, args)
-		if status, ok := errors.AsType[*adminclient.StatusError](err); ok && status.Status == http.StatusNotFound {
+		if hasStatus(err, http.StatusNotFound) {
 			return errNoChanges
 		}
 		return err
@@ -158,8 +158,13 @@ func (c *changer) submit(path string, changes ...gossip.Change) (accepted operat
 	if err != nil {
 		return accepted, badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
 	}
-	err = c.client.Post(c.cmd.Context(), path, batch, &accepted)
-	return accepted, err
+	if err = c.client.Post(c.cmd.Context(), path, batch, &accepted); err != nil || path != changesPath {
+		return accepted, err
+	}
+	if err := c.keepCopy(changes); err != nil {
+		c.cmd.PrintErrf("warning: the fleet's directory lacks this change until the next rhumb backup: %v\n", err)
+	}
+	return accepted, nil
 }
 
 // submitAll submits any number of changes, and waits for the agents.

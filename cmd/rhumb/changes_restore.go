@@ -1,8 +1,14 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
@@ -30,4 +36,46 @@ func restorable(c gossip.Change, validFrom time.Time) gossip.Change {
 		c.At = validFrom
 	}
 	return c
+}
+
+// keepCopy adds accepted changes to the copy beside the operator's certificate, if that is in a directory of rhumb init.
+func (c *changer) keepCopy(changes []gossip.Change) error {
+	keys := filepath.Dir(c.as)
+	if len(changes) == 0 || isAbsent(filepath.Join(keys, "..", scaffold.StateFile)) {
+		return nil
+	}
+	return backup.AppendChanges(filepath.Join(keys, backup.ChangesName), changes)
+}
+
+// signSeed signs the operator's copy of the changes in a directory of rhumb init, and any others, for members that have
+// nobody to get them from. It returns nil if there are none.
+func signSeed(dir string, others []gossip.Change) (*gossip.ChangeBatch, error) {
+	keys := filepath.Join(dir, scaffold.KeysDir)
+	saved, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
+	if saved = append(saved, others...); err != nil || len(saved) == 0 {
+		return nil, err
+	}
+	signer, err := (&issuer{as: filepath.Join(keys, "operator")}).identity()
+	if err != nil {
+		return nil, fmt.Errorf("sign the saved keys and routes: %w", err)
+	}
+	batch, err := gossip.SignChanges(signer, mapSlice(saved, func(c gossip.Change) gossip.Change { return restorable(c, signer.Cert.NotBefore) })...)
+	return &batch, err
+}
+
+// seedMember gives a daemon of a machine that has just joined the changes that came with its invitation.
+func seedMember(cfg *config.Config, seed *gossip.ChangeBatch) error {
+	now := time.Now()
+	if cfg.Agent != nil {
+		o, err := cfg.AgentOptions(now)
+		if err != nil {
+			return err
+		}
+		return o.Gossip.SeedChanges(seed, now)
+	}
+	o, err := cfg.DirectorOptions(now)
+	if err != nil {
+		return err
+	}
+	return o.Gossip.SeedChanges(seed, now)
 }

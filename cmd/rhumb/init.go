@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 )
@@ -21,6 +22,7 @@ type initFlags struct {
 	change                scaffold.Change
 	dir                   string
 	routed, usage, invite bool
+	fromServe             bool
 	invitations           inviteFlags
 }
 
@@ -69,6 +71,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
 	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file; a new fleet has this unless you give --usage=false")
 	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
+	flags.BoolVar(&f.fromServe, "from-serve", false, "start a new fleet with the API keys and routes of this machine's gateway (default: true for --deploy join)")
 	f.invitations.add(flags)
 	return cmd
 }
@@ -97,10 +100,15 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err := f.complete(cmd); err != nil {
 		return badInput{err}
 	}
+	grown, err := f.adoptGateway(cmd)
+	if err != nil {
+		return badInput{err}
+	}
 	result, err := scaffold.Run(f.dir, f.change, time.Now())
 	if err != nil {
 		return badInput{err}
 	}
+	cmd.PrintErr(grown)
 	if err := saveInitContext(f.dir, result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
@@ -119,6 +127,31 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	return f.invitations.run(cmd, f.dir, nil)
 }
 
+// adoptGateway adds the keys and routes of this machine's gateway to a new fleet, and returns a note for the user.
+func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
+	isNew := isAbsent(filepath.Join(f.dir, scaffold.StateFile)) && isAbsent(filepath.Join(f.dir, scaffold.KeysDir, home.KeysName))
+	g, found := findGrown()
+	byDefault := isNew && f.change.Deploy == scaffold.DeployJoin && !cmd.Flags().Changed("from-serve")
+	switch {
+	case f.fromServe && !isNew:
+		return "", fmt.Errorf("--from-serve: %s already has a fleet; choose a new directory with --out", f.dir)
+	case f.fromServe && !found:
+		return "", fmt.Errorf("--from-serve: found no keys or routes; run this with sudo, or with the gateway's $%s", home.Variable)
+	case byDefault && !found && isListening(cmd.Context(), defaultServeAdmin):
+		return "warning: found no keys of the gateway at " + defaultServeAdmin + "; to keep any, delete " + f.dir + " and run this with sudo\n", nil
+	case !found, !f.fromServe && !byDefault:
+		return "", nil
+	}
+	if f.change.Keys, err = readGrown(g); err != nil {
+		return "", fmt.Errorf("read the gateway's keys and routes: %w; to start without them, pass --from-serve=false", err)
+	}
+	note = "The fleet has the API keys and routes of rhumb " + g.Command + " in " + g.Dir + ".\n"
+	if f.change.Keys[backup.ChangesName] != nil && f.change.Deploy != scaffold.DeployJoin {
+		note += "warning: only invitations deliver routes; set them again with rhumb routes set\n"
+	}
+	return note, nil
+}
+
 // conflictError returns the error for edited files whose update is waiting, or nil if there are none.
 func conflictError(files []string) error {
 	if len(files) == 0 {
@@ -135,8 +168,11 @@ func saveInitContext(dir, deploy string) error {
 	}
 	key := func(name string) string { return filepath.Join(dir, scaffold.KeysDir, name) }
 	c := home.Context{Source: "init", Admin: []string{"127.0.0.1:8088"}, Operator: key("operator"), Fleet: key("fleet.pem")}
-	if deploy != scaffold.DeployJoin { // otherwise rhumb join adds the machine's own token
-		c.Admin, c.TokenFile, c.CAFile = []string{"https://127.0.0.1:8088"}, key(scaffold.AdminTokenFile), key("admin.crt")
+	if token := key(scaffold.AdminTokenFile); !isAbsent(token) { // release 0.3.0 made none for a fleet that is joined
+		c.TokenFile = token
+	}
+	if deploy != scaffold.DeployJoin {
+		c.Admin, c.CAFile = []string{"https://127.0.0.1:8088"}, key("admin.crt")
 	}
 	return c.Save()
 }

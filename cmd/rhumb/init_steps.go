@@ -39,7 +39,7 @@ func (r initResult) String() string {
 	if len(r.Conflicts) > 0 {
 		return strings.TrimSuffix(b.String(), "\n")
 	}
-	fmt.Fprintf(&b, "\nAdd the records in %s to the parent zone, and back up %s.\n", r.path("dns"), r.path(scaffold.KeysDir))
+	fmt.Fprintf(&b, "\nAdd the records in %s to the parent zone. Once the fleet runs, save it with rhumb backup.\n", r.path("dns"))
 	switch r.Spec.Deploy {
 	case scaffold.DeployJoin:
 		r.joinSteps(&b)

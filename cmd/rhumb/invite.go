@@ -19,6 +19,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip"
 )
 
 // maxInvitation is the longest time for which an invitation can be valid.
@@ -28,6 +29,10 @@ const maxInvitation = 24 * time.Hour
 type inviteFlags struct {
 	listen, advertise string
 	valid             time.Duration
+
+	// restores is set if no member is left. saved then holds a backup's changes.
+	restores bool
+	saved    []gossip.Change
 }
 
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
@@ -84,6 +89,11 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 	all := mapSlice(inviter.Spec.Machines(), scaffold.Machine.Name)
 	if len(machines) == 0 {
 		return show(cmd, invitations{Joined: all})
+	}
+	if noPeerHasChanges := f.restores || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0; noPeerHasChanges {
+		if inviter.Seed, err = signSeed(dir, f.saved); err != nil {
+			return badInput{err}
+		}
 	}
 	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", f.listen)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip"
 )
 
 // memberDir returns the directory that rhumb join writes and rhumb run reads. It is apart from the files of rhumb
@@ -27,8 +29,10 @@ func memberDir() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(dir, "member"), nil
+	return filepath.Join(dir, memberName), nil
 }
+
+const memberName = "member"
 
 func newJoin() *cobra.Command {
 	var backends []string
@@ -82,8 +86,11 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
+	if slices.ContainsFunc(home.Running(), func(g home.Gateway) bool { return g.Command == home.Serve }) {
+		out.Warnings = append(out.Warnings, "rhumb serve is running; stop it before you start rhumb run, which can then take over its usage")
+	}
 	out.NoPods = machine.Region != nil && len(backends) == 0 && !out.Again
-	if err := out.inspect(machine, before); err != nil {
+	if err := out.inspect(machine, before, result.Seed); err != nil {
 		return err
 	}
 	if err := show(cmd, out); err != nil {
@@ -132,12 +139,17 @@ type joined struct {
 
 // inspect checks the machine's new files, compares them with the earlier configurations, and points the admin commands
 // at the machine's director or, without one, its agent.
-func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config) error {
+func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config, seed *gossip.ChangeBatch) error {
 	var cfg *config.Config
 	for _, daemon := range machine.Daemons() {
 		var err error
 		if cfg, err = config.Load(filepath.Join(j.Dir, daemon+".yaml"), config.Source{}); err != nil {
 			return fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
+		}
+		if seed != nil {
+			if err := seedMember(cfg, seed); err != nil {
+				return fmt.Errorf("save the fleet's keys and routes: %w; do not start this machine before it has joined again", err)
+			}
 		}
 		if old := before[daemon]; old != nil {
 			_, restart := reload.Diff(old, cfg)

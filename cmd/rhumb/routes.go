@@ -15,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -147,7 +146,7 @@ func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, fo
 	if errors.Is(err, errNoGateway) {
 		return nil
 	}
-	if status, ok := errors.AsType[*adminclient.StatusError](err); ok && status.Status == http.StatusNotFound {
+	if hasStatus(err, http.StatusNotFound) {
 		return badInput{errors.New("only a director can check that the targets have pods; point --admin at one, or use --force")}
 	} else if err != nil {
 		return err

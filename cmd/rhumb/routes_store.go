@@ -104,10 +104,10 @@ func (f routesInFile) changeRoute(name string, decide func(*gossip.Change) (any,
 	return errors.Join(show(f.cmd, out), err)
 }
 
-// fileChange is the output of a command that changed the routes of a gateway outside any fleet.
+// fileChange is the output of a command that changed the files of a gateway outside any fleet.
 type fileChange struct {
 	Result  string `json:"result"`
-	File    string `json:"routes_file"`
+	File    string `json:"routes_file,omitempty"`
 	Applied bool   `json:"applied"`
 
 	note string

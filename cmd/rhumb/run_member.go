@@ -42,6 +42,9 @@ both.`,
 			if err != nil {
 				return badInput{err}
 			}
+			if err := takeOverUsage(cmd, dir); err != nil {
+				return err
+			}
 			return runMember(cmd, dir, requireKeys)
 		},
 	}

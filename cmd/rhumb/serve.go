@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -210,10 +209,11 @@ func (s *serveRun) options(cfg *config.Config, k *daemonEnv) (agent.Options, err
 		return o, err
 	}
 	if s.release != nil {
-		o.Usage.File = cmp.Or(o.Usage.File, filepath.Join(s.state.Dir, home.UsageName))
-		o.StateFile = cmp.Or(o.StateFile, filepath.Join(s.state.Dir, home.LimitsName))
+		o.Usage.File = cmp.Or(o.Usage.File, s.state.Usage)
+		o.StateFile = cmp.Or(o.StateFile, s.state.Limits)
 	}
 	g := s.state.Gateway
+	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)
 	g.Admin, g.TokenFile = plainAdmin(cfg, s.adminListener.Addr().String()), absolute(cfg.Admin.TokenFile)
 	if o.Keys != nil {
 		g.Keys, g.Pepper = absolute(cfg.Agent.Auth.KeysFile), absolute(cfg.Agent.Auth.PepperFile)

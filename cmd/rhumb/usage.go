@@ -77,7 +77,7 @@ func newUsage() *cobra.Command {
 func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
 	s := look(cmd)
 	t, name := s.choose(), ""
-	files, _ := filepath.Glob(filepath.Join(t.Dir, "usage*.jsonl")) // a directory whose name is no pattern has none
+	files := slices.DeleteFunc(usageFiles(t.Dir), func(file string) bool { return filepath.Ext(file) != ".jsonl" })
 	switch {
 	case t.kind == targetGateway && t.Admin != "" && s.admin == "":
 		s.warnOfOthers(cmd, t)
@@ -85,7 +85,7 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 		fallthrough
 	case t.kind == targetGateway:
 		name = t.String()
-	case t.kind == targetFiles && t.Dir != "" && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
+	case t.kind == targetFiles && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
 		s.warnOfOthers(cmd, t)
 		sayTarget(cmd, t.String())
 		return sumUsageFiles(q, files)

@@ -82,8 +82,9 @@ func Open(path string) (*zip.ReadCloser, error) {
 	return r, nil
 }
 
-// Extract copies the files below name to dir. It keeps those that exist, which may be newer, and returns their paths.
-func Extract(from fs.FS, name, dir string) (kept []string, err error) {
+// Extract copies the files below name to dir, unless skips is true for their base name. It keeps those that exist, which
+// may be newer, and returns their paths.
+func Extract(from fs.FS, name, dir string, skips func(base string) bool) (kept []string, err error) {
 	tree, err := fs.Sub(from, name)
 	if err != nil {
 		return nil, err
@@ -95,6 +96,8 @@ func Extract(from fs.FS, name, dir string) (kept []string, err error) {
 			return err
 		case entry.IsDir():
 			return os.MkdirAll(to, 0o700)
+		case skips(entry.Name()):
+			return nil
 		case statErr == nil:
 			kept = append(kept, to)
 			return nil

@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
 // ChangesName is the operator's copy of a fleet's changes to keys and routes, in the keys directory of rhumb init. Each
-// line is a change without a signature, and replaces any earlier line for its record.
+// line is a change without a signature; see [Latest].
 const ChangesName = "changes.jsonl"
 
 // EncodeChanges returns the lines for some changes.
@@ -42,24 +41,37 @@ func AppendChanges(path string, changes []gossip.Change) error {
 }
 
 // ReadChanges returns the latest change of each record in a copy. One that does not exist has none.
-func ReadChanges(from fs.FS, name string) (latest []gossip.Change, err error) {
+func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
 	text, err := fs.ReadFile(from, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	lines := slices.Collect(bytes.Lines(text))
-	seen := map[[2]string]bool{}
-	for i, line := range slices.Backward(lines) {
+	var all []gossip.Change
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if len(bytes.TrimSpace(line)) == 0 {
+			continue
+		}
 		var c gossip.Change
-		if err := json.Unmarshal(line, &c); err != nil && len(bytes.TrimSpace(line)) > 0 {
+		if err := json.Unmarshal(line, &c); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w; delete the line, and run rhumb backup to fetch the fleet's changes", name, i+1, err)
 		}
-		if record := [2]string{c.Kind, c.Name}; c.Kind != "" && !seen[record] {
-			seen[record], latest = true, append(latest, c)
+		all = append(all, c)
+	}
+	return Latest(all), nil
+}
+
+// Latest returns one change for each record: the last of those with the highest generation, which each removal raises.
+func Latest(all []gossip.Change) (latest []gossip.Change) {
+	index := map[[2]string]int{}
+	for _, c := range all {
+		record := [2]string{c.Kind, c.Name}
+		if i, seen := index[record]; !seen {
+			index[record], latest = len(latest), append(latest, c)
+		} else if c.Generation >= latest[i].Generation {
+			latest[i] = c
 		}
 	}
-	slices.Reverse(latest)
-	return latest, nil
+	return latest
 }

@@ -41,6 +41,8 @@ type Gateway struct {
 	Keys   string `json:"keys_file,omitempty"`
 	Pepper string `json:"pepper_file,omitempty"`
 	Routes string `json:"routes_file,omitempty"`
+	Usage  string `json:"usage_file,omitempty"`
+	Limits string `json:"state_file,omitempty"`
 }
 
 // ServeIn returns the default files of rhumb serve in a state directory.
@@ -48,6 +50,7 @@ func ServeIn(dir string) Gateway {
 	return Gateway{
 		Command: Serve, Dir: dir,
 		Keys: filepath.Join(dir, KeysName), Pepper: filepath.Join(dir, PepperName), Routes: filepath.Join(dir, RoutesName),
+		Usage: filepath.Join(dir, UsageName), Limits: filepath.Join(dir, LimitsName),
 	}
 }
 

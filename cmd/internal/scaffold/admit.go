@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
@@ -30,6 +31,8 @@ type application struct {
 	TLS      []byte `json:"tls"`
 	// Labels are the agent's zone.names. Only those that a model could have are granted.
 	Labels []string `json:"labels,omitempty"`
+	// Boot identifies the running system; see bootID.
+	Boot string `json:"boot,omitempty"`
 }
 
 // welcome is the response to an application. It holds no private key. The machine renders its own configuration from
@@ -45,11 +48,16 @@ type welcome struct {
 	TLSCA        string `json:"tls_ca,omitempty"`
 	Pepper       string `json:"pepper,omitempty"`
 	APIKeys      string `json:"api_keys,omitempty"`
+	// AdminToken is given only to the inviter's own machine, so that the operator can call its daemons from any account.
+	AdminToken string              `json:"admin_token,omitempty"`
+	Seed       *gossip.ChangeBatch `json:"seed,omitempty"`
 }
 
 // Inviter admits machines to the fleet in a directory of rhumb init.
 type Inviter struct {
 	Spec Spec
+	// Seed, if set, holds the changes to keys and routes with which a machine without any starts.
+	Seed *gossip.ChangeBatch
 
 	dir       string
 	keys      *keyStore
@@ -128,6 +136,10 @@ func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+	if a.Boot != "" && a.Boot == bootID() {
+		token, _ := i.keys.read(AdminTokenFile) // without one, the machine makes its own
+		w.AdminToken = string(token)
+	}
 	var issued []*fleet.Cert
 	if m.Region != nil {
 		r, err := i.Spec.regionRequest(m.Region)
@@ -170,9 +182,18 @@ func (i *Inviter) invited(name string) (Machine, error) {
 	return m, nil
 }
 
+// bootID returns a value that only processes under this running kernel know, or "" if it has none.
+func bootID() string {
+	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return ""
+	}
+	return hash(id)
+}
+
 // sharedFiles returns a welcome without the machine's own certificates. Only regions get the API keys.
 func (i *Inviter) sharedFiles(m Machine) (*welcome, error) {
-	w := &welcome{Fleet: i.Spec}
+	w := &welcome{Fleet: i.Spec, Seed: i.Seed}
 	files := map[string]*string{i.keys.path("fleet.pem"): &w.CA, i.gossipKey: &w.GossipKey}
 	if i.keys.has(tlsCA + ".crt") {
 		files[i.keys.path(tlsCA+".crt")] = &w.TLSCA

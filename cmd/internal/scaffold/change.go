@@ -25,6 +25,8 @@ type Change struct {
 	Models, Regions, Directors []string
 	// Remove names the models, regions and directors to remove.
 	Remove []string
+	// Keys holds files with which the keys directory of a new fleet starts, by name.
+	Keys map[string][]byte
 }
 
 // apply changes the description and validates the result.

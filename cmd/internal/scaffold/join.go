@@ -119,7 +119,7 @@ func newApplication(labels ...string) (keys machineKeys, request []byte, err err
 	if err := errors.Join(regionErr, directorErr, listenerErr); err != nil {
 		return keys, nil, err
 	}
-	a := application{Labels: labels}
+	a := application{Labels: labels, Boot: bootID()}
 	for _, k := range []struct {
 		key      crypto.Signer
 		pem, csr *[]byte
@@ -150,7 +150,7 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	}
 	store := &keyStore{dir: j.Dir}
 	r := &renderer{files: map[string][]byte{}}
-	result := &Result{Spec: w.Fleet}
+	result := &Result{Spec: w.Fleet, Seed: w.Seed}
 	secrets := w.secrets(m, keys)
 	if own, err := store.loadPair("tls"); err == nil && w.TLSCert != "" && own.cert.Subject.CommonName != gatewaySubject {
 		delete(secrets, "tls.crt")
@@ -159,6 +159,9 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	}
 	// The daemons maintain their gossip keys.
 	initial := map[string][]byte{AdminTokenFile: newSecret()}
+	if w.AdminToken != "" {
+		initial[AdminTokenFile] = []byte(w.AdminToken)
+	}
 	for _, d := range w.Fleet.daemons(m) {
 		d.HasCA, d.DNSAddresses, d.Backends = w.TLSCA != "", j.DNSAddresses, j.Backends
 		r.add(d.Daemon+".yaml", d)

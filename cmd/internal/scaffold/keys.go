@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -35,8 +36,9 @@ const secretSize = 32
 
 // keyStore is the keys directory. It creates missing keys and never replaces one.
 type keyStore struct {
-	dir string
-	now time.Time
+	dir     string
+	now     time.Time
+	initial map[string][]byte // see Change.Keys
 
 	written  []string
 	warnings []string
@@ -86,10 +88,15 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 	if err := k.ensureFleet(s, isNew); err != nil {
 		return err
 	}
-	secrets := []string{"gossip.key", "pepper"}
-	if s.Deploy != DeployJoin { // a joined machine makes its own admin token
-		secrets = append(secrets, AdminTokenFile)
+	for name, data := range k.initial {
+		if have, _ := os.ReadFile(k.path(name)); bytes.Equal(have, data) {
+			continue // the user has copied it
+		}
+		if err := k.create(name, data); err != nil {
+			return err
+		}
 	}
+	secrets := []string{"gossip.key", "pepper", AdminTokenFile}
 	if s.usesHelm() {
 		secrets = append(secrets, "acme.key")
 	}
@@ -208,16 +215,20 @@ func (k *keyStore) issue(r fleet.Request) error {
 	return k.save(r.Name, id)
 }
 
-// ensureAPIKey creates the keys file with one unrestricted key, unless the file exists.
+// ensureAPIKey creates the keys file with one unrestricted key, or adds that key to the file with which a fleet starts.
 func (k *keyStore) ensureAPIKey() error {
-	if k.has("keys.yaml") {
+	if k.has("keys.yaml") && k.initial["keys.yaml"] == nil {
 		return nil
+	}
+	id := "default"
+	if taken, _ := keysfile.Load(k.path("keys.yaml")); slices.ContainsFunc(taken, func(key keyring.Key) bool { return key.ID == id }) {
+		id = "fleet-default"
 	}
 	pepper, err := config.ReadPepper(k.path("pepper"))
 	if err != nil {
 		return err
 	}
-	token, key, err := keyring.Make(pepper, keyring.Key{ID: "default", Class: regions.ClassNormal})
+	token, key, err := keyring.Make(pepper, keyring.Key{ID: id, Class: regions.ClassNormal})
 	if err != nil {
 		return err
 	}

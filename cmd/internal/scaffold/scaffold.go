@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -108,6 +109,8 @@ type Result struct {
 	// Unused lists the files that belong to a removed region or director. Run does not delete them.
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Seed holds the changes to keys and routes that came with an invitation, if any.
+	Seed *gossip.ChangeBatch `json:"-"`
 }
 
 // Run applies a change to the fleet in dir, or creates the fleet if dir has none. It generates the
@@ -123,7 +126,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 	if err := s.apply(change); err != nil {
 		return nil, err
 	}
-	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now}
+	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now, initial: change.Keys}
 	if _, err := s.checkConfigs(keys.dir, config.Source{SkipFiles: true}); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,208 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+type restoreFlags struct {
+	changeFlags
+	dir         string
+	invitations inviteFlags
+}
+
+func newRestore() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use: "restore FILE [NAME...]", Short: "Rebuild a fleet or a gateway from a backup", Args: cobra.MinimumNArgs(1),
+		Long: `Restore what rhumb backup has saved. Files that exist are kept, and so is every
+later change that a member knows.
+
+For a fleet, this restores the directory of rhumb init. If a member is running, it
+gets the saved keys and routes. Otherwise the machines are invited again, and get
+them on joining. If some have survived, name the others.`,
+		Example: "  rhumb restore rhumb-backup.zip",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			saved, err := backup.Open(args[0])
+			if err != nil {
+				return badInput{err}
+			}
+			defer func() { _ = saved.Close() }()
+			if _, err := fs.Stat(saved, backup.Fleet); err != nil {
+				return restoreGateway(cmd, saved)
+			}
+			return f.restoreFleet(cmd, saved, args[1:])
+		},
+	}
+	cmd.Flags().StringVar(&f.dir, "dir", defaultFleetDir, "`directory` for the files of rhumb init")
+	f.daemon = addAdminFlags(cmd)
+	f.addSigning(cmd)
+	f.invitations.add(cmd.Flags())
+	return cmd
+}
+
+// checkSame returns an error if a file exists and differs from the backup's.
+func checkSame(saved fs.FS, name, file, remedy string) error {
+	want, wantErr := fs.ReadFile(saved, name)
+	if have, err := os.ReadFile(file); wantErr == nil && err == nil && !bytes.Equal(have, want) {
+		return badInput{fmt.Errorf("%s differs from the backup's, so nothing was restored; %s", file, remedy)}
+	}
+	return nil
+}
+
+// restoreState copies a backup's files to the state directory. It leaves out the usage if the directory has any, whose
+// totals would not match the old records.
+func restoreState(cmd *cobra.Command, saved fs.FS, dir string) error {
+	if _, err := fs.Stat(saved, backup.State); err != nil {
+		return nil //nolint:nilerr // the backup has none
+	}
+	hasUsage := len(usageFiles(dir))+len(usageFiles(filepath.Join(dir, memberName))) > 0
+	if hasUsage {
+		cmd.PrintErrf("warning: usage was not restored, because %s has its own; unzip the backup to read it with rhumb usage FILE\n", dir)
+	}
+	kept, err := backup.Extract(saved, backup.State, dir, func(name string) bool { return hasUsage && isUsageFile(name) })
+	for _, file := range kept {
+		cmd.PrintErrln("kept " + file)
+	}
+	return err
+}
+
+func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
+	s := look(cmd)
+	s.hasFleet, s.admin, s.signs = false, "", false
+	s.running = slices.DeleteFunc(s.running, func(g home.Gateway) bool { return g.Keys != home.ServeIn(g.Dir).Keys })
+	t := s.choose()
+	if t.Dir == "" {
+		return badInput{fmt.Errorf("there is no state directory; set $%s", home.Variable)}
+	}
+	s.warnOfOthers(cmd, t)
+	return t.work(cmd, func() (err error) {
+		if err := checkSame(saved, path.Join(backup.State, home.PepperName), t.Pepper, "move it and its keys away, or set $"+home.Variable); err != nil {
+			return err
+		}
+		if err := restoreState(cmd, saved, t.Dir); err != nil {
+			return err
+		}
+		out := fileChange{Result: "restored the missing files of " + t.Dir}
+		out.Applied, err = t.apply(cmd)
+		out.note = t.note(out.Applied)
+		return errors.Join(show(cmd, out), err)
+	})
+}
+
+func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []string) error {
+	keys := filepath.Join(f.dir, scaffold.KeysDir)
+	savedKeys := path.Join(backup.Fleet, scaffold.KeysDir)
+	if err := checkSame(saved, path.Join(savedKeys, "fleet.pem"), filepath.Join(keys, "fleet.pem"), "choose another directory with --dir"); err != nil {
+		return err
+	}
+	changes, err := backup.ReadChanges(saved, path.Join(savedKeys, backup.ChangesName))
+	if err != nil {
+		return badInput{err}
+	}
+	kept, err := backup.Extract(saved, backup.Fleet, f.dir, func(string) bool { return false })
+	if err != nil {
+		return err
+	}
+	cmd.PrintErrf("restored %s, keeping %d files that were there\n", f.dir, len(kept))
+	spec, err := scaffold.Load(f.dir)
+	if err == nil {
+		err = errors.Join(renewOperator(cmd, keys, time.Now()), saveInitContext(f.dir, spec.Deploy))
+	}
+	if err != nil {
+		return err
+	}
+	if revoked := filepath.Join(keys, "revoked.pem"); !isAbsent(revoked) {
+		cmd.PrintErrf("Once the fleet runs, revoke the retired members' certificates again: rhumb gossip revoke %s\n", shellWord(revoked))
+	}
+	if _, err := applyContext(cmd, f.daemon); err != nil {
+		return badInput{err}
+	}
+	switch f.as = cmp.Or(f.as, filepath.Join(keys, "operator")); {
+	case len(names) == 0 && (namesAdmin(cmd) || isListening(cmd.Context(), f.daemon.Address)):
+		return f.inFleet(func(c *changer, _ []string) error { return restoreChanges(c, keys, changes) })(cmd, nil)
+	case spec.Deploy == scaffold.DeployJoin:
+		return f.inviteAgain(cmd, saved, &spec, names, changes)
+	default:
+		return f.prepareDeployment(keys, changes)
+	}
+}
+
+// restoreChanges sends a backup's changes to the fleet, with any later ones in the copy in the keys directory.
+func restoreChanges(c *changer, keys string, saved []gossip.Change) error {
+	later, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
+	if err != nil {
+		return badInput{err}
+	}
+	all := backup.Latest(append(saved, later...))
+	d, err := c.restore(all)
+	if err != nil {
+		return err
+	}
+	return c.report(fmt.Sprintf("restored %d keys and routes, except where the fleet has later changes", len(all)), d)
+}
+
+// inviteAgain invites the named machines, or all. Only if none has survived do they get the saved changes.
+func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffold.Spec, names []string, changes []gossip.Change) error {
+	if len(names) > 0 {
+		return f.invitations.run(cmd, f.dir, names)
+	}
+	state, err := home.Dir()
+	if err != nil {
+		return badInput{err}
+	}
+	owner := home.ServeIn(state)
+	restore, err := owner.ActAsOwner()
+	if err != nil {
+		return err
+	}
+	err = restoreState(cmd, saved, state)
+	if restore(); err != nil {
+		return err
+	}
+	f.invitations.restores, f.invitations.saved = true, changes
+	return f.invitations.run(cmd, f.dir, mapSlice(spec.Machines(), scaffold.Machine.Name))
+}
+
+// prepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
+// the changes, so the keys that those revoke or replace leave the keys file.
+func (f *restoreFlags) prepareDeployment(keys string, saved []gossip.Change) error {
+	file := filepath.Join(keys, home.KeysName)
+	later, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
+	listed, loadErr := keysfile.Load(file)
+	if err := errors.Join(err, loadErr); err != nil {
+		return badInput{err}
+	}
+	for _, c := range backup.Latest(append(saved, later...)) {
+		var current keyring.Key
+		i := slices.IndexFunc(listed, func(k keyring.Key) bool { return c.Kind == gossip.KeyChange && k.ID == c.Name })
+		if i < 0 || !c.Remove && c.ReadRecord(&current) == nil && current.FromFile {
+			continue
+		}
+		if err := keysfile.Remove(file, c.Name); err != nil {
+			return err
+		}
+	}
+	if _, err := scaffold.Run(f.dir, scaffold.Change{}, time.Now()); err != nil {
+		return badInput{err}
+	}
+	return fmt.Errorf("the keys and routes are not restored yet, because no member answers at %s; "+
+		"deploy the fleet as rhumb init --out %s says, and run this command again", f.daemon.Address, shellWord(f.dir))
+}

@@ -1,0 +1,22 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+)
+
+// SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs nobody to
+// start. It does nothing if the member has a file of changes.
+func (o *Options) SeedChanges(b *ChangeBatch, now time.Time) error {
+	file := &changeset.File{Path: o.ChangesFile, Fleet: o.Roots.IDs()}
+	set, _, err := file.Load()
+	if err != nil || file.Found {
+		return err
+	}
+	entries, err := changeset.Verifier{Roots: o.Roots, Now: now}.Verify(b, set)
+	if err != nil {
+		return err
+	}
+	return file.Save(set.Add(entries))
+}
