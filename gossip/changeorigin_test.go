@@ -21,7 +21,7 @@ type guardedFleet struct {
 	seeds []string
 }
 
-// withGuardedFleet runs a test in a fleet of the given age. The first two members to start are its seeds.
+// withGuardedFleet runs a test in a fleet of the given age. The given number of members that start first are its seeds.
 func withGuardedFleet(t *testing.T, age time.Duration, seeds int, test func(f *guardedFleet)) {
 	dir := t.TempDir()
 	withCluster(t, func(w *cluster) {
@@ -63,7 +63,7 @@ func (f *guardedFleet) complete() bool {
 
 func (f *guardedFleet) expectWaiting(members ...string) {
 	f.t.Helper()
-	advance(2 * time.Minute)
+	advance(15 * time.Second)
 	for _, member := range members {
 		if f.procs[member].ChangesMissing() == nil {
 			f.t.Fatalf("%s does not wait for the changes", member)
@@ -75,10 +75,10 @@ func (f *guardedFleet) expectWaiting(members ...string) {
 func (f *guardedFleet) makeKeys() {
 	f.t.Helper()
 	f.until(converge, "the fleet starts", func() bool { return f.complete() && f.allAlive() })
-	ns1, alice := f.procs["ns1"], f.issueOperator("alice", 10*time.Second)
+	ns1, alice := f.procs["ns1"], f.issueOperator("alice", 2*time.Second)
 	f.submitChanges(ns1, f.signKeys(alice, ns1, false, "team"))
 	f.submitChanges(ns1, f.signKeys(alice, ns1, true, "leaked"))
-	advance(20 * time.Second)
+	advance(4 * time.Second)
 }
 
 // awaitKeys waits until all members are complete, and fails if one is complete without the keys of makeKeys.
@@ -204,13 +204,16 @@ func TestChangesOutliveTheirSigner(t *testing.T) {
 
 func TestBackdatedKeysAreRefusedAfterRecovery(t *testing.T) {
 	withGuardedFleet(t, 0, 1, func(f *guardedFleet) {
-		f.start("ns1", "eu/a", "eu/b")
+		f.start("ns1")
 		f.makeKeys()
-		eu := f.procs["eu/a"]
-		thief := f.issueOperator("thief", time.Second)
-		key, revocation := f.signKeys(thief, eu, false, "k"), f.signKeys(thief, eu, true, "team")
-		advance(11 * time.Minute)
 		ns1 := f.procs["ns1"]
+		thief := f.issueOperator("thief", time.Second)
+		key, revocation := f.signKeys(thief, ns1, false, "k"), f.signKeys(thief, ns1, true, "team")
+		advance(11 * time.Minute)
+		f.start("eu/a", "eu/b")
+		f.awaitKeys()
+		f.until(converge, "all join", f.allAlive)
+		eu := f.procs["eu/a"]
 		for _, err := range []error{ns1.SubmitChanges(revocation), ns1.RestoreChanges(revocation, true), ns1.RestoreChanges(key, true)} {
 			if !errors.Is(err, fleet.ErrRefused) {
 				t.Errorf("a former operator's request: %v", err)
@@ -254,8 +257,9 @@ func TestRestoreEndsTheWaitAndKeepsLaterRevocations(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.awaitKeys()
-		advance(11 * time.Minute)
-		f.start("eu/a")
+		advance(time.Second)
+		f.kill("ns1")
+		f.start("ns1", "eu/a") // with its own state, the director takes only revocations of former operators
 		f.until(converge, "the survivor's revocation spreads", f.everywhere("team", "revoked"))
 	})
 }

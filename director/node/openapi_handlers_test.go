@@ -181,6 +181,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	change := gossip.Change{Kind: gossip.RouteChange, Name: "chat", Record: []byte(`{}`)}
 	change.Follow(nil, "ns1", time.Now())
 	c.call("POST /api/v1/changes", "", must(gossip.SignChanges(alice, change)), ok)
+	c.call("POST /api/v1/changes/restore?last=true", "", must(gossip.SignChanges(alice, change)), ok)
 	c.call("GET /api/v1/changes?kind=route", "", nil, ok)
 	certPEM, _, err := alice.MarshalPEM()
 	if err != nil {

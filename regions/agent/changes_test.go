@@ -122,7 +122,7 @@ func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
 		s := m.start(o, pods)
 		expect := func(when string, ready bool, leaked, team, health int) {
 			t.Helper()
-			<-time.After(time.Minute)
+			<-time.After(20 * time.Second)
 			for key, want := range map[string]int{"leaked": leaked, "team": team} {
 				res, text, err := s.do(http.MethodPost, s.url("/v2/models/v1/generate"), unaryPrompt("", 1), "X-Api-Key", tokenOf(key))
 				if err != nil || res.StatusCode != want {
