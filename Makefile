@@ -245,12 +245,13 @@ PEBBLE := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 
 # Each tutorial runs in network namespaces of its own, which needs root or user namespaces.
 .PHONY: test-tutorials
-test-tutorials: build ## run the tutorials on llama-server and the recipes on simulated pods, and read the dashboard in Chromium
+test-tutorials: build ## run the tutorials on llama-server and the recipes on simulated pods, and read the dashboard in Chromium (needs root)
 	$(ENGINES)/setup demo
 	type -P "$${CHROMIUM:-chromium}" curl ip openssl unbound >/dev/null || .ci/install chromium curl iproute2 openssl unbound
 	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
+	.tools/engines/latest/bin/python $(ENGINES)/tutorial_growth.py
 	.tools/engines/latest/bin/python $(ENGINES)/recipes.py
 
 .PHONY: test-changes

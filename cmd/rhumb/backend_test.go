@@ -41,7 +41,7 @@ func TestServeUsesTheBackendsPath(t *testing.T) {
 		}
 		stop()
 	}
-	if _, err := parseBackends([]string{backend.URL + "/a/v1", backend.URL + "/b/v1"}); err == nil {
+	if err := checkBackendFlags([]string{backend.URL + "/a/v1", backend.URL + "/b/v1"}); err == nil {
 		t.Error("one server was accepted with two paths, of which one would be ignored")
 	}
 }

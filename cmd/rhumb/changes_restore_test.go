@@ -5,30 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/rhumb-lb/rhumb/gossip"
 )
-
-// restoreKeys restores saved changes as the operator of the current context.
-func restoreKeys(t *testing.T, saved ...gossip.Change) {
-	t.Helper()
-	var f changeFlags
-	cmd := &cobra.Command{Use: "restore"}
-	f.daemon = addAdminFlags(cmd)
-	f.addSigning(cmd)
-	cmd.RunE = f.inFleet(func(c *changer, _ []string) error {
-		d, err := c.restore(saved)
-		if err != nil {
-			return err
-		}
-		return d.err()
-	})
-	cmd.SetArgs([]string{})
-	if err := cmd.ExecuteContext(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestLaterRevocationOutranksARestoredKey(t *testing.T) {
 	signed := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
@@ -60,6 +61,13 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	expect(strings.TrimSpace(rotated), "llama", http.StatusOK)
 	run("keys limit team --rate 500", exitOK, "rate=500,tokens_per_day=5000000 applied in eu")
 	expect(token, "llama", http.StatusOK)
+	old := gossip.Change{Kind: gossip.KeyChange, Name: "saved", By: "former"}
+	old.Follow(nil, "ns1", time.Now().AddDate(-2, 0, 0))
+	err := old.SetRecord(keyring.Key{Hash: keyring.Hash(nil, "saved"), Unpeppered: true})
+	if err != nil || backup.AppendChanges("fleet/keys/"+backup.ChangesName, []gossip.Change{old}) != nil {
+		t.Fatal("the copy of the changes was not extended", err)
+	}
+	run("backup early.zip", exitOK, "holds secrets")
 	run("keys revoke team", exitOK, "revoked team applied in eu")
 	expect(strings.TrimSpace(rotated), "llama", http.StatusUnauthorized)
 	expect(token, "llama", http.StatusUnauthorized)
@@ -75,15 +83,8 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
 
-	var backup []gossip.Change
-	for _, id := range []string{"team", "saved"} {
-		c := gossip.Change{Kind: gossip.KeyChange, Name: id, By: "former"}
-		_ = c.SetRecord(keyring.Key{Hash: keyring.Hash(nil, id), Unpeppered: true})
-		c.Follow(nil, "ns1", time.Now().AddDate(-2, 0, 0))
-		backup = append(backup, c)
-	}
-	restoreKeys(t, backup...)
-	restoreKeys(t, backup...)
+	run("restore early.zip --dir restored", exitOK, "applied in eu")
+	run("restore early.zip --dir restored", exitOK, "applied in eu")
 	run("keys list", exitOK, "saved active")
 	run("keys list", exitOK, "team revoked")
 }

@@ -63,7 +63,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 	if err != nil {
 		return badInput{err}
 	}
-	if _, err := parseBackends(backends); err != nil {
+	if err := checkBackendFlags(backends); err != nil {
 		return badInput{err}
 	}
 	dir, err := memberDir()

@@ -22,7 +22,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
 // The default addresses of rhumb serve. They avoid the ports of a director, and the engines' default ports: 8000 to 8002,
@@ -103,17 +102,15 @@ func (f *serveFlags) source() (config.Source, error) {
 	if f.cacheAware {
 		src.Set = append(src.Set, "agent.balance="+balance.CacheAwareName)
 	}
-	_, err := parseBackends(f.backends)
-	return src, err
+	return src, checkBackendFlags(f.backends)
 }
 
-// parseBackends returns a source for each value of --backend.
-func parseBackends(backends []string) ([]discovery.Source, error) {
-	sources, err := config.BackendSources(backends)
-	if err != nil {
-		return nil, fmt.Errorf("--backend %w", err)
+// checkBackendFlags checks the values of --backend.
+func checkBackendFlags(backends []string) error {
+	if _, err := config.BackendSources(backends); err != nil {
+		return fmt.Errorf("--backend %w", err)
 	}
-	return sources, nil
+	return nil
 }
 
 func (f *serveFlags) keyRule(cmd *cobra.Command) keyRule {
@@ -224,7 +221,7 @@ func (s *serveRun) options(cfg *config.Config, k *daemonEnv) (agent.Options, err
 		return o, errors.New("only a restart can open a gateway that requires API keys")
 	}
 	if s.gateway.Agent != nil {
-		if err := checkBackends(cfg.Agent.Backends, s.gateway.Addrs()[0]); err != nil {
+		if err := checkNoLoop(cfg.Agent.Backends, s.gateway.Addrs()[0]); err != nil {
 			return o, err
 		}
 	}
@@ -276,7 +273,7 @@ func (s *serveRun) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], 
 	} else if err != nil {
 		return nil, err
 	}
-	if err := checkBackends(s.backends, a.Addrs()[0]); err != nil {
+	if err := checkNoLoop(s.backends, a.Addrs()[0]); err != nil {
 		a.Kill()
 		return nil, err
 	}
@@ -302,7 +299,7 @@ func (g servedGateway) Reload(o agent.Options) error {
 	return err
 }
 
-func checkBackends(backends []string, own netip.AddrPort) error {
+func checkNoLoop(backends []string, own netip.AddrPort) error {
 	for _, backend := range backends {
 		if pointsAt(backend, own) {
 			return fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)

@@ -88,6 +88,8 @@ type Collector struct {
 type ledgerID struct {
 	region regions.ID
 	id     string
+	// renamed marks the rows from before the agent had this region's name, which would otherwise replace later ones.
+	renamed bool
 }
 
 // progress says how far an agent's ledger has been read.
@@ -252,21 +254,23 @@ func fetch(ctx context.Context, via http.RoundTripper, after *progress) (page us
 
 // merge adds a page from an agent of the given region to the copy of its ledger.
 func (c *Collector) merge(region regions.ID, page usage.Page) error {
-	if len(page.Rows) == 0 {
-		return nil
-	}
-	for i := range page.Rows {
-		page.Rows[i].Region = string(region)
+	parts := map[ledgerID][]usage.Row{}
+	for _, row := range page.Rows {
+		id := ledgerID{region, page.Ledger, row.Region != string(region)}
+		row.Region = string(region)
+		parts[id] = append(parts[id], row)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	id := ledgerID{region, page.Ledger}
-	if c.ledgers[id] == nil {
-		if len(c.ledgers) >= maxLedgers {
-			return errors.New("the director holds the totals of too many past agents; set agent.usage.file and restart the director")
+	for id, rows := range parts {
+		if c.ledgers[id] == nil {
+			if len(c.ledgers) >= maxLedgers {
+				return errors.New("the director holds the totals of too many past agents; set agent.usage.file and restart the director")
+			}
+			c.ledgers[id] = usage.NewLedger(page.Ledger)
 		}
-		c.ledgers[id] = usage.NewLedger(page.Ledger)
+		page.Rows = rows
+		c.ledgers[id].Merge(page)
 	}
-	c.ledgers[id].Merge(page)
 	return nil
 }

@@ -82,8 +82,11 @@ func TestReportSurvivesRestartsAndLosses(t *testing.T) {
 	serve()
 	check("restart without a file", 4, "")
 
+	ledger.Load().Add(&usage.Record{Time: now(), Region: "eu", Pod: "p", Outcome: usage.Served})
+	check("another name of the region", 5, "")
+
 	lost.Store(true)
-	check("lost agent", 4, "eu/a after 2001-09-09T01:46:50Z is missing")
+	check("lost agent", 5, "eu/a after 2001-09-09T01:46:52Z is missing")
 }
 
 func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
