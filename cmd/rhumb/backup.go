@@ -65,6 +65,14 @@ func saveBackup(cmd *cobra.Command, file string, files backup.Files, as func(fun
 	return show(cmd, savedBackup{file, slices.Sorted(maps.Keys(files))})
 }
 
+// stateName returns the directory of a backup that holds the files of a state directory.
+func stateName(dir string) string {
+	if dir == home.ServiceDir {
+		return backup.Service
+	}
+	return backup.State
+}
+
 func addUsage(files backup.Files, name, dir string) {
 	for _, path := range usageFiles(dir) {
 		files[name+"/"+filepath.Base(path)] = path
@@ -75,11 +83,11 @@ func backUpGateway(cmd *cobra.Command, t target, file string) error {
 	files := backup.Files{}
 	for name, path := range map[string]string{home.KeysName: t.Keys, home.PepperName: t.Pepper, home.RoutesName: t.Routes, home.LimitsName: t.Limits} {
 		if !isAbsent(path) {
-			files[backup.State+"/"+name] = path
+			files[stateName(t.Dir)+"/"+name] = path
 		}
 	}
 	if t.Usage != "" {
-		addUsage(files, backup.State, filepath.Dir(t.Usage))
+		addUsage(files, stateName(t.Dir), filepath.Dir(t.Usage))
 	}
 	if t.Usage != "" && filepath.Base(t.Usage) != home.UsageName {
 		cmd.PrintErrf("warning: %s is not included; copy it yourself\n", t.Usage)
@@ -120,9 +128,9 @@ func addLocalMember(files backup.Files, dir string) bool {
 			continue
 		}
 		files[backup.Fleet+"/"+scaffold.KeysDir+"/gossip.key"] = filepath.Join(member, "gossip.key") // a rotation changes only this one
-		addUsage(files, backup.State+"/"+memberName, member)
+		addUsage(files, stateName(state)+"/"+memberName, member)
 		if limits := filepath.Join(member, directorLimits); isFile(limits) {
-			files[backup.State+"/"+memberName+"/"+directorLimits] = limits
+			files[stateName(state)+"/"+memberName+"/"+directorLimits] = limits
 		}
 		return true
 	}

@@ -105,7 +105,7 @@ func createFileKey(f keysFile, k keyring.Key) error {
 func (f keysFile) reportToken(key apiKey, result string) (err error) {
 	key.File = f.name()
 	key.Applied, err = f.apply(f.cmd)
-	return errors.Join(showToken(f.cmd, key, result+"; its token cannot be shown again"+f.note(key.Applied)), err)
+	return errors.Join(showToken(f.cmd, key, result+"; the new token cannot be shown again"+f.note(key.Applied)), err)
 }
 
 // showToken prints a new token alone on standard output, and the notes on standard error.

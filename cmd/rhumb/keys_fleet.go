@@ -55,7 +55,7 @@ func createFleetKey(c *changer, k keyring.Key) error {
 }
 
 func (c *changer) reportToken(key apiKey, result string) error {
-	return errors.Join(showToken(c.cmd, key, result+"; its token cannot be shown again\n"+key.Delivery.keyNotes()), key.Delivery.err())
+	return errors.Join(showToken(c.cmd, key, result+"; the new token cannot be shown again\n"+key.Delivery.keyNotes()), key.Delivery.err())
 }
 
 // updateFleetKey changes some settings of a key. A key from the keys file still ends with its removal from that file.

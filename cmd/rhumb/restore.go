@@ -67,17 +67,38 @@ func checkSame(saved fs.FS, name, file, remedy string) error {
 	return nil
 }
 
-// restoreState copies a backup's files to the state directory. It leaves out the usage if the directory has any, whose
+// findState returns the directory of a backup that holds a state directory's files, and where they belong here. Those
+// of a service return to the service's directory if that exists, unless $RHUMB_HOME names another.
+func findState(saved fs.FS) (name string, to target, err error) {
+	dir, err := home.Dir()
+	if _, missing := fs.Stat(saved, backup.Service); missing == nil {
+		if name = backup.Service; slices.Contains(home.Searched(), home.ServiceDir) && !isAbsent(home.ServiceDir) {
+			dir, err = home.ServiceDir, nil
+		}
+	}
+	if err != nil {
+		return "", to, badInput{err}
+	}
+	to = target{targetFiles, home.ServeIn(dir)}
+	for _, g := range home.Running() {
+		if g.Keys == to.Keys {
+			to = target{targetGateway, g}
+		}
+	}
+	return cmp.Or(name, backup.State), to, nil
+}
+
+// restoreState copies a directory of a backup to a state directory. It leaves out the usage if that has any, whose
 // totals would not match the old records.
-func restoreState(cmd *cobra.Command, saved fs.FS, dir string) error {
-	if _, err := fs.Stat(saved, backup.State); err != nil {
+func restoreState(cmd *cobra.Command, saved fs.FS, name, dir string) error {
+	if _, err := fs.Stat(saved, name); err != nil {
 		return nil //nolint:nilerr // the backup has none
 	}
 	hasUsage := len(usageFiles(dir))+len(usageFiles(filepath.Join(dir, memberName))) > 0
 	if hasUsage {
 		cmd.PrintErrf("warning: usage was not restored, because %s has its own; unzip the backup to read it with rhumb usage FILE\n", dir)
 	}
-	kept, err := backup.Extract(saved, backup.State, dir, func(name string) bool { return hasUsage && isUsageFile(name) })
+	kept, err := backup.Extract(saved, name, dir, func(base string) bool { return hasUsage && isUsageFile(base) })
 	for _, file := range kept {
 		cmd.PrintErrln("kept " + file)
 	}
@@ -85,19 +106,15 @@ func restoreState(cmd *cobra.Command, saved fs.FS, dir string) error {
 }
 
 func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
-	s := look(cmd)
-	s.hasFleet, s.admin, s.signs = false, "", false
-	s.running = slices.DeleteFunc(s.running, func(g home.Gateway) bool { return g.Keys != home.ServeIn(g.Dir).Keys })
-	t := s.choose()
-	if t.Dir == "" {
-		return badInput{fmt.Errorf("there is no state directory; set $%s", home.Variable)}
+	name, t, err := findState(saved)
+	if err != nil {
+		return err
 	}
-	s.warnOfOthers(cmd, t)
 	return t.work(cmd, func() (err error) {
-		if err := checkSame(saved, path.Join(backup.State, home.PepperName), t.Pepper, "move it and its keys away, or set $"+home.Variable); err != nil {
+		if err := checkSame(saved, path.Join(name, home.PepperName), t.Pepper, "move it and its keys away, or set $"+home.Variable); err != nil {
 			return err
 		}
-		if err := restoreState(cmd, saved, t.Dir); err != nil {
+		if err := restoreState(cmd, saved, name, t.Dir); err != nil {
 			return err
 		}
 		out := fileChange{Result: "restored the missing files of " + t.Dir}
@@ -164,17 +181,11 @@ func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffo
 	if len(names) > 0 {
 		return f.invitations.run(cmd, f.dir, names)
 	}
-	state, err := home.Dir()
-	if err != nil {
-		return badInput{err}
+	name, state, err := findState(saved)
+	if err == nil {
+		err = state.asOwner(func() error { return restoreState(cmd, saved, name, state.Dir) })
 	}
-	owner := home.ServeIn(state)
-	restore, err := owner.ActAsOwner()
 	if err != nil {
-		return err
-	}
-	err = restoreState(cmd, saved, state)
-	if restore(); err != nil {
 		return err
 	}
 	f.invitations.restores, f.invitations.saved = true, changes

@@ -156,6 +156,10 @@ func (t target) String() string {
 // work names a target that is not a fleet, and calls do with the rights of its owner.
 func (t target) work(cmd *cobra.Command, do func() error) error {
 	sayTarget(cmd, t.String())
+	return t.asOwner(do)
+}
+
+func (t target) asOwner(do func() error) error {
 	if t.Dir == "" {
 		return do()
 	}

@@ -1,6 +1,6 @@
 // Package backup implements the file of rhumb backup, and the operator's copy of a fleet's changes.
 //
-// A backup is a ZIP file with the directories [Fleet] and [State].
+// A backup is a ZIP file with the directories [Fleet], and [State] or [Service].
 package backup
 
 import (
@@ -19,8 +19,9 @@ import (
 
 // The directories of a backup.
 const (
-	Fleet = "fleet" // what rhumb init has written
-	State = "state" // files of the state directory
+	Fleet   = "fleet"   // what rhumb init has written
+	State   = "state"   // files of a user's state directory
+	Service = "service" // files of the services' state directory
 )
 
 // format is the comment of the ZIP file.

@@ -95,6 +95,18 @@ def expect_requests(fleet: Fleet, operator: Terminal, count: int) -> None:
     eventually(fleet, check, 30)
 
 
+def expect_daily_count(fleet: Fleet, operator: Terminal) -> None:
+    """Checks that alice's daily limit counts all of today's tokens."""
+
+    def check() -> None:
+        report = run(operator, "rhumb usage --key alice --by key -o json")
+        used = sum(row["input_tokens"] + row["output_tokens"] for row in json.loads(report.splitlines()[-1])["rows"])
+        if f" {used} of " not in run(operator, "rhumb status limits"):
+            raise Failure(f"the daily limit does not count {used} tokens")
+
+    eventually(fleet, check, 30)
+
+
 def join_all(terminals: dict[str, Terminal], invitations: str) -> None:
     for invitation, name in re.findall(r"rhumb join (([\w-]+)@\S+)", invitations):
         run(terminals[name], f"{AS_SERVICE if name == FIRST else 'rhumb'} join {invitation} --backend {BACKEND}")
@@ -150,6 +162,7 @@ def main() -> None:
         start_members(terminals)
         keys.check(fleet, "three machines", list(GATEWAYS.values()))
         expect_requests(fleet, operator, 4)
+        expect_daily_count(fleet, operator)
         carol = create_key(operator, "carol")
         run(operator, "rhumb keys revoke carol && rhumb keys revoke default")
         keys.revoked += [carol, (operator.home / "fleet/keys/api.token").read_text().strip()]
@@ -158,10 +171,12 @@ def main() -> None:
         for terminal in terminals.values():
             run(terminal, "kill -9 $(jobs -p); wait; rm -rf fleet state .local")
         empty_service_state()
-        join_all(terminals, run(operator, f"RHUMB_HOME={STATE} rhumb restore saved.zip &", "Each works once. …"))
+        join_all(terminals, run(operator, "rhumb restore saved.zip &", "Each works once. …"))
         start_members(terminals)
         keys.check(fleet, "restored", list(GATEWAYS.values()))
         expect_requests(fleet, operator, 5)  # the first machine's two from before, and three new ones
+        run(operator, "rhumb keys rotate alice --grace 1h >/dev/null")
+        keys.check(fleet, "rotated", list(GATEWAYS.values()))
         keys.stopping.set()
         keys.thread.join()
         keys.check(fleet, "at the end", [])
