@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -223,8 +222,7 @@ func (p *Policy) vacancy(now time.Time, r Result) place.Place {
 	resort := req.LastResort
 	req.LastResort = nil
 	p.Search.Begin(now)
-	// A stored response would be out of the reach of follow-up requests in another region.
-	p.Search.Try(now, admit.Line{Overflow: req.State.Kind != regions.StateResponse})
+	p.Search.Try(now, admit.Line{Overflow: true})
 	req.LastResort = resort
 	to, _ := p.Search.Found()
 	return to

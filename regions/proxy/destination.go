@@ -52,11 +52,6 @@ func (x *exchange) choose() (place.Place, error) {
 // try attempts to claim a destination for a queued request. It implements
 // [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
-	if x.req.State.Kind == regions.StateResponse {
-		// Do not spill over because of a long queue: the response would be stored in another
-		// region, where follow-up requests could not reach it.
-		line.Overflow = false
-	}
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.markKnown()

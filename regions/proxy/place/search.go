@@ -81,6 +81,9 @@ func (s *Search) Begin(now time.Time) {
 // rejected.
 func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	req, spill := s.Request, s.Places.Spill
+	if req.State.Kind == regions.StateResponse {
+		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
+	}
 	if s.leaves && req.From != "" {
 		return s.refuse(pool.NoPod)
 	}
