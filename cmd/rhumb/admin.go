@@ -51,7 +51,7 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 			return badInput{err}
 		}
 		err = do(cmd, c, args)
-		if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusBadRequest {
+		if hasStatus(err, http.StatusBadRequest) {
 			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 		}
 		if origin != "" && errors.As(err, new(*url.Error)) {
@@ -114,4 +114,10 @@ func drainEstimate(r *adminapi.Region, now time.Time) string {
 		return ""
 	}
 	return "; expected to finish at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
+}
+
+// hasStatus reports whether err is a daemon's response with the given status.
+func hasStatus(err error, status int) bool {
+	e, ok := errors.AsType[*adminclient.StatusError](err)
+	return ok && e.Status == status
 }

@@ -5,18 +5,15 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 )
 
@@ -143,25 +140,16 @@ func (c *changer) refreshCopy(keys string) error {
 	if err != nil {
 		return err
 	}
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange} {
-		all, _, err := c.list(kind)
-		if kind == gossip.GraceChange && hasStatus(err, http.StatusBadRequest) {
-			break // a member of release 0.3.0
-		} else if err != nil {
-			return err
-		}
-		for _, current := range all {
-			saved = append(saved, current[0])
-		}
+	all, _, err := c.listAll()
+	if err != nil {
+		return err
+	}
+	for _, current := range all {
+		saved = append(saved, current[0])
 	}
 	text, err := backup.EncodeChanges(backup.Latest(saved))
 	if err != nil {
 		return err
 	}
 	return atomicfile.Write(filepath.Join(keys, backup.ChangesName), text)
-}
-
-func hasStatus(err error, status int) bool {
-	e, ok := errors.AsType[*adminclient.StatusError](err)
-	return ok && e.Status == status
 }

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -106,6 +108,20 @@ func (c *changer) list(kind string) (all records, member string, err error) {
 		}
 		page = list.Next
 	}
+}
+
+// listAll is like list for all kinds.
+func (c *changer) listAll() (all [][]gossip.Change, member string, err error) {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange} {
+		ofKind, from, err := c.list(kind)
+		if kind == gossip.GraceChange && hasStatus(err, http.StatusBadRequest) {
+			break // a member of release 0.3.0
+		} else if err != nil {
+			return nil, "", err
+		}
+		all, member = slices.AppendSeq(all, maps.Values(ofKind)), from
+	}
+	return all, member, nil
 }
 
 // change replaces one record and waits for the agents. decide gets the prevailing change, or nil if there is none, and
@@ -255,18 +271,15 @@ to recover the changes of former operators that only that agent still has.`,
 }
 
 func resignChanges(c *changer, _ []string) error {
-	var changes []gossip.Change
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange} {
-		all, member, err := c.list(kind)
-		if err != nil {
-			return err
-		}
-		for _, current := range all {
-			again := current[0]
-			again.Follow(current, member, time.Now())
-			changes = append(changes, again)
-		}
+	all, member, err := c.listAll()
+	if err != nil {
+		return err
 	}
+	changes := mapSlice(all, func(current []gossip.Change) gossip.Change {
+		again := current[0]
+		again.Follow(current, member, time.Now())
+		return again
+	})
 	d, err := c.submitAll(changes)
 	if err != nil {
 		return err

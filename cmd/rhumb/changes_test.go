@@ -79,7 +79,7 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	createKey(t, "foreign", "--keys", "elsewhere/keys.yaml")
 	run("keys import elsewhere/keys.yaml", exitUsage, "another pepper")
 	run("routes remove chat", exitOK, "applied in eu")
-	run("changes resign", exitOK, "signed 5 keys and routes again")
+	run("changes resign", exitOK, "signed 6 keys and routes again")
 	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
 
