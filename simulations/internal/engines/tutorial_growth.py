@@ -124,7 +124,8 @@ def empty_service_state() -> None:
 
 def start_machines(fleet: Fleet) -> dict[str, Terminal]:
     build_network(fleet)
-    shell(f"install {fleet.rhumb} /run/rhumb && install -m 644 {ROOT}/deploy/serve.yaml /run/ && mount -t tmpfs none /var/lib")
+    shell(f"install {fleet.rhumb} /run/rhumb && install -m 644 {ROOT}/deploy/serve.yaml /run/")
+    shell("mount -t tmpfs none /var/lib")
     empty_service_state()
     terminals = {}
     for name in MACHINES:
@@ -145,7 +146,8 @@ def main() -> None:
         terminals = start_machines(fleet)
         operator = terminals[FIRST]
         config = Path("/run/serve.yaml")
-        config.write_text(config.read_text().replace("127.0.0.1:8400", ":8400").replace("http://127.0.0.1:8000", BACKEND))
+        public = config.read_text().replace("127.0.0.1:8400", ":8400")
+        config.write_text(public.replace("http://127.0.0.1:8000", BACKEND))
         run(operator, f"{AS_SERVICE} serve --config {config} --require-keys &", "Ready at …")
         alice, bob = create_key(operator, "alice --tokens-per-day 5M"), create_key(operator, "bob")
         run(operator, "rhumb keys revoke bob", "applied by rhumb serve")
