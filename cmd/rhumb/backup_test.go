@@ -42,6 +42,8 @@ func TestGatewayIsRestored(t *testing.T) {
 	stop()
 
 	t.Setenv(home.Variable, "second")
+	_, stop = startServe(t, "--backend", backend, "--require-keys") // as a new service would
+	stop()
 	mustRun(t, "restored", "restore", "saved.zip")
 	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400`)
 	s, stop = startServe(t, "--backend", backend)

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,8 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	if err != nil || backup.AppendChanges("fleet/keys/"+backup.ChangesName, []gossip.Change{old}) != nil {
 		t.Fatal("the copy of the changes was not extended", err)
 	}
+	early := absolute("early.zip")
+	t.Setenv(home.Variable, absolute(os.Getenv(home.Variable)))
 	run("backup early.zip", exitOK, "holds secrets")
 	run("keys revoke team", exitOK, "revoked team applied in eu")
 	expect(strings.TrimSpace(rotated), "llama", http.StatusUnauthorized)
@@ -84,7 +87,12 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("changes", exitOK, "eu/agent-1 applied")
 
 	run("restore early.zip --dir restored", exitOK, "applied in eu")
-	run("restore early.zip --dir restored", exitOK, "applied in eu")
+	t.Chdir(t.TempDir())
+	run("restore "+early, exitOK, "applied in eu")
+	if !isAbsent(defaultFleetDir) {
+		t.Error("a restore has made a second directory for the fleet")
+	}
+	t.Chdir(filepath.Dir(early))
 	run("keys list", exitOK, "saved active")
 	run("keys list", exitOK, "team revoked")
 }

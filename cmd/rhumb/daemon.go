@@ -190,6 +190,7 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	if err != nil {
 		return nil, badInput{err}
 	}
+	w.FilesAlways = k.gateway.Command != ""
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)
 	return func(ctx context.Context) error {

@@ -22,7 +22,7 @@ import (
 
 // findGrown returns the files of the gateway on this machine that has keys or routes, whether or not it is running.
 func findGrown() (g home.Gateway, found bool) {
-	all := append(home.Running(), mapSlice(home.Searched(), home.ServeIn)...)
+	all := append(home.Running(), home.Idle()...)
 	if i := slices.IndexFunc(all, func(g home.Gateway) bool { return isFile(g.Keys) || isFile(g.Routes) }); i >= 0 {
 		return all[i], true
 	}
@@ -81,22 +81,30 @@ func isUsageFile(name string) bool {
 // directorLimits is the file in which a joined machine's director keeps the fleet's daily counts.
 const directorLimits = "director.state.limits"
 
+// hasGrown reports whether the machine of rhumb serve has joined a fleet that has its keys.
+func hasGrown(g home.Gateway) bool {
+	grown, _ := config.ReadPepper(g.Pepper)
+	member, _ := config.ReadPepper(filepath.Join(g.Dir, memberName, home.PepperName))
+	return grown != nil && bytes.Equal(grown, member)
+}
+
 // takeOverUsage moves the usage and daily counts of rhumb serve to the member in dir, before the first start of one that
 // has the same keys.
 func takeOverUsage(cmd *cobra.Command, dir string) error {
 	g := home.ServeIn(filepath.Dir(dir))
 	files := usageFiles(g.Dir)
-	grown, _ := config.ReadPepper(g.Pepper)
-	member, _ := config.ReadPepper(filepath.Join(dir, home.PepperName))
-	if len(files) == 0 || grown == nil || !bytes.Equal(grown, member) || len(usageFiles(dir)) > 0 {
+	if len(files) == 0 || !hasGrown(g) {
 		return nil
 	}
 	release, err := g.Claim()
-	if err != nil {
-		cmd.PrintErrf("warning: the usage of rhumb serve stays in %s, because %v; read it with rhumb usage FILE\n", g.Dir, err)
+	if err == nil {
+		defer release()
+	}
+	if err != nil || len(usageFiles(dir)) > 0 {
+		cmd.PrintErrf("warning: the fleet lacks the usage of rhumb serve, which was not stopped before this member first ran; "+
+			"read it with rhumb usage %s, and then move it away\n", shellWord(g.Usage))
 		return nil
 	}
-	defer release()
 	for _, file := range files {
 		err = errors.Join(err, os.Rename(file, filepath.Join(dir, filepath.Base(file))))
 	}

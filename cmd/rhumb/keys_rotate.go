@@ -55,7 +55,7 @@ func describeRotation(id string, until time.Time) string {
 	if until.IsZero() {
 		return fmt.Sprintf("rotated %s, and ended its previous token", id)
 	}
-	return fmt.Sprintf("rotated %s; its previous token works until %s", id, formatExpiry(until))
+	return fmt.Sprintf("rotated %s; its previous token works until %s, and any earlier one has ended", id, formatExpiry(until))
 }
 
 func rotateFileKey(f keysFile, id string, until time.Time) error {

@@ -3,8 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
-	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -39,11 +39,7 @@ func (t *keyTarget) find(cmd *cobra.Command) (target, error) {
 		s.cwdKeys = absolute(home.KeysName)
 	}
 	if cmd.Name() != "create" { // it starts the state directory's file, which the other commands then prefer
-		s.keysFiles = []string{s.idle.Keys, s.cwdKeys}
-		for _, dir := range home.Searched() {
-			s.keysFiles = append(s.keysFiles, filepath.Join(dir, home.KeysName))
-		}
-		s.keysFiles = slices.DeleteFunc(s.keysFiles, isAbsent)
+		s.keysFiles = slices.DeleteFunc([]string{s.idle.Keys, s.cwdKeys}, isAbsent)
 	}
 	s.running = slices.DeleteFunc(s.running, func(g home.Gateway) bool {
 		if g.Keys == "" && s.keysFlag == "" {
@@ -68,7 +64,11 @@ func (t *keyTarget) either(inFleet func(*changer, []string) error, inFile func(k
 		case err != nil:
 			return badInput{err}
 		case found.kind != targetFleet:
-			return found.work(cmd, func() error { return inFile(keysFile{found, cmd}, args) })
+			err = found.work(cmd, func() error { return inFile(keysFile{found, cmd}, args) })
+			if errors.Is(err, fs.ErrNotExist) && isAbsent(found.Keys) {
+				return badInput{fmt.Errorf("%s: no such file; create a key first, or choose another target with sudo, --keys or --admin", found.Keys)}
+			}
+			return err
 		}
 		if err = t.inFleet(inFleet)(cmd, args); errors.As(err, new(*url.Error)) {
 			err = fmt.Errorf("%w; to use a keys file instead of the fleet, pass --keys", err)

@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 	if err := errors.Join(err, os.Setenv(home.Variable, state)); err != nil {
 		panic(err)
 	}
+	home.ServiceDir = filepath.Join(state, "no-service")
 	goleak.VerifyTestMain(gossiptest.Patient{M: m}, goleak.Cleanup(func(code int) {
 		_ = os.RemoveAll(state)
 		os.Exit(code)

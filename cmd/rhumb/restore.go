@@ -51,7 +51,7 @@ them on joining. If some have survived, name the others.`,
 			return f.restoreFleet(cmd, saved, args[1:])
 		},
 	}
-	cmd.Flags().StringVar(&f.dir, "dir", defaultFleetDir, "`directory` for the files of rhumb init")
+	cmd.Flags().StringVar(&f.dir, "dir", defaultFleetDir, "`directory` for the files of rhumb init, unless the fleet's still exists")
 	f.daemon = addAdminFlags(cmd)
 	f.addSigning(cmd)
 	f.invitations.add(cmd.Flags())
@@ -90,19 +90,30 @@ func findState(saved fs.FS) (name string, to target, err error) {
 
 // restoreState copies a directory of a backup to a state directory. It leaves out the usage if that has any, whose
 // totals would not match the old records.
-func restoreState(cmd *cobra.Command, saved fs.FS, name, dir string) error {
+func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error {
 	if _, err := fs.Stat(saved, name); err != nil {
 		return nil //nolint:nilerr // the backup has none
 	}
-	hasUsage := len(usageFiles(dir))+len(usageFiles(filepath.Join(dir, memberName))) > 0
+	own := append(usageFiles(to.Dir), usageFiles(filepath.Join(to.Dir, memberName))...)
+	hasUsage := to.kind == targetGateway || slices.ContainsFunc(own, hasRecords)
 	if hasUsage {
-		cmd.PrintErrf("warning: usage was not restored, because %s has its own; unzip the backup to read it with rhumb usage FILE\n", dir)
+		cmd.PrintErrf("warning: usage was not restored, because %s has its own; to replace that, stop the gateway, "+
+			"move the usage files away and run this again\n", to.Dir)
+	} else if len(own) > 0 { // of a gateway that has served nothing
+		for _, file := range append(own, to.Limits) {
+			_ = os.Remove(file) // one that stays is reported as kept
+		}
 	}
-	kept, err := backup.Extract(saved, name, dir, func(base string) bool { return hasUsage && isUsageFile(base) })
+	kept, err := backup.Extract(saved, name, to.Dir, func(base string) bool { return hasUsage && isUsageFile(base) })
 	for _, file := range kept {
 		cmd.PrintErrln("kept " + file)
 	}
 	return err
+}
+
+func hasRecords(usageFile string) bool {
+	info, err := os.Stat(usageFile)
+	return filepath.Ext(usageFile) == ".jsonl" && (err != nil || info.Size() > 0)
 }
 
 func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
@@ -114,10 +125,10 @@ func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
 		if err := checkSame(saved, path.Join(name, home.PepperName), t.Pepper, "move it and its keys away, or set $"+home.Variable); err != nil {
 			return err
 		}
-		if err := restoreState(cmd, saved, name, t.Dir); err != nil {
+		if err := restoreState(cmd, saved, name, t); err != nil {
 			return err
 		}
-		out := fileChange{Result: "restored the missing files of " + t.Dir}
+		out := fileChange{Result: "restored any files that " + t.Dir + " lacked"}
 		out.Applied, err = t.apply(cmd)
 		out.note = t.note(out.Applied)
 		return errors.Join(show(cmd, out), err)
@@ -125,8 +136,14 @@ func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
 }
 
 func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []string) error {
-	keys := filepath.Join(f.dir, scaffold.KeysDir)
 	savedKeys := path.Join(backup.Fleet, scaffold.KeysDir)
+	// If the operator still has this fleet's directory, that remains the one in which commands record their changes.
+	stored, _, _ := home.FindContext()
+	hasDir := isFile(stored.Fleet) && checkSame(saved, path.Join(savedKeys, "fleet.pem"), stored.Fleet, "") == nil
+	if hasDir && !cmd.Flags().Changed("dir") {
+		f.dir = filepath.Dir(filepath.Dir(stored.Fleet))
+	}
+	keys := filepath.Join(f.dir, scaffold.KeysDir)
 	if err := checkSame(saved, path.Join(savedKeys, "fleet.pem"), filepath.Join(keys, "fleet.pem"), "choose another directory with --dir"); err != nil {
 		return err
 	}
@@ -141,7 +158,10 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []str
 	cmd.PrintErrf("restored %s, keeping %d files that were there\n", f.dir, len(kept))
 	spec, err := scaffold.Load(f.dir)
 	if err == nil {
-		err = errors.Join(renewOperator(cmd, keys, time.Now()), saveInitContext(f.dir, spec.Deploy))
+		err = renewOperator(cmd, keys, time.Now())
+	}
+	if err == nil && !hasDir {
+		err = saveInitContext(f.dir, spec.Deploy)
 	}
 	if err != nil {
 		return err
@@ -183,7 +203,7 @@ func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffo
 	}
 	name, state, err := findState(saved)
 	if err == nil {
-		err = state.asOwner(func() error { return restoreState(cmd, saved, name, state.Dir) })
+		err = state.asOwner(func() error { return restoreState(cmd, saved, name, state) })
 	}
 	if err != nil {
 		return err

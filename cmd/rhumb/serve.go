@@ -27,7 +27,7 @@ import (
 // The default addresses of rhumb serve. They avoid the ports of a director, and the engines' default ports: 8000 to 8002,
 // 8080, 9000 and 30000.
 const (
-	defaultServeAddr  = "127.0.0.1:8400"
+	defaultServeAddr  = config.ServeAddress
 	defaultServeAdmin = "127.0.0.1:8488"
 )
 

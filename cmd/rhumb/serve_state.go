@@ -51,10 +51,12 @@ func openServeState(keysFile string, rule keyRule) serveState {
 func (s *serveState) loadKeys() (*keyring.Ring, error) {
 	const remedy = "or pass --require-keys=false to serve without keys"
 	switch {
+	case s.rule != keysInFile && hasGrown(s.Gateway) && len(usageFiles(filepath.Join(s.Dir, memberName))) > 0:
+		return nil, fmt.Errorf("the keys in %s have moved to a fleet, which may have revoked some; use rhumb run, or review them and pass --keys %[1]s", s.Keys)
 	case s.rule == keysInFile, !isAbsent(s.Keys):
 		ring, err := (config.Auth{KeysFile: s.Keys, PepperFile: s.Pepper}).LoadKeys()
 		if err != nil {
-			return nil, fmt.Errorf("read the API keys: %w", err)
+			return nil, fmt.Errorf("read the API keys: %w; correct the file, or use rhumb restore", err)
 		}
 		s.rule = keysInFile
 		return ring, nil

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -18,6 +20,11 @@ import (
 
 // reloadPath makes a gateway outside any fleet read its files. It responds once they are in effect.
 const reloadPath = "/api/v1/reload"
+
+// reloadResult is the response at reloadPath.
+type reloadResult struct {
+	Warnings []string `json:"warnings,omitempty"`
+}
 
 // standalone is an agent outside any fleet. Its admin API also serves the dashboard and rhumb status.
 type standalone struct {
@@ -42,10 +49,14 @@ func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error
 
 func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
 	a.Admin().Handle("POST "+reloadPath, func(r *http.Request) (any, error) {
-		if err := k.reload(r.Context()); err != nil {
+		switch err := k.reload(r.Context()); {
+		case errors.Is(err, reload.ErrOnlyFiles):
+			return reloadResult{[]string{err.Error()}}, nil
+		case err != nil:
 			return nil, &admin.Error{Status: http.StatusUnprocessableEntity, Err: err}
+		default:
+			return reloadResult{}, nil
 		}
-		return struct{}{}, nil
 	})
 	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
 	s.announce()

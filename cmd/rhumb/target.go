@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ const targetHelp = `The command works on the first of these, and names it:
   1. what --keys, --admin or --as selects
   2. a running rhumb serve, or a running agent outside any fleet
   3. the fleet of rhumb init or join
-  4. the files of rhumb serve in the state directory
+  4. the files of rhumb serve, where it was started last
 
 It looks in $RHUMB_HOME, or else in ~/.local/state/rhumb and /var/lib/rhumb.`
 
@@ -46,9 +45,13 @@ type surroundings struct {
 	signs     bool           // --as was given
 	running   []home.Gateway // outside any fleet
 	hasFleet  bool           // rhumb init or join has stored a context, or $RHUMB_OPERATOR is set
-	idle      home.Gateway   // the files of rhumb serve in the state directory
-	keysFiles []string       // those that exist in the state directory, the working directory and the service's
+	idle      home.Gateway   // the files of rhumb serve where it was started last
+	keysFiles []string       // those that exist: idle's, and then cwdKeys
 	cwdKeys   string         // keys.yaml in the working directory, if it exists
+
+	// These are only for warnings.
+	otherIdle  []home.Gateway
+	fleetAdmin string
 }
 
 // choose is the rule. Flags decide first, then a gateway that runs here, then the fleet, and last the files of one that
@@ -90,8 +93,8 @@ func (s *surroundings) choose() target {
 
 // filesOf returns the target that consists of a keys file and its pepper.
 func filesOf(keys string) target {
-	if filepath.Dir(keys) == home.ServiceDir && filepath.Base(keys) == home.KeysName {
-		return target{targetFiles, home.ServeIn(home.ServiceDir)}
+	if service := home.ServeIn(home.ServiceDir); keys == service.Keys {
+		return target{targetFiles, service}
 	}
 	return target{targetFiles, home.Gateway{Keys: keys, Pepper: pepperBeside(keys)}}
 }
@@ -109,8 +112,11 @@ func look(cmd *cobra.Command) *surroundings {
 	if namesAdmin(cmd) {
 		s.admin = cmd.Flag("admin").Value.String()
 	}
-	if dir, err := home.Dir(); err == nil {
-		s.idle = home.ServeIn(dir)
+	if idle := home.Idle(); len(idle) > 0 {
+		s.idle, s.otherIdle = idle[0], idle[1:]
+	}
+	if len(stored.Admin) > 0 {
+		s.fleetAdmin = stored.Admin[0]
 	}
 	return s
 }
@@ -122,7 +128,7 @@ func (s *surroundings) warnOfOthers(cmd *cobra.Command, t target) {
 	}
 	var warnings []string
 	if s.hasFleet && t.kind != targetFleet {
-		warnings = append(warnings, "this is for rhumb "+t.Command+", which is running; for the fleet, pass --admin")
+		warnings = append(warnings, "this is for rhumb "+t.Command+", which is running; for the fleet, pass --admin "+s.fleetAdmin)
 	}
 	if s.cwdKeys != "" && !sameFile(s.cwdKeys, t.Keys) {
 		warnings = append(warnings, "this ignores keys.yaml in the working directory; to use that, pass --keys keys.yaml")
@@ -130,6 +136,11 @@ func (s *surroundings) warnOfOthers(cmd *cobra.Command, t target) {
 	if t.kind == targetFiles && os.Getenv(home.Variable) == "" && isListening(cmd.Context(), defaultServeAdmin) {
 		warnings = append(warnings, "the gateway at "+defaultServeAdmin+" has another state directory, and is not affected; "+
 			"run this command with sudo, or with that gateway's $"+home.Variable)
+	}
+	for _, other := range s.otherIdle {
+		if t.kind == targetFiles {
+			warnings = append(warnings, fmt.Sprintf("this does not affect a gateway that uses %s; for that one, set %s=%[1]s", other.Dir, home.Variable))
+		}
 	}
 	cmd.PrintErr(formatWarnings(warnings))
 }
@@ -185,11 +196,13 @@ func (t target) apply(cmd *cobra.Command) (applied bool, err error) {
 		return false, nil
 	}
 	c, err := t.client()
+	var result reloadResult
 	if err == nil {
-		err = c.Post(cmd.Context(), reloadPath, struct{}{}, new(struct{}))
+		err = c.Post(cmd.Context(), reloadPath, struct{}{}, &result)
 	}
+	cmd.PrintErr(formatWarnings(result.Warnings))
 	if errors.As(err, new(*adminclient.StatusError)) {
-		return false, fmt.Errorf("the change is saved, but rhumb %s has not applied it: %w", t.Command, err)
+		return false, fmt.Errorf("the change is saved, but rhumb %s has not applied it, and still uses its previous keys and routes: %w", t.Command, err)
 	} else if err != nil {
 		return false, fmt.Errorf("the change is saved, but rhumb %s has not confirmed it: %w", t.Command, err)
 	}

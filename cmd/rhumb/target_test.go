@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -148,11 +149,45 @@ func TestKeysSayWhenNoGatewayIsAffected(t *testing.T) {
 	mustRun(t, "No running gateway is affected", "routes", "set", "chat", "m", "--force")
 	config := filepath.Join(dir, "serve.yaml")
 	writeText(t, config, `agent: {backends: ["`+chatBackend(t)+`"]}`)
-	startServe(t, "--config", config)
+	mustRun(t, "ok", "check", "config", config)
+	s, _ := startServe(t, "--config", config)
+	bob := createKey(t, "bob")
 	writeText(t, config, "agent: {typo: 1}")
-	if code, _, errs := rhumb(t, "keys", "revoke", "alice"); code != exitFailed || !strings.Contains(errs, "has not applied it") {
-		t.Errorf("exit %d: %s", code, errs)
+	mustRun(t, "the changed settings are not", "keys", "revoke", "bob")
+	if status := modelStatus(t, s.URL, bob, "m"); status != 401 {
+		t.Errorf("a mistake in the settings has held up a revocation: status %d", status)
 	}
+	writeText(t, filepath.Join(dir, home.RoutesName), "damaged")
+	expectFailure(t, exitFailed, "has not applied it", "keys revoke alice")
+}
+
+func TestKeysReachAStoppedService(t *testing.T) {
+	service, usual := t.TempDir(), home.ServiceDir
+	home.ServiceDir = service
+	t.Cleanup(func() { home.ServiceDir = usual })
+	t.Setenv("XDG_STATE_HOME", t.TempDir())
+	t.Setenv(home.Variable, "")
+	mustRun(t, "does not affect a gateway that uses "+service, "keys", "create", "alice")
+	t.Setenv(home.Variable, service)
+	_, stop := startServe(t, "--backend", chatBackend(t), "--require-keys")
+	t.Setenv(home.Variable, "")
+	mustRun(t, "applied by rhumb serve", "keys", "create", "alice")
+	stop()
+	mustRun(t, "removed alice from "+service, "keys", "revoke", "alice")
+}
+
+func TestServeRefusesKeysThatMovedToAFleet(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	createKey(t, "alice")
+	member := filepath.Join(dir, memberName)
+	if err := errors.Join(os.Mkdir(member, 0o700), os.Link(filepath.Join(dir, home.PepperName), filepath.Join(member, home.PepperName))); err != nil {
+		t.Fatal(err)
+	}
+	_, stop := startServe(t, "--backend", chatBackend(t)) // the member has not run yet
+	stop()
+	writeText(t, filepath.Join(member, home.UsageName), "")
+	expectFailure(t, exitUsage, "have moved to a fleet", "serve --listen 127.0.0.1:0 --backend http://127.0.0.1:1")
 }
 
 func TestRootCreatesKeysThatTheServiceCanRead(t *testing.T) {

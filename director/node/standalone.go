@@ -115,6 +115,6 @@ func (s *Standalone) findings() []adminapi.Finding {
 		return nil
 	}
 	return []adminapi.Finding{
-		overview.ConfigRejected.Finding(adminapi.Warning, "Configuration reload rejected", "The gateway runs with its previous settings and keys. The events give the reason."),
+		overview.ConfigRejected.Finding(adminapi.Warning, "Configuration reload rejected", "The gateway runs with its previous settings. The events give the reason."),
 	}
 }

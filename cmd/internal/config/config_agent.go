@@ -25,7 +25,7 @@ type Agent struct {
 	Backends []string `mapstructure:"backends" reload:"live"`
 	// Sources of pods. Required without `backends`.
 	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
-	// Required. The gateway's listen addresses.
+	// The gateway's listen addresses. Required, except with `backends` outside a fleet, where it defaults to 127.0.0.1:8400.
 	Listen []string `mapstructure:"listen"`
 	// Enables HTTPS at the gateway.
 	TLS TLS `mapstructure:"tls" reload:"live"`

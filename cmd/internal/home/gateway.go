@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -79,6 +80,7 @@ func (g *Gateway) Claim() (release func(), err error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", g.Dir, err)
 	}
+	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see Idle
 	record := g.recordFile()
 	_ = os.Remove(record) // that of a process that was killed
 	return func() {
@@ -120,6 +122,24 @@ func Running() (all []Gateway) {
 		}
 	}
 	return all
+}
+
+// Idle returns the files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
+// which it was started last.
+func Idle() (all []Gateway) {
+	for _, dir := range Searched() {
+		if _, err := os.ReadDir(dir); err == nil || dir != ServiceDir {
+			all = append(all, ServeIn(dir))
+		}
+	}
+	started := func(g Gateway) (at time.Time) {
+		if info, err := os.Stat(g.lockFile()); err == nil {
+			at = info.ModTime()
+		}
+		return at
+	}
+	slices.SortStableFunc(all, func(a, b Gateway) int { return started(b).Compare(started(a)) })
+	return slices.Compact(all)
 }
 
 // ActAsOwner makes root act as the gateway's account until it calls restore. That account can then read the files that

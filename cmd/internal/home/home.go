@@ -27,8 +27,8 @@ func Dir() (string, error) {
 	return filepath.Abs(filepath.Join(user, ".local", "state", "rhumb"))
 }
 
-// ServiceDir is the state directory of the Debian package's services.
-const ServiceDir = "/var/lib/rhumb"
+// ServiceDir is the state directory of the Debian package's services. Only tests change it.
+var ServiceDir = "/var/lib/rhumb"
 
 // Searched returns the directories in which commands look for daemons: the state directory and then, unless
 // $RHUMB_HOME has chosen that, [ServiceDir].

@@ -4,6 +4,7 @@ package reload
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"time"
@@ -18,6 +19,9 @@ import (
 // systems send no events.
 const pollInterval = time.Second
 
+// ErrOnlyFiles is wrapped by the error of a reload that has applied only the files; see [Watcher.FilesAlways].
+var ErrOnlyFiles = errors.New("the keys and routes are in effect, but the changed settings are not")
+
 // Watcher reloads the configuration of a running daemon. Create it with [New] and set the exported
 // fields before calling [Watcher.Run].
 type Watcher struct {
@@ -28,6 +32,9 @@ type Watcher struct {
 	Review func() error
 	// Failed, if set, is called with the reason whenever a new configuration is rejected.
 	Failed func(error)
+	// FilesAlways applies the running configuration again if a new one is rejected. A mistake in the settings then
+	// cannot hold up a change of the other files, such as a revocation.
+	FilesAlways bool
 	// Hangup, if set, delivers SIGHUP.
 	Hangup <-chan os.Signal
 	Log    *slog.Logger
@@ -121,6 +128,9 @@ func (w *Watcher) attempt(m *metrics) error {
 	}
 	m.record(err == nil)
 	if err != nil {
+		if w.FilesAlways && w.Apply(w.running) == nil {
+			err = fmt.Errorf("%w: %w", ErrOnlyFiles, err)
+		}
 		w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
 		if w.Failed != nil {
 			w.Failed(err)
