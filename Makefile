@@ -265,7 +265,8 @@ test-changes: build ## time key revocations and a rollout on live processes, and
 .PHONY: test-connect
 test-connect: ## lose a region under real SDKs behind rhumb connect, and measure its cost; ARGS="--step triton"
 	$(ENGINES)/setup connect
-	CGO_ENABLED=0 go build -o bin/rhumb-static ./cmd/rhumb # as in a release, since memory is measured
+	CGO_ENABLED=0 go build -o bin/rhumb-linked ./cmd/rhumb # as in a release, since memory is measured
+	install bin/rhumb-linked bin/rhumb-static # the kernel maps 3 MiB more of a file that the linker has just written
 	.tools/engines/latest/bin/python $(ENGINES)/connecting.py --rhumb bin/rhumb-static $(ARGS)
 
 .PHONY: test-usage
