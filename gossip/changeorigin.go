@@ -16,6 +16,9 @@ import (
 const (
 	// newFleetAge is the age of its CA up to which a fleet may have directors that have never run.
 	newFleetAge = 7 * 24 * time.Hour
+	// firstHour is the age of its CA up to which a fleet's agents may run before any director does. A CA is valid from an
+	// hour before its creation.
+	firstHour = 2 * time.Hour
 	// rejoinWait is how long a director without state gives the agents of an older fleet to find it again.
 	rejoinWait = 5 * time.Second
 	// recoveryPeriod is how long a director that had no state goes on taking the changes of former operators from agents,
@@ -40,6 +43,7 @@ type fleetSigns struct {
 	role       Role
 	changes    bool // some member has reported changes
 	created    time.Time
+	severalCAs bool // the newest is not as old as the fleet
 	started    time.Time
 	allReached bool // no seed and no known member is unreachable
 	upgraded   bool // the director's state is from a release that saved no empty set
@@ -60,6 +64,15 @@ func (f fleetSigns) unchanged(now time.Time) bool {
 		return f.allReached && now.Sub(f.started) >= rejoinWait
 	}
 }
+
+// beingSetUp reports whether the fleet was created so recently that an agent may use its files while it waits.
+func (f fleetSigns) beingSetUp(now time.Time) bool {
+	return !f.changes && !f.severalCAs && now.Sub(f.created) < firstHour && now.Sub(f.started) >= catchUpWait
+}
+
+// FleetIsBeingSetUp reports whether this member lacks the changes of a fleet that is in its first hour, and in which no
+// member is known to have any.
+func (n *Node) FleetIsBeingSetUp() bool { return n.changeStore.beingSetUp.Load() }
 
 // ChangesMissing returns an error while this member may lack changes of any age, because it started without its file and
 // no other member has confirmed its set. It always returns nil without [Options.RequireChanges].
@@ -100,6 +113,12 @@ func (n *Node) searchChanges(allReached bool) {
 	signs := fleetSigns{
 		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.LastToExpire().NotBefore, started: s.started,
 		allReached: allReached, upgraded: n.opts.Memory.Complete, oldDirectors: !s.answered && len(n.members.filter(sendsRecords)) > 0,
+	}
+	signs.severalCAs = len(n.opts.Roots.IDs()) > 1
+	if store, is := &n.changeStore, signs.beingSetUp(now); store.beingSetUp.Swap(is) != is {
+		store.mu.Lock()
+		store.notifyLocked()
+		store.mu.Unlock()
 	}
 	if !signs.unchanged(now) {
 		s.doubted = now

@@ -41,7 +41,8 @@ type changeStore struct {
 	set      *changeset.Set
 	replaced chan struct{} // closed when set is replaced or becomes complete
 	// complete is true if set comes from this member's own file, or has been confirmed; see changeorigin.go.
-	complete atomic.Bool
+	complete   atomic.Bool
+	beingSetUp atomic.Bool // see Node.FleetIsBeingSetUp
 
 	saveMu  sync.Mutex
 	file    *changeset.File // nil if nothing may be saved

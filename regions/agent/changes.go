@@ -219,7 +219,7 @@ func (a *Agent) applyChanges() {
 // keysPending reports whether x requires keys and the agent lacks the fleet's changes to them. Call it before reading
 // the set, which may otherwise be older than the result.
 func (a *Agent) keysPending(x *access) bool {
-	return x.configuredKeys != nil && a.gossip.ChangesMissing() != nil
+	return x.configuredKeys != nil && a.gossip.ChangesMissing() != nil && !a.gossip.FleetIsBeingSetUp()
 }
 
 // complete sets the routes and the report of x, whose keys are up to date.
@@ -243,10 +243,14 @@ func (a *Agent) checkChanges() error {
 	default:
 		return fetching
 	}
-	if a.access.Load().policy.KeysPending {
+	switch x := a.access.Load(); {
+	case x.policy.KeysPending:
 		return cmp.Or(a.gossip.ChangesMissing(), fetching)
+	case x.configuredKeys != nil:
+		return a.gossip.ChangesMissing()
+	default:
+		return nil
 	}
-	return nil
 }
 
 // missingChangesWait is how long an agent without state leaves connections waiting before it responds with 503. It covers
@@ -263,7 +267,7 @@ func (a *Agent) awaitChanges(ctx context.Context) {
 	defer cancel()
 	for limited.Err() == nil {
 		_, outdated := a.gossip.ChangeSet()
-		if a.gossip.ChangesMissing() == nil {
+		if !a.keysPending(a.access.Load()) {
 			break
 		}
 		select {

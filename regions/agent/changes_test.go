@@ -105,8 +105,14 @@ func TestChangesOverrideFiles(t *testing.T) {
 	})
 }
 
-func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
-	inVirtualTime(t, func(m *members) {
+func TestAgentWithoutStateJudgesNoKey(t *testing.T) { testAgentWithoutState(t, time.Hour, 503) }
+
+func TestAgentOfANewFleetUsesItsFileButIsNotReady(t *testing.T) { testAgentWithoutState(t, 0, 200) }
+
+// testAgentWithoutState checks an agent of a fleet of the given age. waiting is the status for the keys of its file.
+func testAgentWithoutState(t *testing.T, age time.Duration, waiting int) {
+	t.Helper()
+	inFleetOfAge(t, age, func(m *members) {
 		m.count = 1
 		m.change(gossip.KeyChange, "leaked", nil)
 		var reachable atomic.Bool
@@ -129,9 +135,9 @@ func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
 					m.t.Errorf("%s, the key %s gets %v, %s, %v; want %d", when, key, res, text, err, want)
 				}
 			}
-			for _, path := range []string{"/rhumb/health", "/health"} {
-				if res, _, err := s.do(http.MethodGet, s.url(path), ""); err != nil || res.StatusCode != health {
-					m.t.Errorf("%s, %s gives %v, %v; want %d", when, path, res, err, health)
+			for path, want := range map[string]int{"/rhumb/health": health, "/health": team} {
+				if res, _, err := s.do(http.MethodGet, s.url(path), ""); err != nil || res.StatusCode != want {
+					m.t.Errorf("%s, %s gives %v, %v; want %d", when, path, res, err, want)
 				}
 			}
 			if err := s.checkChanges(); (err == nil) != ready {
@@ -143,7 +149,7 @@ func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			m.t.Fatal(err)
 		}
-		expect("with keys but no changes", false, 503, 503, 503)
+		expect("with keys but no changes", false, waiting, waiting, 503)
 		reachable.Store(true)
 		expect("with the changes", true, 401, 200, 200)
 	})

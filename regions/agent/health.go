@@ -112,7 +112,7 @@ func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residen
 
 // checkHealth implements gateway.Options.Health.
 func (a *Agent) checkHealth(name regions.ModelName, within regions.Residency) (state string, passes bool) {
-	if a.access.Load().policy.KeysPending {
+	if a.gossip != nil && a.access.Load().configuredKeys != nil && a.checkChanges() != nil {
 		return "no-keys", false
 	}
 	h := a.health.Load()

@@ -17,10 +17,15 @@ import (
 // [gossiptest.InBubble] may change GOMAXPROCS.
 func inVirtualTime(t *testing.T, f func(m *members)) {
 	t.Helper()
+	inFleetOfAge(t, 0, f)
+}
+
+func inFleetOfAge(t *testing.T, age time.Duration, f func(m *members)) {
+	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
 		// This cleanup runs last, and gives memberlist's goroutines time to exit.
 		t.Cleanup(func() { <-time.After(time.Minute) })
-		f(newMembersOn(t, &memoryNetwork{packets: gossiptest.NewNetwork(1), listeners: map[string]*memnet.Listener{}}))
+		f(newMembersOfAge(t, &memoryNetwork{packets: gossiptest.NewNetwork(1), listeners: map[string]*memnet.Listener{}}, age))
 	})
 }
 

@@ -79,7 +79,13 @@ func newMembers(t *testing.T) *members {
 
 func newMembersOn(t *testing.T, memory *memoryNetwork) *members {
 	t.Helper()
-	a, err := fleet.NewAuthority("test", time.Now(), time.Hour)
+	return newMembersOfAge(t, memory, 0)
+}
+
+// newMembersOfAge is like newMembersOn for a fleet whose CA has the given age.
+func newMembersOfAge(t *testing.T, memory *memoryNetwork, age time.Duration) *members {
+	t.Helper()
+	a, err := fleet.NewAuthority("test", time.Now().Add(-age), age+time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

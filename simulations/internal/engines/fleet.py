@@ -186,12 +186,7 @@ class Fleet:
         config = {
             "log": {"level": self.log_level},
             "admin": {"listen": f"{host}:{ADMIN_PORT}"},
-            "gossip": {
-                "bind": f"{host}:{GOSSIP_PORT}",
-                "seeds": seeds,
-                "key_file": "gossip.key",
-                "require_changes": bool(self.directors),
-            },
+            "gossip": {"bind": f"{host}:{GOSSIP_PORT}", "seeds": seeds, "key_file": "gossip.key"},
             "fleet": {"ca_file": "fleet.pem", "cert_file": f"{identity}.pem", "key_file": f"{identity}.key"},
         }
         (self.folder / f"{name}.yaml").write_text(json.dumps(config | sections, indent=2))
