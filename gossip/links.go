@@ -18,8 +18,8 @@ import (
 )
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members
-// with the given role. Call it before Run. Direct connections are not available with a custom
-// transport.
+// with the given role. Call it before Run. A custom transport delivers direct connections only
+// if it has the method HandleTLS(func(net.Conn)).
 func (n *Node) Serve(role fleet.Role) net.Listener {
 	return tls.NewListener(n.listener.Open(), fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if c.Role != role {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -167,6 +168,9 @@ func (n *Node) open() error {
 			return err
 		}
 		n.transport = s
+	}
+	if t, ok := n.transport.(interface{ HandleTLS(func(net.Conn)) }); ok {
+		t.HandleTLS(n.tlsHandler())
 	}
 	ip, port, err := n.transport.FinalAdvertiseAddr("", 0)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
 
 // knownContext is a context, and where it is from.
@@ -86,8 +87,8 @@ func isListening(ctx context.Context, address string) bool {
 	if u, err := url.Parse(address); err == nil && u.Host != "" {
 		hostPort = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme))
 	}
-	dialer := net.Dialer{Timeout: 2 * time.Second}
-	conn, err := dialer.DialContext(ctx, "tcp", hostPort)
+	dial := hostnet.Dialer(&net.Dialer{Timeout: 2 * time.Second})
+	conn, err := dial(ctx, "tcp", hostPort)
 	if err == nil {
 		_ = conn.Close()
 	}

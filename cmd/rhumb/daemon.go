@@ -129,6 +129,9 @@ type daemonEnv struct {
 	gateway home.Gateway                // set for an agent outside any fleet
 }
 
+// adaptOptions gets a pointer to a daemon's options before they apply. A test replaces it to supply a network in memory.
+var adaptOptions = func(any) {}
+
 // role describes how to run one kind of daemon.
 type role[O any] struct {
 	name, short, long string
@@ -182,6 +185,7 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	var d daemon[O]
 	o, err := r.options(cfg, k)
 	if err == nil {
+		adaptOptions(&o)
 		d, err = r.start(o, k)
 	}
 	if err != nil && file != "" {
@@ -269,6 +273,7 @@ func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *d
 		if err != nil {
 			return err
 		}
+		adaptOptions(&o)
 		if err := d.Reload(o); err != nil {
 			return err
 		}

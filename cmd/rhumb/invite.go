@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
 
 // maxInvitation is the longest time for which an invitation can be valid.
@@ -95,7 +96,7 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 			return badInput{err}
 		}
 	}
-	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", f.listen)
+	l, err := hostnet.Listen(cmd.Context(), "tcp", f.listen)
 	if err != nil {
 		return badInput{fmt.Errorf("--listen: %w", err)}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -254,10 +255,9 @@ func (s *serveRun) listenAdmin(configured string) (net.Listener, error) {
 	if named {
 		address = s.admin
 	}
-	var lc net.ListenConfig
-	l, err := lc.Listen(s.cmd.Context(), "tcp", address)
+	l, err := hostnet.Listen(s.cmd.Context(), "tcp", address)
 	if err != nil && !named && address == defaultServeAdmin {
-		l, err = lc.Listen(s.cmd.Context(), "tcp", "127.0.0.1:0")
+		l, err = hostnet.Listen(s.cmd.Context(), "tcp", "127.0.0.1:0")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--admin: %w; choose a free address", err)

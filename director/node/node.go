@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -186,23 +187,22 @@ func (n *Node) bind() error {
 			return err
 		}
 	}
-	var lc net.ListenConfig
 	for _, address := range n.opts.Redirect {
-		l, err := lc.Listen(ctx, "tcp", address)
+		l, err := hostnet.Listen(ctx, "tcp", address)
 		if err != nil {
 			return fmt.Errorf("listen for redirect: %w", err)
 		}
 		n.listeners = append(n.listeners, n.http.guard.Listen(l))
 	}
 	for _, address := range n.opts.DNSOverTLS {
-		l, err := lc.Listen(ctx, "tcp", address)
+		l, err := hostnet.Listen(ctx, "tcp", address)
 		if err != nil {
 			return fmt.Errorf("listen for DNS over TLS: %w", err)
 		}
 		n.secure = append(n.secure, tls.NewListener(l, n.http.tls.Server("dot")))
 	}
 	if n.opts.Admin.Listen != "" {
-		l, err := lc.Listen(ctx, "tcp", n.opts.Admin.Listen)
+		l, err := hostnet.Listen(ctx, "tcp", n.opts.Admin.Listen)
 		if err != nil {
 			return fmt.Errorf("listen for admin API: %w", err)
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
@@ -198,6 +199,7 @@ func (o *Options) resolver() *resolver.Resolver {
 func (n *Node) dnsOptions(o *Options) dnsserver.Options {
 	to := dnsserver.DefaultOptions()
 	to.Zone, to.Listen, to.Answerer, to.NSID = o.Zone, o.DNS, n.answerer, n.opts.Gossip.Name
+	to.ListenPacket, to.ListenStream = hostnet.ListenPacket, hostnet.Listen
 	to.Zone.Reserved = reservedLabels
 	to.Cookies, to.Rate, to.Now = o.Cookies, o.Rate, n.opts.Now
 	to.Proxies, to.Tap = o.Proxies, o.Tap

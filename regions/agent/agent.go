@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -151,7 +152,7 @@ func (a *Agent) bind() error {
 	if a.opts.Admin.Listen == "" {
 		return nil
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", a.opts.Admin.Listen)
+	l, err := hostnet.Listen(ctx, "tcp", a.opts.Admin.Listen)
 	if err != nil {
 		return fmt.Errorf("bind admin API: %w", err)
 	}

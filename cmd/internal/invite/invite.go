@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -90,7 +91,7 @@ func (i Invitation) Redeem(ctx context.Context, request []byte) ([]byte, error) 
 	}
 	req.Header.Set("Authorization", "Bearer "+i.Text())
 	transport := &http.Transport{
-		DialContext:       (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		DialContext:       hostnet.Dialer(&net.Dialer{Timeout: connectTimeout}),
 		DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{
 			MinVersion:         tls.VersionTLS13,
