@@ -124,6 +124,8 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 	s, started := n.changeSync, n.now()
 	s.progressed = started
 	s.search = changeSearch{started: started, doubted: started}
+	hasSeeds := n.opts.Seeds != nil && len(n.opts.Seeds()) > 0
+	isOnlyDirector := n.opts.role() == RoleDirector && !hasSeeds
 	timer := time.NewTimer(catchUpPoll)
 	defer timer.Stop()
 	for {
@@ -133,7 +135,7 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 		case raw := <-s.inbox:
 			n.handleChangeMessage(raw)
 		case d := <-s.digests:
-			n.compareDigest(d.member, d.digest, n.opts.role() == RoleDirector)
+			n.compareDigest(d.member, d.digest, isOnlyDirector)
 		case <-timer.C:
 			n.searchChanges(allReached())
 			if now := n.now(); now.Sub(s.progressed) >= catchUpWait || now.Sub(started) >= catchUpLimit {
@@ -167,7 +169,8 @@ func (n *Node) announceDigest() time.Duration {
 }
 
 // compareDigest starts a comparison with a peer whose digest keeps differing. If the digests are equal and the peer's is
-// conclusive, this member has caught up. Another agent's is not, since that agent may have just started too.
+// conclusive, this member has caught up. That of a peer that may have just started too is not, as when an agent and a
+// director share a machine. So an agent's counts only for a director that has no other to ask.
 func (n *Node) compareDigest(peer string, digest uint64, conclusive bool) {
 	s, now := n.changeSync, n.now()
 	set, _ := n.ChangeSet()
@@ -201,9 +204,12 @@ func (n *Node) handleChangeMessage(raw []byte) {
 	progress := m.Batch != nil && n.mergeChanges(m.From, m.Batch, n.historyFrom(sender))
 	set, _ := n.ChangeSet()
 	n.notePeerChanges(&m, sender, set)
+	senderIsStarting := m.Complete != nil && !*m.Complete
+	couldMislead := senderIsStarting && n.ChangesMissing() == nil // a member without state keeps waiting anyway
+	conclusive := fromDirector && !couldMislead
 	switch {
 	case m.Digest == set.Digest():
-		n.compareDigest(m.From, m.Digest, fromDirector)
+		n.compareDigest(m.From, m.Digest, conclusive)
 		if m.Ask {
 			n.replyTo(m.From, "digest", changeMessage{Digest: set.Digest()})
 		}
@@ -226,7 +232,7 @@ func (n *Node) handleChangeMessage(raw []byte) {
 	case m.Ask:
 		n.replyTo(m.From, "sums", changeMessage{Digest: set.Digest(), Sums: set.Sums(), Ask: true})
 	case m.Batch == nil:
-		n.compareDigest(m.From, m.Digest, fromDirector)
+		n.compareDigest(m.From, m.Digest, conclusive)
 	}
 }
 
