@@ -1,0 +1,156 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+)
+
+// This file has the steps of a lifecycle that change keys.
+
+// lifecycleIDs are few, so that revoked IDs are used again.
+var lifecycleIDs = []string{"alice", "bob", "carol", "dave"}
+
+// changeReport holds the fields that the commands' JSON outputs have in common.
+type changeReport struct {
+	Token   string    `json:"token"`
+	Applied bool      `json:"applied"`
+	Fleet   *delivery `json:"fleet"`
+}
+
+// canChange reports whether the operator's commands have something to work on. rhumb serve needs only its files.
+func (l *lifecycle) canChange() bool {
+	hasMember := l.first().daemon != nil && l.first().hasState
+	return hasMember || !l.isFleet()
+}
+
+// change runs a command that must give a key the state that next returns, or fail if it is not legal or has no target.
+func (l *lifecycle) change(line, id string, legal bool, next func(token string) modelKey) {
+	if !legal || !l.canChange() {
+		l.mustFail(line)
+		l.seen["refused command"]++
+		return
+	}
+	report := l.runChange(line)
+	if report.Token != "" {
+		l.tokens = append(l.tokens, issuedToken{report.Token, id, l.step})
+	}
+	l.addVersion(id, next(report.Token))
+	l.believe(report)
+	l.seen[l.operation]++
+}
+
+// runChange runs a command whose change must be stored. It may fail only by naming an agent that has not applied it.
+func (l *lifecycle) runChange(line string) (report changeReport) {
+	r := l.run(l.first(), line+" -o json")
+	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil {
+		l.t.Fatalf("rhumb %s: %v", line, r)
+	}
+	isPending := report.Fleet != nil && len(report.Fleet.pending()) > 0
+	if isPending != (r.code != exitOK) {
+		l.t.Fatalf("rhumb %s: the exit code contradicts the report: %v", line, r)
+	}
+	return report
+}
+
+// believe holds each gateway that a command names as having applied its change to the latest version, at once.
+func (l *lifecycle) believe(report changeReport) {
+	if !l.isFleet() {
+		if isRunning := l.first().daemon != nil; report.Applied != isRunning {
+			l.t.Fatalf("applied is %v, but running is %v", report.Applied, isRunning)
+		}
+		l.first().confirmed = l.latest()
+		return
+	}
+	for _, m := range l.members {
+		applied := slices.ContainsFunc(report.Fleet.Agents, func(a agentDelivery) bool {
+			return a.Region == m.region && a.State == deliveryApplied
+		})
+		if applied || m == l.first() {
+			m.confirmed = l.latest()
+		}
+		if !applied {
+			l.note("  not applied in %s", m.region)
+			l.seen["change that misses a gateway"]++
+		}
+	}
+}
+
+// nextLimit returns a limit that no key has had, and that the checks never reach.
+func (l *lifecycle) nextLimit() string {
+	l.serial++
+	return strconv.Itoa(1_000_000 + l.serial)
+}
+
+// pickID usually returns an ID that has a key, or one that has none if exists is false. Sometimes it does the opposite.
+func (l *lifecycle) pickID(exists bool) string {
+	all := slices.Concat(lifecycleIDs, slices.Sorted(maps.Keys(l.keys())))
+	fitting := slices.DeleteFunc(slices.Clone(all), func(id string) bool { return l.hasKey(id) != exists })
+	if len(fitting) == 0 || l.oneIn(8) {
+		return pickOne(l, all)
+	}
+	return pickOne(l, fitting)
+}
+
+func (l *lifecycle) hasKey(id string) bool {
+	_, has := l.keys()[id]
+	return has
+}
+
+func (l *lifecycle) create() {
+	id, limit := l.pickID(false), l.nextLimit()
+	l.change("keys create "+id+" --requests-per-minute "+limit, id, !l.hasKey(id), func(token string) modelKey {
+		return modelKey{token: token, limit: limit}
+	})
+}
+
+func (l *lifecycle) limit() {
+	id := l.pickID(true)
+	k := l.keys()[id]
+	k.limit = l.nextLimit()
+	l.change("keys limit "+id+" --requests-per-minute "+k.limit, id, l.hasKey(id), func(string) modelKey { return k })
+}
+
+func (l *lifecycle) rotate() {
+	id, grace := l.pickID(true), pickOne(l, []time.Duration{0, 7 * 24 * time.Hour})
+	old, graceEnd := l.keys()[id], time.Now().Add(grace)
+	l.change(fmt.Sprintf("keys rotate %s --grace %v", id, grace), id, l.hasKey(id), func(token string) modelKey {
+		return modelKey{token: token, limit: old.limit, previous: old.token, graceEnd: graceEnd}
+	})
+}
+
+func (l *lifecycle) revoke() {
+	id := pickOne(l, slices.Sorted(maps.Keys(l.keys())))
+	l.change("keys revoke "+id, id, true, func(string) modelKey { return modelKey{} })
+}
+
+// importFile imports one new key. The file also has the keys with which the fleet began, which must change nothing,
+// whatever has happened to them since. Sometimes the file has another pepper, so that no gateway could accept the key.
+func (l *lifecycle) importFile() {
+	dir := l.t.TempDir()
+	file, limit := filepath.Join(dir, home.KeysName), l.nextLimit()
+	id, hasFleetsPepper := "imported-"+limit, !l.oneIn(5)
+	if hasFleetsPepper {
+		for _, name := range []string{home.KeysName, home.PepperName} {
+			text, err := os.ReadFile(filepath.Join(defaultFleetDir, scaffold.KeysDir, name))
+			l.must(err)
+			l.must(os.WriteFile(filepath.Join(dir, name), text, 0o600))
+		}
+	}
+	var made changeReport
+	r := l.mustRun(l.first(), fmt.Sprintf("keys create %s --requests-per-minute %s --keys %s -o json", id, limit, file))
+	l.must(json.Unmarshal([]byte(r.stdout), &made))
+	if made.Applied {
+		l.t.Fatalf("no gateway reads the file, but one is said to have applied it: %v", r)
+	}
+	l.tokens = append(l.tokens, issuedToken{made.Token, id, l.step})
+	l.change("keys import "+file, id, hasFleetsPepper, func(string) modelKey { return modelKey{token: made.Token, limit: limit} })
+}
