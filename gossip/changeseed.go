@@ -6,7 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 )
 
-// SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs nobody to
+// SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs no peer to
 // start. It does nothing if the member has a file of changes.
 func (o *Options) SeedChanges(b *ChangeBatch, now time.Time) error {
 	file := &changeset.File{Path: o.ChangesFile, Fleet: o.Roots.IDs()}

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
-// restore merges the prevailing changes of a backup into the fleet's, and waits for the agents. It signs them anew, so
+// restore merges the prevailing changes of a backup into the fleet's, and waits for the agents. It signs them again, so
 // their signers' certificates no longer matter. It also ends the member's wait for the fleet's changes.
 func (c *changer) restore(saved []gossip.Change) (*delivery, error) {
 	changes := mapSlice(saved, func(old gossip.Change) gossip.Change { return restorable(old, c.signer.Cert.NotBefore) })
@@ -48,7 +48,7 @@ func (c *changer) keepCopy(changes []gossip.Change) error {
 }
 
 // signSeed signs the operator's copy of the changes in a directory of rhumb init, and any others, for members that have
-// nobody to get them from. It returns nil if there are none.
+// no peer to get them from. It returns nil if there are none.
 func signSeed(dir string, others []gossip.Change) (*gossip.ChangeBatch, error) {
 	keys := filepath.Join(dir, scaffold.KeysDir)
 	saved, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // ChangesName is the operator's copy of a fleet's changes to keys and routes, in the keys directory of rhumb init. Each
@@ -45,8 +46,12 @@ func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
 	text, err := fs.ReadFile(from, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
-		return nil, err
+	}
+	if err == nil && len(bytes.TrimSpace(text)) > 0 {
+		text, err = userfile.Text(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	var all []gossip.Change
 	for i, line := range bytes.Split(text, []byte("\n")) {

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
@@ -61,14 +60,11 @@ func Update(path, name string, next func(current *gossip.Change) (gossip.Change,
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
+	unlock, err := atomicfile.LockDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // closing unlocks
-	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
-		return fmt.Errorf("lock %s: %w", dir.Name(), err)
-	}
+	defer unlock()
 	all, err := Load(path)
 	if err != nil {
 		return err

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -67,7 +65,7 @@ func Append(path string, k keyring.Key) error {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to
 	}
-	unlock, err := lock(filepath.Dir(path))
+	unlock, err := atomicfile.LockDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -99,19 +97,6 @@ func Append(path string, k keyring.Key) error {
 		return errors.Join(fmt.Errorf("cannot append to %s; add the entry by hand", path), err)
 	}
 	return save(path, data)
-}
-
-// lock takes an exclusive lock on a directory. The file itself cannot be locked because it is
-// replaced.
-func lock(dir string) (unlock func(), err error) {
-	d, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(d.Fd()), syscall.LOCK_EX); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), d.Close())
-	}
-	return func() { _ = d.Close() }, nil // closing unlocks
 }
 
 // extend adds an entry to a file's text and keeps its comments.

@@ -81,7 +81,7 @@ func edit(path, id string, change func(list *yaml.Node, keys []keyring.Key, i in
 	if err != nil {
 		return err
 	}
-	unlock, err := lock(filepath.Dir(path))
+	unlock, err := atomicfile.LockDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
