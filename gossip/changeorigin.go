@@ -16,9 +16,9 @@ import (
 const (
 	// newFleetAge is the age of its CA up to which a fleet may have directors that have never run.
 	newFleetAge = 7 * 24 * time.Hour
-	// firstHour is the age of its CA up to which a fleet's agents may run before any director does. A CA is valid from an
+	// setUpAge is the age of its CA up to which a fleet's agents may run before any director does. A CA is valid from an
 	// hour before its creation.
-	firstHour = 2 * time.Hour
+	setUpAge = 2 * time.Hour
 	// rejoinWait is how long a director without state gives the agents of an older fleet to find it again.
 	rejoinWait = 5 * time.Second
 	// recoveryPeriod is how long a director that had no state goes on taking the changes of former operators from agents,
@@ -67,7 +67,7 @@ func (f fleetSigns) unchanged(now time.Time) bool {
 
 // beingSetUp reports whether the fleet was created so recently that an agent may use its files while it waits.
 func (f fleetSigns) beingSetUp(now time.Time) bool {
-	return !f.changes && !f.severalCAs && now.Sub(f.created) < firstHour && now.Sub(f.started) >= catchUpWait
+	return !f.changes && !f.severalCAs && now.Sub(f.created) < setUpAge && now.Sub(f.started) >= catchUpWait
 }
 
 // FleetIsBeingSetUp reports whether this member lacks the changes of a fleet that is in its first hour, and in which no
