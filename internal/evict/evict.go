@@ -15,6 +15,9 @@ const (
 	unansweredSilence = time.Second
 	// streamSilence is the gap between two tokens after which a stream has stopped.
 	streamSilence = 3 * time.Second
+	// peerSilence is how long another region has to look after a stream that has stopped. It needs 7 s to find a pod
+	// silent, and cannot ask for a bidirectional stream to be moved.
+	peerSilence = 8 * time.Second
 	// copyYields is how long a copy may be silent in a slot that a queued request could use. It is a third of the
 	// queue's default wait.
 	copyYields = 10 * time.Second
@@ -211,7 +214,7 @@ func doubtAbout(d Destination, r Request) Reason {
 	switch {
 	case d.Health == Unanswering && r.Silence >= unansweredSilence:
 		return ProbesFail
-	case stopped && d.Kind == Router, stopped && d.Health != Working:
+	case stopped && d.Kind == Router, stopped && d.Health != Working, stopped && d.Kind == Peer && r.Silence >= peerSilence:
 		return StreamStopped
 	case r.EveryToken && d.Health >= Halted && !d.Reading && r.Silence >= streamSilence:
 		return StreamStopped

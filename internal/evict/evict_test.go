@@ -91,3 +91,21 @@ func TestPeerHealth(t *testing.T) {
 		}
 	}
 }
+
+// What a gateway knows of a peer's health may be many seconds old.
+func TestStoppedStreamAtAPeerThatSeemsToWork(t *testing.T) {
+	for _, c := range []struct {
+		silence time.Duration
+		duplex  bool
+		want    Action
+	}{
+		{peerSilence - time.Second, true, Stay},
+		{peerSilence, true, Move},
+		{peerSilence, false, Stay}, // the peer makes the copy, or asks for one
+	} {
+		r := Request{Stage: Flowing, Mobility: Resumable, EveryToken: true, Role: First, Silence: c.silence, Duplex: c.duplex}
+		if got, _ := Decide(Destination{Kind: Peer}, r); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
