@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,10 +18,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // maxInvitation is the longest time for which an invitation can be valid.
@@ -91,6 +94,9 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 	if len(machines) == 0 {
 		return show(cmd, invitations{Joined: all})
 	}
+	if inviter.Aliases, err = aliasLabels(dir); err != nil {
+		return badInput{err}
+	}
 	if noPeerHasChanges := f.restores || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0; noPeerHasChanges {
 		if inviter.Seed, err = signSeed(dir, f.saved); err != nil {
 			return badInput{err}
@@ -125,6 +131,18 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 		return err
 	}
 	return server.Serve(cmd.Context(), l)
+}
+
+// aliasLabels returns the DNS labels of the routes in the operator's copy of the changes.
+func aliasLabels(dir string) (labels []string, err error) {
+	saved, err := backup.ReadChanges(os.DirFS(filepath.Join(dir, scaffold.KeysDir)), backup.ChangesName)
+	for _, c := range saved {
+		var r modelroute.Route
+		if c.Kind == gossip.RouteChange && c.ReadRecord(&r) == nil {
+			labels = append(labels, cmp.Or(r.Host, r.Name.Label()))
+		}
+	}
+	return labels, err
 }
 
 // address returns the HOST:PORT for the invitations, given the listener's address.

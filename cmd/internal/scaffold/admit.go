@@ -56,6 +56,8 @@ type welcome struct {
 // Inviter admits machines to the fleet in a directory of rhumb init.
 type Inviter struct {
 	Spec Spec
+	// Aliases are the DNS labels of the fleet's routes, for which gateways need a certificate.
+	Aliases []string
 	// Seed, if set, holds the changes to keys and routes with which a machine without any starts.
 	Seed *gossip.ChangeBatch
 
@@ -249,7 +251,7 @@ func (i *Inviter) certifyListener(m Machine, a *application) (string, error) {
 		return "", fmt.Errorf("load the private CA for TLS: %w", err)
 	}
 	t := i.keys.template(gatewaySubject, gatewayLifetime)
-	t.DNSNames = i.Spec.listenerNames(m, a.Labels)
+	t.DNSNames = i.Spec.listenerNames(m, append(a.Labels, i.Aliases...))
 	cert, err := sign(t, request.PublicKey, ca)
 	return string(cert), err
 }

@@ -108,7 +108,7 @@ def roll_out(machines: Machines, token: str) -> None:
 
 
 def revoke_among_many(machines: Machines) -> None:
-    file = machines.fleet.folder / "many.yaml"
+    file = machines.keys / "many.yaml"  # beside the fleet's pepper
     entries = (f'- {{id: k{n}, hash: "{hashlib.sha256(str(n).encode()).hexdigest()}"}}\n' for n in range(MANY_KEYS))
     file.write_text("keys:\n" + "".join(entries))
     began = time.monotonic()
