@@ -87,14 +87,14 @@ func prepareAgent(t *testing.T) *testAgent {
 	return s
 }
 
-// startAgent starts a pod and an agent that requires API keys.
+// startAgent starts a pod and an agent that requires API keys, and has no director to wait for.
 func startAgent(t *testing.T) *testAgent {
 	t.Helper()
 	s := prepareAgent(t)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan int, 1)
 	go func() {
-		done <- run(ctx, []string{"agent", "-c", s.path, "--set", "agent.limits.drain_timeout=1s"}, io.Discard, s.log)
+		done <- run(ctx, []string{"agent", "-c", s.path, "--set", "agent.limits.drain_timeout=1s", "--set", "gossip.require_changes=false"}, io.Discard, s.log)
 	}()
 	t.Cleanup(func() {
 		stop()
