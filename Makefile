@@ -118,17 +118,17 @@ drill-peers: build ## run the drills PEERS live on Rhumb, gdnsd, PowerDNS, Knot,
 	cat bin/peers.md
 
 .PHONY: drill-scale
-drill-scale: ## measure and profile the simulator on growing fleets, and draw docs/speed.svg
+drill-scale: ## measure and profile the simulator on growing fleets, and draw simulations/speed.svg
 	mkdir -p bin
 	go test -c -o bin/speed.test ./simulations/speed
-	bin/speed.test -test.run TestSpeed -test.timeout 60m -whole -profile bin/speed.pprof -plot docs/speed.svg
+	bin/speed.test -test.run TestSpeed -test.timeout 60m -whole -profile bin/speed.pprof -plot simulations/speed.svg
 	go tool pprof -top -nodecount=100000 -nodefraction=0 bin/speed.test bin/speed.pprof 2>/dev/null | .ci/packages
 
 .PHONY: plan-scale
-plan-scale: ## measure directors' plans for fleets that grow from ten regions to a thousand, and draw docs/plans.svg
+plan-scale: ## measure directors' plans for fleets that grow from ten regions to a thousand, and draw simulations/plans.svg
 	mkdir -p bin
 	go test -c -o bin/speed.test ./simulations/speed
-	bin/speed.test -test.run TestPlans -test.timeout 30m -whole -plot docs/plans.svg
+	bin/speed.test -test.run TestPlans -test.timeout 30m -whole -plot simulations/plans.svg
 
 FAULT ?= kill
 FRONTEND ?= stream

@@ -71,7 +71,7 @@ agent:
   # The models to serve, named as in the engine. If omitted, all models that the pods list
   # are served. The DNS label is the lower-case name with other characters replaced by
   # hyphens, unless host is set. slots caps the concurrent sequences per pod. It is rarely needed,
-  # because the agent finds how many fit (docs/balancing.md).
+  # because the agent finds how many fit (docs/engines.md).
   # Resuming streams on Triton's KServe ports requires a profile (docs/resume.md).
   models:
     - name: llama
@@ -236,11 +236,11 @@ agent:
     #         burst: 5
     #         limits: {requests_per_minute: 30, concurrent_streams: 2, tokens_per_minute: 20000, tokens_per_day: 500000}
 
-  # Hosted providers for the keys that list them, when the fleet has no room; see docs/providers.md.
+  # Hosted providers for the keys that list them, when the fleet has no room; see docs/models.md.
   # providers:
   #   - {name: acme, url: "https://api.example.com/v1", credential_file: acme.key, models: [{name: llama, as: acme/llama}], tokens_per_day: 20000000}
 
-  # Aliases, weighted splits and fallbacks for model names; see docs/access.md.
+  # Aliases, weighted splits and fallbacks for model names; see docs/models.md.
   # routes:
   #   - {name: gpt-4o, host: gpt, model: llama}
   #   - name: chat

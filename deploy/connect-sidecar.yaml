@@ -1,4 +1,4 @@
-# An application with rhumb connect as a sidecar; see docs/connect.md. Set the two images and the redirector's URL.
+# An application with rhumb connect as a sidecar; see docs/clients.md. Set the two images and the redirector's URL.
 # A sidecar in initContainers, which needs Kubernetes 1.29, starts before the application and stops after it.
 apiVersion: apps/v1
 kind: Deployment

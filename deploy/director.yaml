@@ -45,7 +45,7 @@ fleet:
 zone:
   name: inference.example.com
   serial: 1              # increase with every change to this section
-  # ttl: 5s              # maximum for routed answers, 5s to 60s; busy regions get less (docs/dns.md)
+  # ttl: 5s              # maximum for routed answers, 5s to 60s; busy regions get less (director/node/README.md)
   ns:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}
@@ -59,7 +59,7 @@ zone:
     # policy applies while there is capacity.
     - {name: eu, model: llama, geographies: [eu], policy: europe}
     # Returns addresses of two regions for client-side failover. Some clients will start with the
-    # second (docs/dns.md).
+    # second (director/node/README.md).
     - {name: batch, model: llama, answers: 2}
   # Policies override the default routing by distance and load (docs/policies.md).
   policies:
@@ -70,8 +70,8 @@ zone:
   static:
     - {name: "@", type: CAA, value: '0 issue "ca.example.net"'}
     - {name: status, type: A, value: 192.0.2.80, ttl: 300s}
-  # file: inference.zone           (for example) more records, in BIND format (docs/delegation.md)
-  # DNSSEC signing. All directors need the same key files (docs/dnssec.md).
+  # file: inference.zone           (for example) more records, in BIND format (docs/dns.md)
+  # DNSSEC signing. All directors need the same key files (docs/dns.md).
   # dnssec:                        (for example)
   #   key_dir: dnssec              (for example)
   #   withdraw: false    # true asks the parent to remove its DS records
@@ -97,7 +97,7 @@ director:
     # secret as line two, swap the lines, then remove the old one, finishing each step on all
     # directors.
     # cookie_file: dns.cookies     (for example; by default, a random secret per director)
-    # TSIG keys that may set ACME challenge records, from tsig-keygen NAME (docs/dns.md).
+    # TSIG keys that may set ACME challenge records, from tsig-keygen NAME (docs/certificates.md).
     # update_keys_file: dns.keys   (for example; by default, updates are refused)
     # Networks of proxies such as dnsdist. They must send PROXY protocol v2 headers.
     # proxies: [10.0.0.0/24]       (for example)
@@ -135,7 +135,7 @@ director:
   # everywhere at once.
   # rollout: 30s
   # Shadow mode compares this director with an existing DNS service without serving clients
-  # (docs/operating.md). Omit dns.listen and redirect.listen when using it.
+  # (director/today/README.md). Omit dns.listen and redirect.listen when using it.
   # shadow:                        (for example)
   #   name: chat.example.com       (for example) the name that clients currently use
   #   servers: [192.0.2.53:53]     (for example) its name servers, or a resolver that forwards client subnets
@@ -146,7 +146,7 @@ director:
   geo:
     # file: GeoLite2-City.mmdb     (for example; the built-in country table locates what it lacks)
     # files: [v4.mmdb, v6.mmdb]    (for example; several databases in place of file)
-    correct: true        # correct GeoIP locations with RTTs measured by the regions; see docs/data.md
+    correct: true        # correct GeoIP locations with RTTs measured by the regions; see director/geo/README.md
     # Manual locations. Networks must not overlap or be smaller than a /24 or /48.
     overrides:
       - {cidr: 203.0.113.0/24, country: JP}

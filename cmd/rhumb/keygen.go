@@ -307,7 +307,7 @@ record for the parent zone. Copy both files to zone.dnssec.key_dir on every
 director.
 
 To roll a key, generate its successor. It starts signing two hours later, once
-every resolver can have learned it (docs/dnssec.md).`,
+every resolver can have learned it (docs/dns.md).`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, ok := dnssec.Algorithms[strings.ToLower(algorithm)]

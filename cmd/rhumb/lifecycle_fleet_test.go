@@ -49,7 +49,7 @@ func (l *lifecycle) grow() {
 	l.startMembers()
 }
 
-// mayStartEmpty reports whether m may start without state. docs/access.md warns that a director which reaches no member
+// mayStartEmpty reports whether m may start without state. docs/keys.md warns that a director which reaches no member
 // with changes takes the fleet for new in the CA's first week, or if it has no other director as its seed.
 func (l *lifecycle) mayStartEmpty(m *testMachine) bool {
 	hasSeed := slices.ContainsFunc(l.members, func(other *testMachine) bool { return other != m && other.director != "" })

@@ -23,7 +23,7 @@ import (
 // and only while it is cut off. A gateway without state that reaches nobody is held to the latest version, so it must
 // not be ready unless its files alone are right.
 //
-// One event takes versions back: the loss of every machine and of the directory of rhumb init. As docs/backup.md says,
+// One event takes versions back: the loss of every machine and of the directory of rhumb init. As docs/production.md says,
 // the restore then knows only what its backup does. That version becomes the latest, so later tokens must be refused.
 
 const (

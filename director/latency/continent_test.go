@@ -73,6 +73,6 @@ func TestContinentFactorsMatchFit(t *testing.T) {
 	explained := 1 - left/(squares-sum*sum/float64(n))
 	t.Logf("%d pairs: %.1f %% of the variance explained; wrong by %+.0f ms (p10), %+.0f ms (median), %+.0f ms (p90)", n, 100*explained, wrong[n/10], wrong[n/2], wrong[n*9/10])
 	if explained < 0.88 {
-		t.Error("the fit is worse than docs/data.md states")
+		t.Error("the fit is worse than director/geo/README.md states")
 	}
 }

@@ -13,20 +13,24 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
-// TestDigExamples runs the dig examples in docs/dns.md and compares the output by line. A star matches variable
-// text.
+// TestDigExamples runs the dig examples in docs/dns.md and README.md, and compares the output by line. A star matches
+// variable text.
 func TestDigExamples(t *testing.T) {
 	dig, err := exec.LookPath("dig")
 	if err != nil {
 		t.Skip("dig is not installed (Debian: bind9-dnsutils)")
 	}
-	page, err := os.ReadFile("../../docs/dns.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []byte
+	for _, name := range []string{"../../docs/dns.md", "README.md"} {
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page...)
 	}
 	server := documented(t)
 	count := 0
-	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllSubmatch(page, -1) {
+	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllSubmatch(pages, -1) {
 		for _, example := range strings.Split(string(block[1]), "$ dig @ns1.inference.example.com ")[1:] {
 			command, want, _ := strings.Cut(example, "\n")
 			args := append([]string{"-r", "@" + server.Addr().String(), "-p", strconv.Itoa(int(server.Port()))}, strings.Fields(command)...)

@@ -16,7 +16,7 @@ func TestDrills(t *testing.T) {
 	if len(names) < 33 || !slices.IsSorted(names) {
 		t.Fatalf("drills: %v", names)
 	}
-	docs, err := os.ReadFile("../../docs/drills.md")
+	docs, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +51,8 @@ func TestDrills(t *testing.T) {
 		if n := estimateRequests(d); n > 50_000 {
 			t.Errorf("%s has about %.0f requests, too many to run quickly", name, n)
 		}
-		if !bytes.Contains(docs, []byte("/data/"+name+".yaml)")) {
-			t.Errorf("docs/drills.md does not list %s", name)
+		if !bytes.Contains(docs, []byte("(data/"+name+".yaml)")) {
+			t.Errorf("README.md does not list %s", name)
 		}
 		for _, f := range d.Timeline {
 			used[f.Do] = true

@@ -127,7 +127,7 @@ var (
 )
 
 // TestScale checks the bounds on a small fleet and, with -whole, on large lossy ones. It prints
-// rows for docs/benchmarks.md.
+// rows for simulations/MEASUREMENTS.md.
 func TestScale(t *testing.T) {
 	sizes, losses, over, rounds := []int{12}, []regions.Permille{0}, time.Minute, 24
 	if *whole {

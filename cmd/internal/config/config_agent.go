@@ -17,9 +17,9 @@ type Agent struct {
 	Endpoints []Endpoint `mapstructure:"endpoints" reload:"live"`
 	// Models to serve. Empty serves those that the pods list.
 	Models []Model `mapstructure:"models" reload:"live"`
-	// Aliases, weighted splits and fallbacks for model names; see docs/access.md.
+	// Aliases, weighted splits and fallbacks for model names; see docs/models.md.
 	Routes []Route `mapstructure:"routes" reload:"live"`
-	// Hosted providers that serve the keys that list them when the fleet has no room; see docs/providers.md.
+	// Hosted providers that serve the keys that list them when the fleet has no room; see docs/models.md.
 	Providers []Provider `mapstructure:"providers" reload:"live" file:"input"`
 	// URLs of inference servers, as for `rhumb serve --backend`.
 	Backends []string `mapstructure:"backends" reload:"live"`

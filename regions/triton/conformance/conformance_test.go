@@ -50,7 +50,7 @@ func runCases(t *testing.T, tg target) transcripts {
 }
 
 // TestConformance compares the simulator with a real server's recorded responses. Intentional
-// differences are recorded in testdata/differences.txt and explained in docs/triton.md. With
+// differences are recorded in testdata/differences.txt and explained in README.md. With
 // -triton, it also checks the recording against a live server.
 func TestConformance(t *testing.T) {
 	simulated := runCases(t, simulate(t, 30*time.Second))

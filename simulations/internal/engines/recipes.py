@@ -1,8 +1,7 @@
-"""Runs docs/recipes.md on a fleet of three machines, and checks each recipe's effect while a client sends requests."""
+"""Runs the manual's recipes on a fleet of three machines, and checks each one's effect while a client sends requests."""
 
 import collections
 import http.client
-import itertools
 import re
 import threading
 from collections.abc import Callable
@@ -13,7 +12,7 @@ from joined import Machines, isolate
 from pages import Step, read_steps
 from tutorial_fleet import ZONE, eventually, start_resolver
 
-PAGE = ROOT / "docs/recipes.md"
+PAGES = [ROOT / "docs/models.md", ROOT / "docs/operating.md", ROOT / "docs/keys.md"]
 FIRST_REGIONS = ["us-east", "eu-west"]
 NAME = f"chat.{ZONE}"
 SLOW_PROMPT = "word " * 20_000
@@ -25,7 +24,7 @@ def expect(what: str, got: object, want: object) -> None:
 
 
 class Recipes:
-    """The fleet that the page assumes, and what each of its sections must achieve."""
+    """The fleet that the pages assume, and what each of their sections must achieve."""
 
     def __init__(self, machines: Machines) -> None:
         self.machines = machines
@@ -96,27 +95,29 @@ class Recipes:
             "Find a slow request": lambda out: expect("the slowest", re.findall(r"\w{32}", out)[:1], [self.slow_id]),
         }
 
-    def follow_page(self) -> None:
-        unchecked = self.checks()
-        for section, steps in itertools.groupby(read_steps(PAGE), lambda step: step.section):
-            unchecked.pop(section)("".join(map(self.run, steps)))
-        expect("recipes that the page lacks", list(unchecked), [])
+    def follow(self, steps: list[Step]) -> None:
+        """Runs the sections in the order of their checks, because each builds on those before it."""
+        checks = self.checks()
+        expect("the sections with console blocks", {step.section for step in steps}, set(checks))
+        for section, check in checks.items():
+            check("".join(self.run(step) for step in steps if step.section == section))
 
 
 def main() -> None:
     isolate()
+    steps = [step for page in PAGES for step in read_steps(page)]
     with open_fleet(ROOT / "bin/rhumb", "recipes") as fleet, ThreadPoolExecutor() as pool:
         recipes = Recipes(Machines(fleet))
         done = threading.Event()
         client = pool.submit(recipes.send_requests, done)
         try:
-            recipes.follow_page()
+            recipes.follow(steps)
         finally:
             done.set()
         outcomes = client.result()
         if list(outcomes) != ["200"]:
             raise Failure(f"the client got {dict(outcomes)}")
-    print(f"ok: {len(read_steps(PAGE))} commands, during which {outcomes['200']} requests succeeded and none failed")
+    print(f"ok: {len(steps)} commands, during which {outcomes['200']} requests succeeded and none failed")
 
 
 if __name__ == "__main__":

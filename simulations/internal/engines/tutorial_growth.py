@@ -1,4 +1,4 @@
-"""Follows docs/one-machine.md and docs/backup.md: a service grows into three machines, which are lost and restored.
+"""Follows docs/production.md: a service grows into three machines, which are lost and restored.
 
 It needs root, because the service runs under another account. It first moves into network and mount namespaces of its
 own, in which /var/lib is empty.
