@@ -54,52 +54,74 @@ func TestReference(t *testing.T) {
 	}
 }
 
-func writeCLIPage(_ *testing.T, w io.Writer) {
-	fmt.Fprint(w, "# Command line\n\n",
-		"`rhumb COMMAND --help` describes each command in full. Exit codes: 0 success, 1 failure, 2 invalid usage or input.\n")
-	writeCommand(w, newRoot(), map[string]*cobra.Command{})
+const cliIntro = "# Command line\n\n" +
+	"`rhumb COMMAND --help` describes each command in full, including `demo`, `drill`, `pod` and `wan`, which are for testing.\n" +
+	"Exit codes: 0 success, 1 failure, 2 invalid usage or input.\n\n" +
+	"## Common flags\n\n" +
+	"Every command takes `--output`. Commands that sign a change take `--as` and `--fleet`, and those that call a daemon take\n" +
+	"the rest.\n"
+
+func writeCLIPage(t *testing.T, w io.Writer) {
+	root := newRoot()
+	backup, _, err := root.Find([]string{"backup"}) // has the common flags
+	if err != nil {
+		t.Fatal(err)
+	}
+	var common []string
+	for _, name := range []string{"output", "admin", "ca-file", "token-file", "as", "fleet"} {
+		common = append(common, flagRow(backup.Flag(name)))
+	}
+	fmt.Fprint(w, cliIntro)
+	writeTable(w, common, "Flag", "Default", "Description")
+	for _, cmd := range root.Commands() {
+		if !slices.Contains([]string{"demo", "drill", "pod", "wan"}, cmd.Name()) {
+			writeCommand(w, cmd, common)
+		}
+	}
 }
 
-// writeCommand documents cmd and its subcommands. A flag identical to one in seen links to the
-// command that first described it.
-func writeCommand(w io.Writer, cmd *cobra.Command, seen map[string]*cobra.Command) {
-	heading := "##"
-	if cmd.HasParent() && cmd.Parent().HasParent() {
-		heading = "###"
-	}
-	fmt.Fprintf(w, "\n%s %s\n\n%s.\n", heading, cmd.CommandPath(), cmd.Short)
-	if _, args, ok := strings.Cut(cmd.Use, " "); ok {
+// writeCommand documents a top-level command and its subcommands. It lists each flag once, and omits the common rows.
+func writeCommand(w io.Writer, top *cobra.Command, common []string) {
+	fmt.Fprintf(w, "\n## %s\n\n%s.\n", top.CommandPath(), top.Short)
+	if _, args, ok := strings.Cut(top.Use, " "); ok {
 		fmt.Fprintf(w, "Arguments: `%s`\n", args)
 	}
-	var rows []string
-	var owners []*cobra.Command
-	shared := map[*cobra.Command][]string{}
-	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		row := flagRow(f)
-		owner := seen[row]
-		if owner == nil {
-			seen[row], rows = cmd, append(rows, row)
-			return
+	var subcommands, flags []string
+	takenBy := map[string][]string{}
+	for _, cmd := range withDescendants(top) {
+		name := strings.TrimPrefix(cmd.CommandPath(), top.CommandPath()+" ")
+		if cmd != top {
+			subcommands = append(subcommands, tableRow(codeSpan(name+strings.TrimPrefix(cmd.Use, cmd.Name())), cmd.Short))
 		}
-		if shared[owner] == nil {
-			owners = append(owners, owner)
-		}
-		shared[owner] = append(shared[owner], codeSpan("--"+f.Name))
-	})
-	for _, owner := range owners {
-		path := owner.CommandPath()
-		fmt.Fprintf(w, "Takes %s like [%s](#%s).\n", strings.Join(shared[owner], ", "),
-			strings.TrimPrefix(path, "rhumb "), strings.ReplaceAll(path, " ", "-"))
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			row := flagRow(f)
+			if takenBy[row] == nil && !slices.Contains(common, row) {
+				flags = append(flags, row)
+			}
+			if top.PersistentFlags().Lookup(f.Name) == f {
+				takenBy[row] = []string{"all"}
+			} else {
+				takenBy[row] = append(takenBy[row], name)
+			}
+		})
 	}
-	if cmd.HasSubCommands() && cmd.HasPersistentFlags() {
-		var names []string
-		cmd.PersistentFlags().VisitAll(func(f *pflag.Flag) { names = append(names, codeSpan("--"+f.Name)) })
-		fmt.Fprintf(w, "Subcommands inherit %s.\n", strings.Join(names, ", "))
+	if !top.HasSubCommands() {
+		writeTable(w, flags, "Flag", "Default", "Description")
+		return
 	}
-	writeTable(w, rows, "Flag", "Default", "Description")
+	for i, row := range flags {
+		flags[i] = "|" + strings.Join(takenBy[row], ", ") + row
+	}
+	writeTable(w, subcommands, "Subcommand", "Description")
+	writeTable(w, flags, "Taken by", "Flag", "Default", "Description")
+}
+
+func withDescendants(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
 	for _, sub := range cmd.Commands() {
-		writeCommand(w, sub, seen)
+		all = append(all, withDescendants(sub)...)
 	}
+	return all
 }
 
 func flagRow(f *pflag.Flag) string {
