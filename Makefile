@@ -17,11 +17,30 @@ PROCESSES ?=
 FUZZTIME ?= 60s
 PACKAGES ?= ./...
 
+# The groups of make help, as TITLE:PATTERN. A target is listed in the first group whose pattern matches its name.
+HELP_GROUPS := \
+	'Build and run:help|build|release|demo.*' \
+	'Check:check|test|race|lint.*|compat|fuzz' \
+	'Regenerate:docs|dashboard|manifests|geodata|tidy' \
+	'Test with real programs:test-.*' \
+	'Run drills and inject faults:drill-.*|hunt|attrition|abuse' \
+	'Measure:.*'
+
 .PHONY: help
 help: ## list these targets
-	@while IFS= read -r line; do \
-		if [[ $$line =~ ^([a-z-]+):.*##\ (.*) ]]; then printf '  make %-14s %s\n' "$${BASH_REMATCH[@]:1}"; fi; \
-	done < $(firstword $(MAKEFILE_LIST))
+	@declare -A listed; \
+	for group in $(HELP_GROUPS); do \
+		printf '\n%s\n' "$${group%%:*}"; \
+		while IFS= read -r line; do \
+			[[ $$line =~ ^([a-z-]+):.*##\ (.*) ]] || continue; \
+			target=$${BASH_REMATCH[1]}; \
+			summary=$${BASH_REMATCH[2]}; \
+			if [[ -z $${listed[$$target]-} && $$target =~ ^($${group#*:})$$ ]]; then \
+				listed[$$target]=1; \
+				printf '  make %-16s %s\n' "$$target" "$$summary"; \
+			fi; \
+		done < $(firstword $(MAKEFILE_LIST)); \
+	done
 
 .PHONY: build
 build: ## build bin/rhumb
