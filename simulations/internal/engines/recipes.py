@@ -1,4 +1,4 @@
-"""Runs the manual's recipes on a fleet of three machines, and checks each one's effect while a client sends requests."""
+"""Runs the manual's recipes on a fleet of three machines, and checks their effects while a client sends requests."""
 
 import collections
 import http.client
