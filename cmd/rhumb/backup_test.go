@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
@@ -79,7 +80,8 @@ func TestRestoredFilesLackRevokedKeys(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(home.Variable, "home")
 	mustRun(t, "", strings.Fields("init --deploy copy --zone z.test --region eu,location=aws/eu-west-1,address=192.0.2.10 --director ns1,address=192.0.2.1")...)
-	revocation := []gossip.Change{{Kind: gossip.KeyChange, Name: "default", Remove: true}}
+	mustRun(t, "", "keys", "create", "second", "--keys", "fleet/keys/keys.yaml")
+	revocation := []gossip.Change{{Kind: gossip.KeyChange, Name: "default", Remove: true}, {Kind: gossip.KeyChange, Name: "second", Remove: true}}
 	files := backup.Files{}
 	out, err := os.Create("saved.zip")
 	if err != nil {
@@ -95,4 +97,36 @@ func TestRestoredFilesLackRevokedKeys(t *testing.T) {
 	}
 	expectFailure(t, exitFailed, "not restored yet", "restore saved.zip --dir rebuilt")
 	mustRun(t, "there are no keys", "keys", "list", "--keys", "rebuilt/machines/eu/keys.yaml")
+}
+
+func TestRestoreReplacesOnlyEmptyUsage(t *testing.T) {
+	const totals = home.UsageName + ".totals"
+	for name, c := range map[string]struct {
+		file, text string
+		kept       bool
+	}{
+		"nothing was served":        {totals, `{"format":1,"ledger":"a","rows":[]}`, false},
+		"the records were archived": {totals, `{"format":1,"through":2,"ledger":"a","rows":[{"requests":1}]}`, true},
+		"the totals are damaged":    {totals, `{"format":1,`, true},
+		"records are compressed":    {"usage-00000001.jsonl.gz", "records", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to, saved := target{targetFiles, home.ServeIn(t.TempDir())}, fstest.MapFS{}
+			own := map[string]string{home.UsageName: "", home.LimitsName: "counts", c.file: c.text}
+			for file, text := range own {
+				saved[backup.State+"/"+file] = &fstest.MapFile{Data: []byte("saved"), Mode: 0o600}
+				if err := os.WriteFile(filepath.Join(to.Dir, file), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := restoreState(newRestore(), saved, backup.State, to); err != nil {
+				t.Fatal(err)
+			}
+			for file, text := range own {
+				if got, err := os.ReadFile(filepath.Join(to.Dir, file)); err != nil || (string(got) == text) != c.kept {
+					t.Errorf("%s holds %q: %v", file, got, err)
+				}
+			}
+		})
+	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -47,15 +46,9 @@ func (c *changer) keepCopy(changes []gossip.Change) error {
 	return backup.AppendChanges(filepath.Join(keys, backup.ChangesName), changes)
 }
 
-// signSeed signs the operator's copy of the changes in a directory of rhumb init, and any others, for members that have
-// no peer to get them from. It returns nil if there are none.
-func signSeed(dir string, others []gossip.Change) (*gossip.ChangeBatch, error) {
-	keys := filepath.Join(dir, scaffold.KeysDir)
-	saved, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
-	if saved = append(saved, others...); err != nil || len(saved) == 0 {
-		return nil, err
-	}
-	signer, err := (&issuer{as: filepath.Join(keys, "operator")}).identity()
+// signSeed signs changes as the operator of a directory of rhumb init, for members that have no peer to get them from.
+func signSeed(dir string, saved []gossip.Change) (*gossip.ChangeBatch, error) {
+	signer, err := (&issuer{as: filepath.Join(dir, scaffold.KeysDir, "operator")}).identity()
 	if err != nil {
 		return nil, fmt.Errorf("sign the saved keys and routes: %w", err)
 	}

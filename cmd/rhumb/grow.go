@@ -34,33 +34,27 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// readGrown returns a gateway's keys and routes, as files of a fleet's keys directory.
-func readGrown(g home.Gateway) (files map[string][]byte, err error) {
-	restore, err := g.ActAsOwner()
-	if err != nil {
-		return nil, err
-	}
-	defer restore()
-	files = map[string][]byte{}
+// readGrown adds a gateway's keys and routes to the files of a fleet's keys directory.
+func readGrown(g home.Gateway, files map[string][]byte) (err error) {
 	if isFile(g.Keys) {
 		if _, err := (config.Auth{KeysFile: g.Keys, PepperFile: g.Pepper}).LoadKeys(); err != nil {
-			return nil, err
+			return err
 		}
 		for name, path := range map[string]string{home.KeysName: g.Keys, home.PepperName: g.Pepper} {
 			if files[name], err = os.ReadFile(path); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
 	routes, err := routesfile.Load(g.Routes)
 	if err != nil || len(routes) == 0 {
-		return files, err
+		return err
 	}
 	for i := range routes {
 		routes[i].Follow(nil, home.Serve, time.Now())
 	}
 	files[backup.ChangesName], err = backup.EncodeChanges(routes)
-	return files, err
+	return err
 }
 
 // usageFiles returns the usage records and totals in a directory.

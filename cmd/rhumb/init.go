@@ -142,7 +142,8 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	case !found, !f.fromServe && !byDefault:
 		return "", nil
 	}
-	if f.change.Keys, err = readGrown(g); err != nil {
+	f.change.Keys = map[string][]byte{}
+	if err := (target{targetFiles, g}).asOwner(func() error { return readGrown(g, f.change.Keys) }); err != nil {
 		return "", fmt.Errorf("read the gateway's keys and routes: %w; to start without them, pass --from-serve=false", err)
 	}
 	note = "The fleet has the API keys and routes of rhumb " + g.Command + " in " + g.Dir + ".\n"

@@ -33,10 +33,6 @@ const maxInvitation = 24 * time.Hour
 type inviteFlags struct {
 	listen, advertise string
 	valid             time.Duration
-
-	// restores is set if no member is left. saved then holds a backup's changes.
-	restores bool
-	saved    []gossip.Change
 }
 
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
@@ -75,6 +71,15 @@ func (f *inviteFlags) check() error {
 }
 
 func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error {
+	changes, err := backup.ReadChanges(os.DirFS(filepath.Join(dir, scaffold.KeysDir)), backup.ChangesName)
+	if err != nil {
+		return badInput{err}
+	}
+	return f.invite(cmd, dir, names, changes, false)
+}
+
+// invite is run with the fleet's changes to keys and routes at hand. allLost means that no member is left.
+func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, changes []gossip.Change, allLost bool) error {
 	local, _ := memberDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
@@ -94,11 +99,10 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 	if len(machines) == 0 {
 		return show(cmd, invitations{Joined: all})
 	}
-	if inviter.Aliases, err = aliasLabels(dir); err != nil {
-		return badInput{err}
-	}
-	if noPeerHasChanges := f.restores || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0; noPeerHasChanges {
-		if inviter.Seed, err = signSeed(dir, f.saved); err != nil {
+	inviter.Aliases = aliasLabels(changes)
+	noPeerHasChanges := allLost || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0
+	if noPeerHasChanges && len(changes) > 0 {
+		if inviter.Seed, err = signSeed(dir, changes); err != nil {
 			return badInput{err}
 		}
 	}
@@ -133,16 +137,15 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 	return server.Serve(cmd.Context(), l)
 }
 
-// aliasLabels returns the DNS labels of the routes in the operator's copy of the changes.
-func aliasLabels(dir string) (labels []string, err error) {
-	saved, err := backup.ReadChanges(os.DirFS(filepath.Join(dir, scaffold.KeysDir)), backup.ChangesName)
-	for _, c := range saved {
+// aliasLabels returns the DNS labels of the routes among some changes.
+func aliasLabels(changes []gossip.Change) (labels []string) {
+	for _, c := range changes {
 		var r modelroute.Route
 		if c.Kind == gossip.RouteChange && c.ReadRecord(&r) == nil {
 			labels = append(labels, cmp.Or(r.Host, r.Name.Label()))
 		}
 	}
-	return labels, err
+	return labels
 }
 
 // address returns the HOST:PORT for the invitations, given the listener's address.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 type restoreFlags struct {
@@ -95,7 +97,7 @@ func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error
 		return nil //nolint:nilerr // the backup has none
 	}
 	own := append(usageFiles(to.Dir), usageFiles(filepath.Join(to.Dir, memberName))...)
-	hasUsage := to.kind == targetGateway || slices.ContainsFunc(own, hasRecords)
+	hasUsage := to.kind == targetGateway || slices.ContainsFunc(own, recordsUsage)
 	if hasUsage {
 		cmd.PrintErrf("warning: usage was not restored, because %s has its own; to replace that, stop the gateway, "+
 			"move the usage files away and run this again\n", to.Dir)
@@ -111,9 +113,16 @@ func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error
 	return err
 }
 
-func hasRecords(usageFile string) bool {
-	info, err := os.Stat(usageFile)
-	return filepath.Ext(usageFile) == ".jsonl" && (err != nil || info.Size() > 0)
+// recordsUsage reports whether a file of records or totals may account for a request. The totals outlast the records,
+// which are rotated and archived.
+func recordsUsage(file string) bool {
+	if filepath.Ext(file) != ".totals" {
+		info, err := os.Stat(file)
+		return err != nil || info.Size() > 0
+	}
+	var totals usage.Page
+	text, err := os.ReadFile(file)
+	return err != nil || json.Unmarshal(text, &totals) != nil || len(totals.Rows) > 0
 }
 
 func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
@@ -156,6 +165,11 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []str
 		return err
 	}
 	cmd.PrintErrf("restored %s, keeping %d files that were there\n", f.dir, len(kept))
+	later, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
+	if err != nil {
+		return badInput{err}
+	}
+	changes = backup.Latest(append(changes, later...))
 	spec, err := scaffold.Load(f.dir)
 	if err == nil {
 		err = renewOperator(cmd, keys, time.Now())
@@ -174,7 +188,7 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []str
 	}
 	switch f.as = cmp.Or(f.as, filepath.Join(keys, "operator")); {
 	case len(names) == 0 && (namesAdmin(cmd) || isListening(cmd.Context(), f.daemon.Address)):
-		return f.inFleet(func(c *changer, _ []string) error { return restoreChanges(c, keys, changes) })(cmd, nil)
+		return f.inFleet(func(c *changer, _ []string) error { return restoreChanges(c, changes) })(cmd, nil)
 	case spec.Deploy == scaffold.DeployJoin:
 		return f.inviteAgain(cmd, saved, &spec, names, changes)
 	default:
@@ -182,13 +196,8 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []str
 	}
 }
 
-// restoreChanges sends a backup's changes to the fleet, with any later ones in the copy in the keys directory.
-func restoreChanges(c *changer, keys string, saved []gossip.Change) error {
-	later, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
-	if err != nil {
-		return badInput{err}
-	}
-	all := backup.Latest(append(saved, later...))
+// restoreChanges sends the restored changes to the fleet.
+func restoreChanges(c *changer, all []gossip.Change) error {
 	d, err := c.restore(all)
 	if err != nil {
 		return err
@@ -199,7 +208,7 @@ func restoreChanges(c *changer, keys string, saved []gossip.Change) error {
 // inviteAgain invites the named machines, or all. Only if none has survived do they get the saved changes.
 func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffold.Spec, names []string, changes []gossip.Change) error {
 	if len(names) > 0 {
-		return f.invitations.run(cmd, f.dir, names)
+		return f.invitations.invite(cmd, f.dir, names, changes, false)
 	}
 	name, state, err := findState(saved)
 	if err == nil {
@@ -208,28 +217,28 @@ func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffo
 	if err != nil {
 		return err
 	}
-	f.invitations.restores, f.invitations.saved = true, changes
-	return f.invitations.run(cmd, f.dir, mapSlice(spec.Machines(), scaffold.Machine.Name))
+	return f.invitations.invite(cmd, f.dir, mapSlice(spec.Machines(), scaffold.Machine.Name), changes, true)
 }
 
 // prepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
 // the changes, so the keys that those revoke or replace leave the keys file.
-func (f *restoreFlags) prepareDeployment(keys string, saved []gossip.Change) error {
+func (f *restoreFlags) prepareDeployment(keys string, changes []gossip.Change) error {
 	file := filepath.Join(keys, home.KeysName)
-	later, err := backup.ReadChanges(os.DirFS(keys), backup.ChangesName)
-	listed, loadErr := keysfile.Load(file)
-	if err := errors.Join(err, loadErr); err != nil {
+	listed, err := keysfile.Load(file)
+	if err != nil {
 		return badInput{err}
 	}
-	for _, c := range backup.Latest(append(saved, later...)) {
+	var outdated []string
+	for _, c := range changes {
 		var current keyring.Key
-		i := slices.IndexFunc(listed, func(k keyring.Key) bool { return c.Kind == gossip.KeyChange && k.ID == c.Name })
-		if i < 0 || !c.Remove && c.ReadRecord(&current) == nil && current.FromFile {
-			continue
+		isListed := c.Kind == gossip.KeyChange && slices.ContainsFunc(listed, func(k keyring.Key) bool { return k.ID == c.Name })
+		keepsSecret := !c.Remove && c.ReadRecord(&current) == nil && current.FromFile
+		if isListed && !keepsSecret {
+			outdated = append(outdated, c.Name)
 		}
-		if err := keysfile.Remove(file, c.Name); err != nil {
-			return err
-		}
+	}
+	if err := keysfile.Remove(file, outdated...); err != nil {
+		return err
 	}
 	if _, err := scaffold.Run(f.dir, scaffold.Change{}, time.Now()); err != nil {
 		return badInput{err}

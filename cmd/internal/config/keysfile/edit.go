@@ -28,11 +28,19 @@ func ParseExpiry(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// Remove atomically removes a key from a keys file.
-func Remove(path, id string) error {
-	return edit(path, id, func(list *yaml.Node, keys []keyring.Key, i int) []keyring.Key {
-		list.Content = slices.Delete(list.Content, i, i+1)
-		return slices.Delete(keys, i, i+1)
+// Remove atomically removes keys from a keys file, which must have the first of them.
+func Remove(path string, ids ...string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return edit(path, ids[0], func(list *yaml.Node, keys []keyring.Key, _ int) []keyring.Key {
+		for i, k := range slices.Backward(keys) {
+			if slices.Contains(ids, k.ID) {
+				list.Content = slices.Delete(list.Content, i, i+1)
+				keys = slices.Delete(keys, i, i+1)
+			}
+		}
+		return keys
 	})
 }
 
