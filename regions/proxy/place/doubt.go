@@ -11,7 +11,8 @@ import (
 // Shun rules out a destination that the request leaves as stalled. Unlike one that has only failed it, that is never
 // tried again.
 func (s *Search) Shun(at Place) {
-	if at.Pod == nil {
+	s.leavesPeer = at.Pod == nil
+	if s.leavesPeer {
 		s.Exclude(at.Region.Region())
 		return
 	}
@@ -42,7 +43,7 @@ func (s *Search) Fork(req *regions.Request) Search {
 func (s *Search) Spare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	first := func() bool { return !queued && s.claimWorkingPod(now) }
-	second := func() bool { return s.mayLeave() && s.spillTo(now, len(s.Request.Not) > 0, s.leaves) }
+	second := func() bool { return s.mayLeave() && s.spillTo(now, s.leavesPeer, s.leaves) }
 	if s.leaves {
 		first, second = second, first
 	}

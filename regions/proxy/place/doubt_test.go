@@ -30,12 +30,18 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 }
 
 func TestSpareExceedsBudgetsOnlyWhenLeavingAnotherRegion(t *testing.T) {
-	for _, left := range [][]regions.ID{nil, {"ap"}} {
-		peers := &elsewhere{room: []regions.ID{"eu"}}
+	for _, stalled := range []bool{false, true} {
+		peers := &elsewhere{room: []regions.ID{"ap"}}
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, Guests: new(place.Guests)}
-		search := place.Search{Places: places, Request: &regions.Request{Model: llama, Not: left}}
-		if to := search.Spare(epoch, true); to.None() || peers.must[0] != (left != nil) {
-			t.Errorf("having left %v: got %v, beyond the budgets: %v", left, to, peers.must)
+		search := place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		if first := search.Spare(epoch, true); stalled {
+			search.Shun(first)
+		} else {
+			search.Exclude(first.Region.Region()) // as after a refusal
+		}
+		peers.room = []regions.ID{"eu"}
+		if to := search.Spare(epoch, true); to.None() || peers.must[1] != stalled {
+			t.Errorf("stalled at a peer: %t; got %v, beyond the budgets: %v", stalled, to, peers.must)
 		}
 	}
 }

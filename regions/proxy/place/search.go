@@ -58,6 +58,7 @@ type Search struct {
 	shunned *[]regions.PodID
 
 	comparedCaches bool // followCache has run
+	leavesPeer     bool // the destination that was shunned last is another region
 
 	deadline time.Time // for all waiting; see Queued
 	failover
