@@ -21,6 +21,9 @@ const (
 	// copyYields is how long a copy may be silent in a slot that a queued request could use. It is a third of the
 	// queue's default wait.
 	copyYields = 10 * time.Second
+	// briefHold is how long a request that may have paused its pod stays, if the model could do without the next pod too.
+	// A prompt that is not huge is tokenized by then, and any request that arrives as a pod freezes looks the same.
+	briefHold = 5 * time.Second
 	// LongSilence is how long a progress counter must stand still to prove a stall. A prompt that may have stopped
 	// a pod's streams gets at least as long to be read.
 	LongSilence = 30 * time.Second
@@ -70,6 +73,8 @@ type Destination struct {
 	Wanted bool
 	// Widespread means that another pod, which had no prompt to read, has stopped answering at the same time.
 	Widespread bool
+	// Redundant means that the model has two other pods in rotation, or another region. Only [Unanswering] needs it.
+	Redundant bool
 	// MissedCheck means that its latest health check did not pass, and that it has delivered nothing for a second.
 	MissedCheck bool
 }
@@ -163,10 +168,11 @@ const (
 // A lost connection, an engine's error and the timeout for a whole request end an attempt without it.
 func Decide(d Destination, r Request) (Action, Reason) {
 	var (
-		proven  = d.Health == Frozen && r.Silence > 0
-		doubt   = doubtAbout(d, r)
-		movable = r.Mobility >= Restartable
-		held    = r.Hold > LongSilence || r.Hold > 0 && !d.Widespread
+		proven   = d.Health == Frozen && r.Silence > 0
+		doubt    = doubtAbout(d, r)
+		movable  = r.Mobility >= Restartable
+		released = d.Widespread || d.Redundant && r.Silence >= briefHold
+		held     = r.Hold > LongSilence || r.Hold > 0 && !released
 		// A stream's keep-alives defeat its client's timeout, so nothing else would end its wait.
 		waitsInVain = r.Stage != Unanswered && !r.Duplex && r.Silence >= LongSilence
 		// A region's output may hide one pod that has stalled.

@@ -151,6 +151,7 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 		at.Health = evict.Frozen
 	case s.probed.Fail() && !s.delivering:
 		at.Health, at.Widespread = evict.Unanswering, slices.ContainsFunc(s.model.backends, s.pausedWith)
+		at.Redundant = s.model.hasTwoInRotation()
 	case isSilent && s.stall.halted:
 		at.Health = evict.Halted
 	case isSilent:
@@ -171,6 +172,12 @@ func (l *Lease) mayBeRead(now time.Time) bool {
 func (s *backend) pausedWith(other *backend) bool {
 	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(s.probed.Since).Abs() < suspectSilence
 	return other != s && together && other.inFlight == other.streaming
+}
+
+func (m *model) hasTwoInRotation() bool {
+	inRotation := func(s *backend) bool { return s.open() > 0 }
+	first := slices.IndexFunc(m.backends, inRotation)
+	return slices.ContainsFunc(m.backends[first+1:], inRotation)
 }
 
 // mayBeFull reports whether the pod's requests may take all its real slots. Its own are only an estimate, no pod has been

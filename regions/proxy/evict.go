@@ -104,6 +104,9 @@ func (a *attempt) condition(now time.Time) evict.Destination {
 		if a.kind == retry.Router {
 			at.Kind = evict.Router
 		}
+		if at.Health == evict.Unanswering && !at.Redundant {
+			at.Redundant = a.x.proxy.places.CanMove(now, regions.Request{Model: a.x.req.Model}, pool.Stall{}, false)
+		}
 		return at
 	case a.departure.Load() == copyDemanded:
 		return evict.Destination{Kind: evict.Peer, Health: evict.Unanswering}

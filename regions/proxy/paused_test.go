@@ -17,31 +17,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/memnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
-
-// pipeListener serves in-memory connections, which work in virtual time.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.closed) }); return nil }
-func (l *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // virtualRig is a proxy in front of vLLM pods a, b, c …, for use in virtual time. Only a is ready at first.
 type virtualRig struct {
@@ -55,7 +37,7 @@ type virtualRig struct {
 }
 
 func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*proxy.Options)) *virtualRig {
-	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	l := memnet.Listen(&net.TCPAddr{})
 	server := &http.Server{Handler: pod}
 	go func() { _ = server.Serve(l) }()
 	g := &virtualRig{t: t, pool: pool.New(pool.DefaultOptions())}
@@ -73,11 +55,9 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 			g.check(pod)
 		}
 	}
-	o.Dial = func(context.Context, string, string) (net.Conn, error) {
+	o.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		g.dials.Add(1)
-		near, far := net.Pipe()
-		l.conns <- far
-		return near, nil
+		return l.Dial(ctx, &net.TCPAddr{})
 	}
 	for _, change := range tune {
 		change(&o)
@@ -106,7 +86,7 @@ func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRe
 // pause sends a request to pod a, which pauses for ten minutes less a second. The pause begins after head, the start
 // of a stream, or else before any response. The pod passes its last health check at the given time after the request.
 // pause returns the response and how long it took.
-func pause(t *testing.T, others int, body, head string, passed time.Duration) (string, time.Duration) {
+func pause(t *testing.T, others int, body, head string, passed time.Duration, tune ...func(*proxy.Options)) (string, time.Duration) {
 	g := newVirtualRig(t, 1+others, firstThen(1, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -118,11 +98,11 @@ func pause(t *testing.T, others int, body, head string, passed time.Duration) (s
 			fmt.Fprint(w, `data: {"choices":[{"delta":{"content":"the same pod"},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n")
 		case <-r.Context().Done():
 		}
-	}, healthyChat(t)))
+	}, healthyChat(t)), tune...)
 	began := time.Now()
 	time.AfterFunc(2*time.Second, func() {
-		if others > 0 {
-			g.admit("b")
+		for _, pod := range g.pods[1:] {
+			g.admit(pod.ID)
 		}
 		g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: began.Add(passed)})
 		g.proxy.PodOut("a", llama, true)
@@ -210,6 +190,8 @@ func TestRequestsOnAPausedPod(t *testing.T) {
 		"a request has nowhere to go":         {0, streamChat, "", time.Second, stays},
 		"a request came before the last pass": {1, streamChat, "", time.Second, 2 * time.Second},
 		"a request may have caused the pause": {1, streamChat, "", -time.Second, 30 * time.Second},
+		"but a third pod would remain":        {2, streamChat, "", -time.Second, 5 * time.Second},
+		"a huge request and a third pod":      {2, huge, "", -time.Second, stays},
 		"a huge request":                      {1, huge, "", time.Second, stays},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -224,4 +206,18 @@ func TestRequestsOnAPausedPod(t *testing.T) {
 			})
 		})
 	}
+}
+
+// fullPeer is a region that has the model, and no room.
+type fullPeer struct{ *fakeSpiller }
+
+func (fullPeer) HasTarget(time.Time, regions.Request) bool { return true }
+
+func TestLoneRequestLeavesAPausedPodIfAnotherRegionWouldRemain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		text, took := pause(t, 1, streamChat, "", -time.Second, func(o *proxy.Options) { o.Spill = fullPeer{new(fakeSpiller)} })
+		if !isWholeChat(text) || took != 5*time.Second {
+			t.Errorf("after %s, want 5s, got\n%s", took, text)
+		}
+	})
 }

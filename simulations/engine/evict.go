@@ -68,6 +68,7 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 // review carries out the decision about a request.
 func (s *exchange) review(at evict.Destination, r evict.Request) {
 	at.Wanted = r.Role == evict.Second && s.agent.queues.Waiting()[s.req.Model] > 0
+	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), regions.Request{Model: s.req.Model}, pool.Stall{}, false)
 	if at.Health == evict.Frozen {
 		others := pool.Stall{Others: s.agent.pool.HasOther(s.req, s.pod.id)}
 		r.Elsewhere = s.search.Places.CanMove(s.now(), s.req, others, s.started)
