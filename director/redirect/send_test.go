@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/memnet"
 )
 
 func TestRedirectDoesNotWaitForBody(t *testing.T) {
@@ -57,18 +59,6 @@ func TestConnectionIsKeptOverUnreadBodies(t *testing.T) {
 	}
 }
 
-// pipes is an in-memory listener that works with synctest.
-type pipes chan net.Conn
-
-func (p pipes) Accept() (net.Conn, error) {
-	if c, ok := <-p; ok {
-		return c, nil
-	}
-	return nil, net.ErrClosed
-}
-func (p pipes) Close() error   { return nil }
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
-
 func TestBodyThatNeverComesClosesTheConnection(t *testing.T) {
 	for _, c := range []struct {
 		name, path, sent string
@@ -85,11 +75,14 @@ func TestBodyThatNeverComesClosesTheConnection(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				listener, server := make(pipes), &http.Server{Handler: h}
+				listener, server := memnet.Listen(&net.TCPAddr{}), &http.Server{Handler: h}
 				ended := make(chan error)
 				go func() { ended <- server.Serve(listener) }()
-				client, conn := net.Pipe()
-				listener <- conn
+				client, err := listener.Dial(t.Context(), &net.TCPAddr{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer client.Close()
 				start := time.Now()
 				if _, err := fmt.Fprintf(client, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\n%s", c.path, c.sent); err != nil {
 					t.Fatal(err)
@@ -102,7 +95,7 @@ func TestBodyThatNeverComesClosesTheConnection(t *testing.T) {
 				if b, err := from.ReadByte(); err == nil || time.Since(start) < c.closed || time.Since(start) > c.closed+time.Second {
 					t.Errorf("byte %q, error %v after %v, want the end after %v", b, err, time.Since(start), c.closed)
 				}
-				close(listener)
+				listener.Close()
 				if err := <-ended; !errors.Is(err, net.ErrClosed) {
 					t.Error(err)
 				}

@@ -8,9 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 )
 
-// futileFor is how long a futile retry is remembered. It equals the window of the retry budgets.
-const futileFor = 10 * time.Second
-
 // Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
 // does, the fault is in some destination, and retries add no load that the budgets would have to bound. The zero value
 // is ready, and it is safe for concurrent use.
@@ -45,10 +42,10 @@ func (f *Futility) record(now time.Time, retry futileRetry) {
 	f.last[retry] = now
 }
 
-// none reports whether no such retry has been futile lately.
+// none reports whether no such retry has been futile within the budgets' window.
 func (f *Futility) none(now time.Time, retry futileRetry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	last, ok := f.last[retry]
-	return !ok || now.Sub(last) >= futileFor
+	return !ok || now.Sub(last) >= budget.Span
 }

@@ -137,18 +137,11 @@ func (f *fleetAccess) applyRoute(c *gossip.Change) error {
 	return nil
 }
 
-// over returns the configured routes with the fleet's in their place or after them. A route keeps its configured DNS
-// label unless the fleet's has one.
+// over returns the configured routes with the fleet's in their place or after them.
 func (f *fleetAccess) over(configured []modelroute.Route) []modelroute.Route {
 	routes := slices.Clone(configured)
 	for _, name := range slices.Sorted(maps.Keys(f.routes)) {
-		r := f.routes[name]
-		if i := slices.IndexFunc(configured, func(c modelroute.Route) bool { return c.Name == name }); i >= 0 {
-			r.Host = cmp.Or(r.Host, configured[i].Host)
-			routes[i] = r
-		} else {
-			routes = append(routes, r)
-		}
+		routes = modelroute.Override(routes, f.routes[name])
 	}
 	return routes
 }

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/memnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -48,16 +49,6 @@ func (p *pipePod) dial(context.Context, string, string) (net.Conn, error) {
 	return client, nil
 }
 
-// idleListener accepts no connection.
-type idleListener struct {
-	closed chan struct{}
-	once   sync.Once
-}
-
-func (l *idleListener) Accept() (net.Conn, error) { <-l.closed; return nil, net.ErrClosed }
-func (l *idleListener) Close() error              { l.once.Do(func() { close(l.closed) }); return nil }
-func (l *idleListener) Addr() net.Addr            { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 80} }
-
 // watchPipePod runs an agent in virtual time whose only pod lists that many models.
 func watchPipePod(t *testing.T, owner string, models int, checks Probe) (*Agent, *pipePod) {
 	t.Helper()
@@ -78,7 +69,7 @@ func watchPipePod(t *testing.T, owner string, models int, checks Probe) (*Agent,
 	o := standaloneOptions()
 	o.Admin.Listen, o.Linger, o.Sources, o.Dial, o.Probe = "", 0, []discovery.Source{source}, pod.dial, checks
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) {
-		return &idleListener{closed: make(chan struct{})}, nil
+		return memnet.Listen(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 80}), nil
 	}
 	a, err := New(o)
 	if err != nil {

@@ -2,6 +2,7 @@ package proxy_test
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 const killsHeader = "Rhumb-Pods-Lost"
@@ -144,6 +146,30 @@ func TestRequestKillsTwoPodsAcrossRegions(t *testing.T) {
 			told := w.Header().Get("X-Should-Retry") == "false" || strings.Contains(w.Body.String(), "do not send it again")
 			if killed() != 2 || !told {
 				t.Errorf("%s: killed %d pods, and got %d %v %s", name, killed(), w.Code, w.Header(), w.Body)
+			}
+		})
+	}
+}
+
+// A region reads a peer's count only from a response that has a reason.
+func TestCountOfZeroComesWithAReason(t *testing.T) {
+	for name, c := range map[string]struct {
+		pod   http.HandlerFunc
+		count string
+	}{
+		"dropped": {dropConnection, "0"},
+		"dropped after the headers": {func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.Header().Set("Content-Type", "text/event-stream")
+			_ = http.NewResponseController(w).Flush()
+			panic(http.ErrAbortHandler)
+		}, "0"},
+		"the pod's own error": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newVirtualRig(t, 1, c.pod).postAs(regions.Request{From: "there"}, streamChat).Header()
+			if hasReason := h.Get(proxy.ReasonHeader) != ""; h.Get(killsHeader) != c.count || hasReason != (c.count != "") {
+				t.Errorf("%s: got %v", name, h)
 			}
 		})
 	}

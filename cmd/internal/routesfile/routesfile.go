@@ -3,7 +3,6 @@
 package routesfile
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,12 +43,7 @@ func Apply(path string, configured []modelroute.Route) ([]modelroute.Route, erro
 		if err := c.ReadRecord(&r); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
-		if i := slices.IndexFunc(routes, func(other modelroute.Route) bool { return other.Name == r.Name }); i >= 0 {
-			r.Host = cmp.Or(r.Host, routes[i].Host)
-			routes[i] = r
-		} else {
-			routes = append(routes, r)
-		}
+		routes = modelroute.Override(routes, r)
 	}
 	return routes, err
 }

@@ -3,6 +3,7 @@
 package modelroute
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -192,4 +193,15 @@ func (t Table) WithModels(models []regions.ModelName) []regions.ModelName {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// Override puts r in place of the route with its name, or appends it. That route's DNS label stays unless r has one.
+func Override(routes []Route, r Route) []Route {
+	i := slices.IndexFunc(routes, func(other Route) bool { return other.Name == r.Name })
+	if i < 0 {
+		return append(routes, r)
+	}
+	r.Host = cmp.Or(r.Host, routes[i].Host)
+	routes[i] = r
+	return routes
 }

@@ -8,8 +8,8 @@ package budget
 import "time"
 
 const (
-	// span is the length of the budgets' sliding window.
-	span = 10 * time.Second
+	// Span is the length of the budgets' sliding window.
+	Span = 10 * time.Second
 	// deathNum/deathDen is the budget for retries after lost pods, and deathLeast its minimum.
 	// These retries may reach 30% of the running and queued requests per window, which covers the
 	// loss of one pod in three. At least 3 are allowed, for small pools.
@@ -69,9 +69,9 @@ type window struct {
 }
 
 func (w *window) roll(now time.Time) {
-	const part = span / parts
+	const part = Span / parts
 	passed := now.Sub(w.begins)
-	if w.begins.IsZero() || passed >= span+part {
+	if w.begins.IsZero() || passed >= Span+part {
 		*w = window{begins: now}
 		return
 	}

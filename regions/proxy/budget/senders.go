@@ -41,7 +41,7 @@ func (s *senders) take(now time.Time, from sender.ID, left int) bool {
 		own = new(window)
 		s.retries[from] = own
 	}
-	if alone := now.Sub(s.changed) > span; !alone && own.sum(now) >= senderShare*left {
+	if alone := now.Sub(s.changed) > Span; !alone && own.sum(now) >= senderShare*left {
 		return false
 	}
 	own.add(now)
