@@ -148,6 +148,8 @@ func reload(t *testing.T) (r *reloadable, before, after Options) {
 	before = m.options()
 	before.Zone.Static, before.Moves = []string{`status TXT "one"`}, 1
 	before.Geo, before.RedirectTLS = mapWithCountry(t, "DE"), regionstest.Certificate(t, 1)
+	// A stalled machine can make a region seem lost. Its hold-down would change the answers for longer than a test waits.
+	before.Hold = 0
 	r = &reloadable{running: m.director(before)}
 	r.eu = m.agent("eu-west", dublin, serves("llama", 24, 2))
 	r.us = m.agent("us-east", virginia, serves("llama", 24, 0))
