@@ -35,7 +35,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	s := l.backend
 	l.pool.options.Prefixes.Add(now, string(s.pod.id), req)
 	l.pool.recordHintsLocked(now, s, req)
-	l.forecast = &kvcache.Forecast{Match: s.cache.match, PromptBytes: req.PromptBytes, Key: req.Key}
+	l.forecast = &kvcache.Forecast{Match: s.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	s.cache.sent.Add(now, float64(req.PromptBytes))
 }
 

@@ -130,7 +130,7 @@ func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	h := &m.health
 	h.checking = false
 	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // it may have waited behind real work
-	h.suspected = failed && !h.breaker.open && h.failedCanaries < evidencePerSender
+	h.suspected = failed && !h.breaker.open && h.failedCanaries < sender.PerSender
 	if !h.suspected {
 		h.nextCanary = now.Add(canaryPause)
 	}
@@ -138,11 +138,11 @@ func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	case failed:
 		h.failedCanaries++
 		h.breaker.passes = 0
-		h.evidence.add(finalResult{by: sender.Agent, at: now, result: FailedHere})
+		h.evidence.Add(now, sender.Agent, FailedHere)
 	case sight == regions.SawTimeout:
 		h.breaker.passes = 0
 	case sight == regions.SawReady:
-		h.evidence.add(finalResult{by: sender.Agent, at: now, result: Served})
+		h.evidence.Add(now, sender.Agent, Served)
 		fallthrough
 	default:
 		h.failedCanaries = 0

@@ -139,7 +139,8 @@ func (s *backend) streamLoad(now time.Time) slots.Load {
 	stalled := 0
 	for _, l := range s.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.
-		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && l.order > s.lastStarted {
+		mayBeQueued := l.order > s.lastStarted && l.typical()
+		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && mayBeQueued {
 			load.Waiting++
 			if now.Sub(l.claimedAt) > m.firstTokenDue(l.work) {
 				stalled++
@@ -214,8 +215,10 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		s.limit = s.limit.Started(min(l.inFlight+1, s.started(now)))
 		s.updateSlots(o)
 	}
-	m.promptTTFT.Add(now, own, o.HalfLife)
-	m.promptBytes.Add(now, int64(l.uncached), o.HalfLife)
+	if l.typical() {
+		m.promptTTFT.Add(now, own, o.HalfLife)
+		m.promptBytes.Add(now, int64(l.uncached), o.HalfLife)
+	}
 }
 
 // PodSize returns two means over a model's pods in rotation. fitting is how many requests fit in

@@ -76,7 +76,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		return nil, UnknownModel
 	}
 	p.tickLocked(now)
-	m.senders.add(now, sender.Of(req))
+	m.senders.Add(now, sender.Of(req))
 	refusal := p.findCandidatesLocked(now, m, req)
 	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
@@ -168,7 +168,7 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			continue
 		}
 		c, room := s.candidate(now, open)
-		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.last); (!room || fenced) && !req.Aside {
+		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {
 			refusal = Full
 			if !fenced {
 				p.full = append(p.full, s)

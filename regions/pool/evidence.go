@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,11 +9,6 @@ import (
 )
 
 const (
-	// evidenceSize is how many recent results are kept for a model, and evidencePerSender how many of
-	// them may come from one sender. A client that floods the gateway therefore weighs little.
-	evidenceSize      = 32
-	evidencePerSender = 6
-
 	// evidenceFor is how long a result counts.
 	evidenceFor = 30 * time.Second
 
@@ -22,82 +18,61 @@ const (
 	failingOneIn = 4
 )
 
-// finalResult is one request's result.
-type finalResult struct {
-	by     sender.ID
-	at     time.Time
-	result Evidence
-}
-
-// evidence holds the recent results of a model's requests, oldest first.
-type evidence []finalResult
-
-// add records a result, replacing the sender's oldest if it has its fill, or else the oldest of all.
-func (e *evidence) add(t finalResult) {
-	all, own, oldest := *e, 0, 0
-	for i := len(all) - 1; i >= 0; i-- {
-		if all[i].by == t.by {
-			own++
-			oldest = i
-		}
-	}
-	switch {
-	case own >= evidencePerSender:
-		all = slices.Delete(all, oldest, oldest+1)
-	case len(all) >= evidenceSize:
-		all = slices.Delete(all, 0, 1)
-	}
-	all = append(all, t)
-	*e = all
-}
-
 // tally counts one sender's results.
 type tally struct{ failures, unretried, results int }
 
-// tallies counts the unexpired results by sender. Errors that the request may have caused count only if
-// unconfirmed is set.
-func (e evidence) tallies(now time.Time, unconfirmed bool) map[sender.ID]tally {
-	out := map[sender.ID]tally{}
-	for _, t := range e {
-		if now.Sub(t.at) > evidenceFor || t.result == Erred && !unconfirmed {
+// tallyOf counts results. Errors that the request may have caused count only if unconfirmed is set.
+func tallyOf(results []Evidence, unconfirmed bool) (n tally) {
+	for _, result := range results {
+		if result == Erred && !unconfirmed {
 			continue
 		}
-		n := out[t.by]
 		n.results++
-		if t.result != Served {
+		if result != Served {
 			n.failures++
 		}
-		if t.result == Erred {
+		if result == Erred {
 			n.unretried++
 		}
-		out[t.by] = n
 	}
-	return out
+	return n
 }
 
-// failing reports whether the results show that the pods fail valid requests.
+// showsFailing reports whether recent results show that the pods fail valid requests.
 //
-// The sender with the most failures is left out, so that no client can make a model fail for others. It
-// counts only if it is the sole sender, which requires that canaries have nothing to add. If
-// trustCanary is set, a canary's failure also confirms the errors that clients got.
-func (e evidence) failing(now time.Time, trustCanary, canaryPending bool) bool {
-	bySender := e.tallies(now, false)
-	if trustCanary && bySender[sender.Agent].failures > 0 {
-		bySender = e.tallies(now, true)
-	}
-	var all, worst tally
-	for _, n := range bySender {
-		all.failures += n.failures
-		all.unretried += n.unretried
-		all.results += n.results
-		if n.failures > worst.failures || n.failures == worst.failures && n.results < worst.results {
-			worst = n
+// The few senders with the most failures are left out, so that they cannot make a model fail for others. Only one
+// is if canaries fail too. A sole sender counts if canaries have nothing to add. If trustCanary is set, a canary's
+// failure also confirms the errors that clients got.
+func showsFailing(bySender map[sender.ID][]Evidence, trustCanary, canaryPending bool) bool {
+	canary := tallyOf(bySender[sender.Agent], false)
+	confirmed := trustCanary && canary.failures > 0
+	var tallies []tally
+	for _, results := range bySender {
+		if n := tallyOf(results, confirmed); n.results > 0 {
+			tallies = append(tallies, n)
 		}
 	}
-	if _, canary := bySender[sender.Agent]; len(bySender) > 1 || canary || canaryPending {
-		all.failures -= worst.failures
-		all.unretried -= worst.unretried
-		all.results -= worst.results
+	slices.SortFunc(tallies, func(a, b tally) int {
+		return cmp.Or(b.failures-a.failures, a.results-b.results, b.unretried-a.unretried)
+	})
+	clients := len(tallies) - min(1, canary.results)
+	doubted := sender.Doubted(clients)
+	switch {
+	case confirmed:
+		doubted = 1
+	case canary.failures > 0: // the model may just reject canaries
+		doubted++
+	case canary.results > 0, canaryPending:
+		doubted = max(1, doubted)
 	}
-	return all.failures >= minFailures && failingOneIn*(all.failures+all.unretried) >= all.results
+	for doubted > 1 && tallies[doubted-1].failures == 1 {
+		doubted-- // a single failure decides nothing, and leaving it out would hide a fault that is spread over many senders
+	}
+	var rest tally
+	for _, n := range tallies[min(doubted, len(tallies)):] {
+		rest.failures += n.failures
+		rest.unretried += n.unretried
+		rest.results += n.results
+	}
+	return rest.failures >= minFailures && failingOneIn*(rest.failures+rest.unretried) >= rest.results
 }

@@ -31,7 +31,7 @@ const (
 
 // health is the state from which a model is judged to be failing in this region.
 type health struct {
-	evidence    evidence
+	evidence    sender.Log[Evidence]
 	breaker     breaker
 	canaryValid bool             // a canary has succeeded, so one that fails is not an invalid request
 	diverted    regions.Permille // carries the fraction of a request between calls of Diverts
@@ -86,13 +86,13 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 		}
 	}
 	if result == Served {
-		m.health.evidence.add(finalResult{by: by, at: now, result: result})
+		m.health.evidence.Add(now, by, result)
 		return
 	}
 	// A one-token canary can confirm an error, but says nothing about long responses.
 	m.health.suspected = m.health.suspected || result != Interrupted
 	if l.backend.repeats(now, l.claimedAt) {
-		m.health.evidence.add(finalResult{by: by, at: now, result: result})
+		m.health.evidence.Add(now, by, result)
 		p.judgeLocked(now, m)
 	}
 }
@@ -115,7 +115,7 @@ func (m *model) mostPodsBlamed(now time.Time) bool {
 func (p *Pool) judgeLocked(now time.Time, m *model) {
 	h := &m.health
 	trustCanary := h.canaryValid || now.Sub(h.lastStart) >= servesNobody
-	if !h.breaker.open && h.evidence.failing(now, trustCanary, h.suspected) {
+	if !h.breaker.open && showsFailing(h.evidence.BySender(now.Add(-evidenceFor)), trustCanary, h.suspected) {
 		p.tripLocked(now, m, "errors")
 	}
 }

@@ -134,6 +134,15 @@ func TestFailing(t *testing.T) {
 			r.request("b", pool.Served)
 			flood(r, "a", pool.Interrupted)
 		}, false},
+		{"two clients have their own streams cut", regions.SawReady, func(r *region, _ int) {
+			r.request("c", pool.Served)
+			flood(r, "a", pool.Interrupted)
+			flood(r, "b", pool.FailedHere)
+		}, false},
+		{"both clients' streams are cut", regions.SawReady, func(r *region, _ int) {
+			r.request("a", pool.Interrupted)
+			r.request("b", pool.Interrupted)
+		}, true},
 		{"every pod fails a third of the requests, which others serve", regions.SawReady, func(r *region, i int) {
 			for k := range 2 {
 				r.request(many(3*i+k), pool.Served)

@@ -91,7 +91,7 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 // or because it read other prompts first.
 func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	m, o := l.backend.model, &l.pool.options
-	if l.ahead == 0 {
+	if l.ahead == 0 && l.typical() {
 		m.ttft.Add(now, ttft, o.HalfLife)
 	}
 	if l.mayMiss() {

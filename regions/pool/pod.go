@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 	"github.com/rhumb-lb/rhumb/regions/slots"
@@ -38,7 +39,7 @@ type backend struct {
 	slots       int                      // effective slot count
 	ports       [regions.OpenAI + 1]bool // the frontends that it serves
 	workers     *workers                 // nil unless the pod is a router
-	refused     *refused                 // nil until it refuses a request as full
+	refused     []refused                // nil until it refuses a request as full
 	pace        regions.Permille         // latency weight for balancing; zero until known
 	inFlight    int
 	prefill     int // uncached prompt bytes of the starting streams
@@ -94,7 +95,7 @@ type model struct {
 	versions    map[int64]bool // those of any backend
 	hasRouters  bool           // a backend has had workers
 	connected   connected
-	senders     senders
+	senders     sender.Recent
 	parallel    int // the most requests that a pod has been seen to run at once
 	arrivals    uint64
 	completions uint64

@@ -1,80 +1,84 @@
 package pool
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
-// An engine may refuse some requests as if it were full, whatever its load. While a model has several senders, refusals
-// of only one therefore limit only that sender. They lower the pod's slots once another is refused too.
+// An engine may refuse some requests as if it were full, whatever its load. A refusal therefore limits only its
+// sender. The pod's slots fall once more than a few senders are refused, or all of them.
 
 // refusalPause is how long a pod that has refused a request as full gets no other, unless it completes one. The
 // lowered slots alone would leave room on a pod that refuses its only request.
 const refusalPause = 250 * time.Millisecond
 
-// senders tracks whether a model's requests come from more than one sender.
-type senders struct {
-	last    sender.ID
-	changed time.Time // when a request last had another sender than the one before
-}
-
-func (s *senders) add(now time.Time, by sender.ID) {
-	if by != s.last && s.last != sender.Agent {
-		s.changed = now
-	}
-	s.last = by
-}
-
-func (s *senders) several(now time.Time) bool { return now.Sub(s.changed) < evidenceFor }
-
-// refused describes the sender whose request a pod has last refused as full.
+// refused describes a sender's latest request that a pod has refused as full.
 type refused struct {
 	by    sender.ID
 	at    time.Time
-	alone bool        // the refusal limits no other sender
+	held  int         // the pod's other requests at that time
+	alone bool        // the sender is limited further than the others
 	limit slots.Limit // the pod's requests at which the sender gets no slot
 }
 
-// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it holds.
+// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it holds. If it held
+// none, the refusal has another cause than their number, and only a pause follows.
 func (s *backend) recordRefusal(now time.Time, by sender.ID, o *Options) {
-	held, last := s.load(now), s.refused
-	confirmed := last != nil && last.by != by && now.Sub(last.at) < evidenceFor
-	s.refused = &refused{by: by, at: now, alone: s.model.senders.several(now) && !confirmed}
-	limit := &s.refused.limit
-	if !s.refused.alone {
-		limit, s.fullUntil = &s.limit, now.Add(refusalPause)
+	others := slices.DeleteFunc(s.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
+	others = others[max(0, len(others)-sender.Few):]
+	own := refused{by: by, at: now, held: s.load(now), alone: true}
+	if len(others) >= sender.Doubted(s.model.senders.Since(now.Add(-evidenceFor))) {
+		agreed := own.held // the load at which all these senders were refused
+		for _, r := range others {
+			agreed = max(agreed, r.held)
+		}
+		own.alone = own.held < agreed
+		if agreed > 0 {
+			s.limit = s.limit.Refused(agreed, now)
+			s.updateSlots(o)
+		}
 	}
-	if s.refusesIdle = held == 0; s.refusesIdle {
-		return // the refusal has another cause than the number of requests
+	if !own.alone {
+		s.fullUntil = now.Add(refusalPause)
+	} else if own.held > 0 {
+		own.limit = own.limit.Refused(own.held, now)
 	}
-	*limit = limit.Refused(held, now)
-	s.updateSlots(o)
+	s.refusesIdle = own.held == 0
+	s.refused = slices.Concat(others, []refused{own})
 }
 
-// limitsSender reports whether the pod may have less room for one sender than for the others.
-func (s *backend) limitsSender() bool {
-	r := s.refused
-	return r != nil && r.alone && (s.refusesIdle || r.limit.Slots(s.slots) < s.slots)
+// limits reports whether the pod may have less room for the sender of r than for the others.
+func (s *backend) limits(r refused) bool {
+	mayBePaused := r.alone && s.refusesIdle
+	return mayBePaused || r.limit.Slots(s.slots) < s.slots
 }
+
+// limitsSender reports whether the pod limits any sender.
+func (s *backend) limitsSender() bool { return slices.ContainsFunc(s.refused, s.limits) }
 
 // refuses reports whether the pod has no room for one sender in particular.
 func (s *backend) refuses(now time.Time, by sender.ID) bool {
-	if !s.limitsSender() || s.refused.by != by {
-		return false
+	for _, r := range s.refused {
+		if r.by == by && s.limits(r) {
+			paused := s.refusesIdle && now.Sub(r.at) < refusalPause
+			return paused || s.load(now) >= r.limit.Slots(s.slots)
+		}
 	}
-	return s.refusesIdle && now.Sub(s.refused.at) < refusalPause || s.load(now) >= s.refused.limit.Slots(s.slots)
+	return false
 }
 
 // recoverFromRefusal gradually undoes recordRefusal.
 func (s *backend) recoverFromRefusal(now time.Time, o *Options) {
-	r := s.refused
-	if r == nil {
+	if len(s.refused) == 0 {
 		return
 	}
-	s.refusesIdle = s.refusesIdle && now.Sub(r.at) < refusalPause+evidenceFor
-	r.limit, _ = r.limit.Recover(s.load(now), now)
+	s.refusesIdle = s.refusesIdle && now.Sub(s.refused[len(s.refused)-1].at) < refusalPause+evidenceFor
+	for i, r := range s.refused {
+		s.refused[i].limit, _ = r.limit.Recover(s.load(now), now)
+	}
 	if limit, raised := s.limit.Recover(s.load(now), now); raised {
 		s.limit = limit
 		s.updateSlots(o)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 const (
@@ -60,20 +61,27 @@ type speed struct {
 	changed   time.Time         // when it was published
 	usual     regions.TTFTCurve // the last settled curve that was no slowdown
 	slowSince time.Time         // when the current slowdown began, or zero
+
+	delays   sender.Log[float64] // of recent streams, relative to usual
+	atypical []sender.ID         // senders whose streams are not sampled
 }
 
 // sampleSpeed records, once for each stream, how long it has waited for its first token. Streams that are queued
 // in their pod are left out.
 func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	s := &l.backend.model.speed
-	if l.sampled || l.unseen == 0 || l.ahead > 0 || now.Sub(s.sampled) < speedSampleEvery {
+	if l.sampled || l.unseen == 0 || l.ahead > 0 {
 		return
 	}
-	l.sampled, s.sampled, s.fresh = true, now, true
 	sample := regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: waited}
 	// The time that the pod spent on other prompts says nothing about its speed. A delay that those prompts
 	// cannot explain does.
 	sample.TTFT = max(l.ownShare(waited), waited-l.mostForOthers(sample))
+	s.delays.Add(now, l.by, relativeDelay(sample, &s.usual))
+	if !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
+		return
+	}
+	l.sampled, s.sampled, s.fresh = true, now, true
 	s.samples = append(s.samples, sample)
 	if len(s.samples) > maxSpeedSamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
@@ -106,6 +114,7 @@ func (s *speed) forget() { s.samples, s.published = nil, regions.TTFTCurve{} }
 
 // update publishes a new curve if the samples clearly differ from the current one.
 func (s *speed) update(now time.Time) {
+	s.atypical = atypicalSenders(s.delays.BySender(now.Add(-evidenceFor)))
 	if now.Sub(s.sampled) > s.life() {
 		s.forget()
 	}

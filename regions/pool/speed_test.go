@@ -167,3 +167,42 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", got)
 	}
 }
+
+// Two senders flood the region with prompts that take longer or shorter than their size suggests, while the others
+// send a request a second.
+func TestSpeedResistsTwoSenders(t *testing.T) {
+	const usualTTFT, size = 100 * time.Millisecond, 4000
+	for name, c := range map[string]struct {
+		others, bytes int
+		flood, rest   time.Duration
+		want          regions.Micros
+	}{
+		"slow":                 {1, size, time.Second, usualTTFT, 100_000},
+		"slow at another size": {1, size / 10, time.Second, usualTTFT, 100_000},
+		"slow among many":      {8, size, time.Second, usualTTFT, 100_000},
+		"fast":                 {3, size, time.Millisecond, usualTTFT, 100_000},
+		"slow for everyone":    {1, size, time.Second, time.Second, 1_000_000},
+	} {
+		r := newRegion(t, "a=llama:8")
+		serve := func(key string, bytes int, ttft time.Duration) {
+			l := r.start(regions.Request{Key: key, Streams: true, PromptBytes: bytes})
+			l.Began(r.now, ttft, bytes)
+			l.Done(r.now, regions.Outcome{End: regions.EndServed})
+		}
+		for i := range 20 {
+			serve(fmt.Sprint(i%c.others), size, usualTTFT)
+			r.wait(time.Second)
+		}
+		for i := range 400 {
+			serve("bad", c.bytes, c.flood)
+			serve("worse", c.bytes, c.flood)
+			if i%4 == 0 {
+				serve(fmt.Sprint(i/4%c.others), size, c.rest)
+			}
+			r.wait(250 * time.Millisecond)
+			if curve := r.status().Curve; i >= 40 && curve.Mean() != c.want {
+				t.Fatalf("%s: after %d s the curve is %v, want %d µs", name, i/4, curve, c.want)
+			}
+		}
+	}
+}

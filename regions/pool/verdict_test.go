@@ -190,6 +190,37 @@ func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 	}
 }
 
+func TestRefusalsOfTwoSendersLimitNoOther(t *testing.T) {
+	r := newRegion(t, "a=llama:64")
+	refuse := func(key string, from regions.ID) {
+		if l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key, From: from}); refusal == pool.Claimed {
+			l.Full()
+			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
+		}
+	}
+	var running []*pool.Lease
+	for range 20 {
+		running = append(running, r.start(regions.Request{Key: "good"}))
+		for _, from := range []regions.ID{"", "us", "ap"} {
+			refuse("bad", from)
+			refuse("worse", from)
+		}
+		r.wait(pool.CanariesEvery)
+	}
+	if got := r.wantVerdict("two senders refused", verdict.Serving, regions.PodReady); got.Slots != 64 {
+		t.Errorf("%d slots, want 64", got.Slots)
+	}
+	refuse("good", "")
+	for _, l := range running[1:] {
+		l.Done(r.now, regions.Outcome{End: regions.EndServed})
+	}
+	refuse("bad", "")
+	refuse("worse", "")
+	if got := r.wantVerdict("all senders refused", verdict.Serving, regions.PodReady); got.Slots != 20 {
+		t.Errorf("%d slots, want the 20 at which the third sender was refused", got.Slots)
+	}
+}
+
 func TestRefusalIsForgottenWithoutLoad(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	var running []*pool.Lease

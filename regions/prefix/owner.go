@@ -8,7 +8,7 @@ import (
 )
 
 // One sender of many new prompts could overwrite the whole index within a pause of other senders' conversations.
-// Entries therefore record who wrote them, and a sender that has most of the index spares the others' recent ones.
+// Entries therefore record who wrote them, and a sender that has much of the index spares the others' recent ones.
 
 // owner is a short hash of the sender of a prompt.
 type owner uint8
@@ -21,7 +21,7 @@ const (
 
 const (
 	// dominant is the number of entries above which an owner spares the entries of others.
-	dominant = indexSize / 2
+	dominant = indexSize / (2 * sender.Few)
 
 	// sparedFor is how long it spares them, which covers the usual pause between a conversation's turns.
 	sparedFor = 2 * time.Minute

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 // unknownRTT is assumed for a region whose round trip has not been measured. It is about the longest
@@ -82,7 +83,7 @@ func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
 		return
 	}
 	s, region := l.spiller, l.target.Region
-	l.forecast = kvcache.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, Key: req.Key}
+	l.forecast = kvcache.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, By: sender.Of(req)}
 	l.retention = s.retentionLocked(region, req)
 	s.opts.Prefixes.Add(now, holder(region), req)
 }

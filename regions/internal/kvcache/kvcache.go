@@ -3,7 +3,11 @@
 // they keep it. It has no clock or lock.
 package kvcache
 
-import "time"
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+)
 
 // Sent is a leading part of a prompt that a pod or region was sent.
 type Sent struct {
@@ -26,7 +30,7 @@ type Match struct {
 type Forecast struct {
 	Match
 	PromptBytes int
-	Key         string // ID of the request's API key
+	By          sender.ID
 }
 
 // Outlook describes a region's caches for one request.

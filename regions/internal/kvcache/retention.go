@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 const (
@@ -37,8 +38,9 @@ type Retention struct {
 type lookups struct {
 	total, missed Fading
 
-	missKey, hitKey string // API keys of the latest miss and hit
-	hitAt           time.Time
+	missedBy sender.Recent
+	hitBy    sender.ID // of the latest hit
+	hitAt    time.Time
 }
 
 func (r *Retention) lookupsAt(age time.Duration) *lookups {
@@ -77,23 +79,23 @@ func (r *Retention) Learn(now time.Time, f Forecast, out regions.Outcome) {
 	}
 	cached := float64(f.PromptBytes) * float64(out.CachedTokens) / float64(out.PromptTokens)
 	missed := min(max((float64(f.Whole.Bytes)-cached)/float64(tail), 0), 1)
-	if r.lookupsAt(f.Whole.Age).add(now, f.Key, missed) {
+	if r.lookupsAt(f.Whole.Age).add(now, f.By, missed) {
 		r.total.Add(now, 1)
 		r.evictedBytes.Add(now, missed*float64(tail))
 	}
 }
 
 // add counts a lookup that missed the given share of its bytes, and reports whether it did. Repeated
-// misses of one API key do not count while another key has hits, because a client can cause misses, as
+// misses of a few senders do not count while another has hits, because a client can cause misses, as
 // with vLLM's cache_salt.
-func (l *lookups) add(now time.Time, key string, missed float64) bool {
+func (l *lookups) add(now time.Time, by sender.ID, missed float64) bool {
 	switch {
 	case missed < 0.5:
-		l.hitKey, l.hitAt = key, now
-	case key == l.missKey && key != l.hitKey && now.Sub(l.hitAt) < halfLife:
+		l.hitBy, l.hitAt = by, now
+	case l.missedBy.InLatestFew(by) && by != l.hitBy && now.Sub(l.hitAt) < halfLife:
 		return false
 	default:
-		l.missKey = key
+		l.missedBy.Add(now, by)
 	}
 	l.total.Add(now, 1)
 	l.missed.Add(now, missed)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -35,12 +36,13 @@ func TestRetention(t *testing.T) {
 		"an engine without counts":   {[]report{{9, "a", 0}}, time.Minute, 0, 4000},
 		"zero counts after a hit":    {[]report{{1, "a", hit}, {2, "a", 0}}, time.Minute, 0, 2500},
 		"one key misses on its own":  {[]report{{2, "a", hit}, {100, "b", miss}}, time.Minute, 0, 3250},
+		"two keys miss in turn":      {[]report{{1, "a", hit}, {1, "b", miss}, {1, "c", miss}, {1, "b", miss}, {1, "c", miss}}, time.Minute, 0, 2500},
 		"several keys miss together": {[]report{{1, "a", hit}, {1, "b", miss}, {1, "a", miss}}, time.Minute, 0, 2500},
 	} {
 		var r Retention
 		for _, x := range c.reports {
 			for range x.times {
-				forecast := Forecast{Match: turn(time.Minute), PromptBytes: 4000, Key: x.key}
+				forecast := Forecast{Match: turn(time.Minute), PromptBytes: 4000, By: sender.Of(&regions.Request{Key: x.key})}
 				r.Learn(epoch, forecast, regions.Outcome{PromptTokens: 1000, CachedTokens: x.cached})
 			}
 		}

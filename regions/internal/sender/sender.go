@@ -16,9 +16,10 @@ type ID uint64
 // Agent is the ID of the agent's own requests. No client has it.
 const Agent ID = 0
 
-// Of returns the ID of the region that forwarded a request, or else of its API key, or else of the client's network.
+// Of returns the ID of a request's API key, or else of the region that forwarded it, or else of the client's network.
+// A key is thus one sender through however many regions it comes.
 func Of(req *regions.Request) ID {
-	if name := cmp.Or(string(req.From), req.Key); name != "" {
+	if name := cmp.Or(req.Key, string(req.From)); name != "" {
 		return ID(xxhash.Sum64String(name) | 1)
 	}
 	network := regions.Unit(req.Client).Addr().As16()

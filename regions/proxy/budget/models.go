@@ -36,7 +36,7 @@ func (ms *Models) begin(now time.Time, m regions.ModelName, from sender.ID) {
 	}
 	ms.byModel[m].running++
 	ms.byModel[m].budget.Request(now)
-	ms.byModel[m].senders.arrive(now, from)
+	ms.byModel[m].senders.recent.Add(now, from)
 }
 
 // End unregisters a request.

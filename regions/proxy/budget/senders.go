@@ -14,16 +14,7 @@ const senderShare = 2
 // senders divides the budget for errors that a request may have caused.
 type senders struct {
 	retries map[sender.ID]*window // has no more entries than the budget has retries
-	latest  sender.ID             // sender of the latest request
-	changed time.Time             // when a request last followed one of another sender
-}
-
-// arrive records a request.
-func (s *senders) arrive(now time.Time, from sender.ID) {
-	if s.latest != sender.Agent && s.latest != from {
-		s.changed = now
-	}
-	s.latest = from
+	recent  sender.Recent
 }
 
 // take counts a retry, unless the sender has had its share. left is the unused part of the budget. A model's
@@ -41,7 +32,7 @@ func (s *senders) take(now time.Time, from sender.ID, left int) bool {
 		own = new(window)
 		s.retries[from] = own
 	}
-	if alone := now.Sub(s.changed) > Span; !alone && own.sum(now) >= senderShare*left {
+	if alone := s.recent.Since(now.Add(-Span)) <= 1; !alone && own.sum(now) >= senderShare*left {
 		return false
 	}
 	own.add(now)

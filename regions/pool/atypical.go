@@ -1,0 +1,58 @@
+package pool
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+)
+
+// A request can be slow for reasons that its size does not show, such as a grammar or an image to download, or fast
+// because the engine ignores part of it. The times of such a sender say nothing about the pods.
+
+// relativeDelay returns a sample's time as a multiple of what a curve gives for its size.
+func relativeDelay(sample regions.TTFTPoint, curve *regions.TTFTCurve) float64 {
+	alone := regions.TTFTCurve{sample}
+	if own, usual := alone.Versus(curve); usual > 0 {
+		return float64(own) / float64(usual)
+	}
+	// Prompts of other sizes give only an upper bound: time grows at most in proportion to size.
+	delay := 1.0
+	for _, p := range curve {
+		if p.Bytes > 0 {
+			bound := float64(p.TTFT) * max(1, float64(sample.Bytes)/float64(p.Bytes))
+			delay = max(delay, float64(sample.TTFT)/bound)
+		}
+	}
+	return delay
+}
+
+// atypicalSenders returns those of the slowest and the fastest few senders whose delays clearly differ from the rest's.
+func atypicalSenders(delays map[sender.ID][]float64) []sender.ID {
+	ranked := slices.SortedFunc(maps.Keys(delays), func(a, b sender.ID) int {
+		return cmp.Or(cmp.Compare(mean(delays[a]), mean(delays[b])), cmp.Compare(a, b))
+	})
+	slowFrom := len(ranked) - sender.Doubted(len(ranked))
+	fastUntil := sender.Doubted(slowFrom)
+	var rest []float64
+	for _, by := range ranked[fastUntil:slowFrom] {
+		rest = append(rest, delays[by]...)
+	}
+	return slices.DeleteFunc(slices.Delete(ranked, fastUntil, slowFrom), func(by sender.ID) bool {
+		ratio := mean(delays[by]) / mean(rest)
+		return max(ratio, 1/ratio) < float64(slowerThanUsual)/float64(regions.Whole)
+	})
+}
+
+func mean(values []float64) float64 {
+	var sum float64
+	for _, v := range values {
+		sum += v
+	}
+	return sum / float64(len(values))
+}
+
+// typical reports whether the lease's time to first token counts for the model.
+func (l *Lease) typical() bool { return !slices.Contains(l.backend.model.speed.atypical, l.by) }
