@@ -32,6 +32,10 @@ type recoverer interface {
 // of this one. It is also served in regions that the key may not use.
 func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) {
 	v.route.name = routeTerms
+	if d.pending {
+		writeError(v, r, errKeysPending)
+		return
+	}
 	if d.keys != nil {
 		if err := g.findKey(d, v, r, ""); err != nil {
 			writeError(v, r, err)

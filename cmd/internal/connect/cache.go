@@ -19,10 +19,13 @@ const retryFetchAfter = time.Second
 // fetcher returns a value and how long it is fresh.
 type fetcher[V any] func(context.Context) (V, time.Duration, error)
 
-// cache keeps the last good value per key for ever, and refreshes it in the background when it is used after its
+// cache keeps the last good value per key, and refreshes it in the background when it is used after its
 // lifetime. Only a request for a key that has no value waits.
 type cache[K comparable, V any] struct {
-	spawn   func(func(context.Context))
+	spawn func(func(context.Context))
+	// maxAge, if set, is how long a value lasts if it is not refreshed. The value is then taken to be indispensable:
+	// each request that lacks it waits for a fetch.
+	maxAge  time.Duration
 	mu      sync.Mutex
 	entries *lru.Cache[K, *entry[V]]
 }
@@ -32,17 +35,18 @@ type entry[V any] struct {
 	value    V
 	good     bool  // value is set
 	err      error // of the latest fetch
+	fetched  time.Time
 	due      time.Time
 	fetching chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
-func newCache[K comparable, V any](spawn func(func(context.Context))) *cache[K, V] {
+func newCache[K comparable, V any](spawn func(func(context.Context)), maxAge time.Duration) *cache[K, V] {
 	entries, _ := lru.New[K, *entry[V]](maxCached) // fails only for a size below 1
-	return &cache[K, V]{spawn: spawn, entries: entries}
+	return &cache[K, V]{spawn: spawn, maxAge: maxAge, entries: entries}
 }
 
-// get returns the last good value, or else the error of the latest fetch. Once a fetch has timed out, get does not
-// wait for the next, so that a source that hangs delays no later request.
+// get returns the last good value, or else the error of the latest fetch. Without maxAge, once a fetch has timed out, get
+// does not wait for the next, so that a source that hangs delays no later request.
 func (c *cache[K, V]) get(ctx context.Context, key K, fetch fetcher[V]) (V, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,11 +55,16 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fetch fetcher[V]) (V, erro
 		e = new(entry[V])
 		c.entries.Add(key, e)
 	}
+	if c.maxAge > 0 && time.Since(e.fetched) >= c.maxAge {
+		e.good = false
+		e.due = time.Time{}
+	}
 	if e.fetching == nil && !time.Now().Before(e.due) {
 		e.fetching = make(chan struct{})
 		c.spawn(func(ctx context.Context) { c.refresh(ctx, e, fetch) })
 	}
-	if done := e.fetching; !e.good && done != nil && !link.TimedOut(e.err) {
+	worthWaiting := c.maxAge > 0 || !link.TimedOut(e.err)
+	if done := e.fetching; !e.good && done != nil && worthWaiting {
 		c.mu.Unlock()
 		select {
 		case <-done:
@@ -79,6 +88,7 @@ func (c *cache[K, V]) refresh(ctx context.Context, e *entry[V], fetch fetcher[V]
 	defer c.mu.Unlock()
 	if e.err = err; err == nil {
 		e.value, e.good = value, true
+		e.fetched = time.Now()
 	}
 	e.due = time.Now().Add(max(lifetime, retryFetchAfter))
 	close(e.fetching)

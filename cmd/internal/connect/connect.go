@@ -108,8 +108,8 @@ func New(o Options) *Proxy {
 	}
 	p := &Proxy{opts: o}
 	p.ctx, p.stop = context.WithCancel(context.Background())
-	p.routes = newCache[regions.ModelName, *route](p.spawn)
-	p.terms = newCache[termsKey, terms](p.spawn)
+	p.routes = newCache[regions.ModelName, *route](p.spawn, 0)
+	p.terms = newCache[termsKey, terms](p.spawn, termsLifetime)
 	p.directors = p.newClient(p.dialDirector)
 	to := proxy.Options{
 		Pool: pool.New(pool.DefaultOptions()), Limits: limits(), RegionTimeout: o.RegionTimeout,
@@ -154,12 +154,20 @@ func (p *Proxy) BodyLimits() client.Limits { return p.proxy.BodyLimits() }
 
 // Forward implements [gateway.Forwarder].
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
-	t := &trip{proxy: p, model: req.Model}
+	t := &trip{proxy: p, model: req.Model, credential: credentialOf(r), hasBody: r.ContentLength != 0}
 	var listed bool
 	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model); t.routeErr == nil {
-		t.terms = p.termsFor(r, t)
 		req.Residency = req.Residency.And(t.route.residency).And(t.route.boundModels[req.Model])
-		t.residency = req.Residency.And(t.terms.residency) // regions apply the key's restriction themselves
+		t.bound = req.Residency // regions apply the key's restriction themselves
+		t.terms, t.routeErr = t.currentTerms(r.Context())
+	}
+	if refusal, ok := errors.AsType[keyError](t.routeErr); ok {
+		refusal.write(w, r, req.Frontend)
+		return
+	}
+	if req.Frontend == regions.GRPC && req.Streams {
+		opened := *t
+		r.Body = &boundStream{r.Body, func() error { return opened.checkUnchanged(r.Context()) }}
 	}
 	if req.Frontend == regions.GRPC && req.Streams && t.terms.route.Profile.Name == "" {
 		req.Replayable = false // only a profile shows that the stream is stateless

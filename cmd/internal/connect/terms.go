@@ -2,23 +2,29 @@ package connect
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/shape"
 )
 
 const (
 	termsPath = "/rhumb/terms"
-	// termsLifetime is how long terms are used before they are fetched again. Regions enforce a change at once.
+	// termsLifetime is how long terms are used. They are fetched again after half of it. Regions enforce a change at once.
 	termsLifetime = 30 * time.Second
 	maxTermsSize  = 64 << 10
 )
@@ -34,65 +40,126 @@ type terms struct {
 	route     proxy.Route
 }
 
+func (t terms) allows(id regions.ID) bool { return len(t.only) == 0 || slices.Contains(t.only, id) }
+
 // termsKey is the hash of a credential and a model.
 type termsKey [sha256.Size]byte
 
-// termsFor returns the terms for a request's credential and model. If a region gives none, the request goes ahead, and
-// gets that region's own error.
-func (p *Proxy) termsFor(r *http.Request, t *trip) terms {
-	if len(t.model) > maxModelName {
-		return terms{}
-	}
+func credentialOf(r *http.Request) http.Header {
 	credential := http.Header{}
-	identity := []string{string(t.model)}
 	for _, name := range credentialHeaders {
 		if values := r.Header[name]; values != nil {
 			credential[name] = values
-			identity = append(append(identity, name), values...)
 		}
 	}
-	lookup := *t
-	found, _ := p.terms.get(r.Context(), sha256.Sum256([]byte(strings.Join(identity, "\n"))), func(ctx context.Context) (terms, time.Duration, error) {
-		found, err := p.fetchTerms(ctx, &lookup, credential)
-		if err != nil {
-			return found, 0, err
-		}
-		return found, termsLifetime, nil
-	})
-	return found
+	return credential
 }
 
-// fetchTerms asks the best region that responds.
-func (p *Proxy) fetchTerms(ctx context.Context, t *trip, credential http.Header) (terms, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*p.opts.RegionTimeout)
+// currentTerms returns the terms for the request's credential and model. A request goes ahead without them only if it
+// has no key or no prompt.
+func (t *trip) currentTerms(ctx context.Context) (terms, error) {
+	if !t.hasBody && len(t.credential) == 0 {
+		return terms{}, nil
+	}
+	lookup := trip{proxy: t.proxy, model: t.model[:min(len(t.model), maxModelName)], credential: t.credential, route: t.route, asksTerms: true}
+	identity := []string{string(lookup.model)}
+	for _, name := range credentialHeaders {
+		identity = append(append(identity, name), t.credential[name]...)
+	}
+	found, err := t.proxy.terms.get(ctx, sha256.Sum256([]byte(strings.Join(identity, "\n"))), lookup.fetchTerms)
+	if !t.hasBody || len(t.credential) == 0 {
+		return found, nil
+	}
+	return found, err
+}
+
+// errNoTerms means that a region is of a release that has no terms.
+var errNoTerms = errors.New("the region gives no terms")
+
+// keyError is a region's refusal of a credential.
+type keyError struct{ response shape.Error }
+
+func (e keyError) Error() string { return e.response.Text }
+
+func (e keyError) write(w http.ResponseWriter, r *http.Request, f regions.Frontend) {
+	w.Header().Set("WWW-Authenticate", "Bearer")
+	e.response.WriteFor(w, f, r)
+}
+
+// fetchTerms asks one region after another, because a key may be known only where it is served.
+func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
+	var failures error
+	for _, id := range t.Regions() {
+		found, err := t.askForTerms(ctx, id)
+		if err == nil {
+			return found, termsLifetime / 2, nil
+		}
+		failures = errors.Join(failures, err)
+		t.hurried = true
+	}
+	if errors.Is(failures, errNoTerms) {
+		return terms{}, termsLifetime / 2, nil
+	}
+	return terms{}, 0, fmt.Errorf("no region says where this API key is served: %w", failures)
+}
+
+func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*t.proxy.opts.RegionTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, termsPath+"?"+url.Values{"model": {string(t.model)}}.Encode(), http.NoBody)
 	if err != nil {
 		return terms{}, err
 	}
-	r.Header, t.hurried, t.asksTerms = credential, true, true
+	r.Header = t.credential
 	w := &recording{header: http.Header{}}
-	p.proxy.Relay(w, r, regions.Request{Aside: true, Replayable: true}, t)
+	t.proxy.proxy.Relay(w, r, regions.Request{Aside: true, Replayable: true, Only: []regions.ID{id}}, t)
 	var response struct {
 		Regions   []regions.ID      `json:"regions"`
 		Geography regions.Residency `json:"geography"`
 		Profile   string            `json:"profile"`
 		NoReplay  bool              `json:"no_replay"`
 		NoResume  bool              `json:"no_resume"`
+		Error     string            `json:"error"`
 	}
-	switch {
-	case w.status == http.StatusNotFound: // a region of an earlier release
-		return terms{}, nil
-	case ctx.Err() != nil:
-		return terms{}, ctx.Err()
-	case w.status != http.StatusOK:
-		return terms{}, fmt.Errorf("status %d", w.status)
-	}
-	if err := json.Unmarshal(w.body.Bytes(), &response); err != nil {
-		return terms{}, err
+	switch err := json.Unmarshal(w.body.Bytes(), &response); {
+	case w.status == http.StatusNotFound:
+		return terms{}, errNoTerms
+	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden:
+		return terms{}, keyError{shape.Error{Status: w.status, Text: cmp.Or(response.Error, http.StatusText(w.status))}}
+	case w.status != http.StatusOK, err != nil:
+		return terms{}, fmt.Errorf("%s: %.300s", id, cmp.Or(response.Error, "no valid response"))
 	}
 	profile, _ := resume.NewProfile(response.Profile) // a newer release's profile counts as none
 	return terms{response.Regions, response.Geography, proxy.Route{Profile: profile, NoReplay: response.NoReplay, NoResume: response.NoResume}}, nil
+}
+
+const errRebound = peek.BodyError("the regions of this stream's API key have changed; open a new stream")
+
+// checkUnchanged returns an error unless the key's restrictions are those with which the request began, or have ended.
+func (t *trip) checkUnchanged(ctx context.Context) error {
+	current, err := t.currentTerms(ctx)
+	same := current.residency == t.terms.residency && slices.Equal(current.only, t.terms.only)
+	restricted := current.residency != "" || len(current.only) > 0
+	if err == nil && restricted && !same {
+		return errRebound
+	}
+	return err
+}
+
+// boundStream is the application's side of a gRPC stream, which can carry new prompts to one region for hours.
+type boundStream struct {
+	io.ReadCloser
+	check func() error
+}
+
+func (s *boundStream) Read(p []byte) (int, error) {
+	n, err := s.ReadCloser.Read(p)
+	if n > 0 {
+		if err := s.check(); err != nil {
+			return 0, err
+		}
+	}
+	return n, err
 }
 
 // recording is a ResponseWriter that keeps a small response.

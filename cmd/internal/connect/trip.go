@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,15 +15,20 @@ import (
 
 // trip supplies the regions for one request. It implements [proxy.Fleet].
 type trip struct {
-	proxy     *Proxy
-	model     regions.ModelName
-	route     *route // nil if routeErr is set
-	routeErr  error
-	terms     terms
-	residency regions.Residency // of the request, the route and the key
-	hurried   bool              // do not wait for a region to return
-	asksTerms bool              // the request is the lookup of terms
+	proxy      *Proxy
+	model      regions.ModelName
+	credential http.Header
+	hasBody    bool
+	route      *route // may be nil if routeErr is set
+	routeErr   error  // of the route or the terms
+	terms      terms
+	bound      regions.Residency // of the request and the route
+	hurried    bool              // do not wait for a region to return
+	asksTerms  bool              // the request is the lookup of terms
 }
+
+// residency returns the restriction of the request, the route and the key.
+func (t *trip) residency() regions.Residency { return t.bound.And(t.terms.residency) }
 
 // Route implements proxy.Fleet.
 func (t *trip) Route() proxy.Route { return t.terms.route }
@@ -48,10 +54,10 @@ func (t *trip) candidates(only []regions.ID) []regions.ID {
 	if t.asksTerms {
 		return t.labelledFirst(t.ranked(only))
 	}
-	if t.residency == "" {
+	if t.residency() == "" {
 		return t.ranked(only)
 	}
-	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency) })
+	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency()) })
 }
 
 // labelledFirst moves the regions without geographies to the end. They may be of an earlier release, which cannot tell
@@ -90,7 +96,16 @@ const pollEvery = 50 * time.Millisecond
 
 // Lease implements proxy.Fleet.
 func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error) {
-	if len(req.Only) == 0 { // otherwise it names the region that holds the request's state
+	if t.routeErr == nil && !t.asksTerms { // the key's restrictions may have changed while a stream ran
+		current, err := t.currentTerms(ctx)
+		if err != nil {
+			return nil, err
+		}
+		t.terms.only = current.only
+		t.terms.residency = current.residency
+	}
+	// Only may name the region that holds the request's state.
+	if len(req.Only) == 0 || !t.terms.allows(req.Only[0]) {
 		req.Only = t.terms.only
 	}
 	deadline := time.Now().Add(t.proxy.opts.RegionTimeout)
@@ -122,8 +137,8 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 
 // explain returns the error for a request that none of candidates can take.
 func (t *trip) explain(candidates, only []regions.ID) error {
-	if len(candidates) == 0 && t.residency != "" {
-		return fmt.Errorf("the route for model %q has no allowed region in the geography %s", t.model, t.residency)
+	if len(candidates) == 0 && t.residency() != "" {
+		return fmt.Errorf("the route for model %q has no allowed region in the geography %s", t.model, t.residency())
 	}
 	if len(candidates) == 0 {
 		return fmt.Errorf("this API key is served in %v only, and the route for model %q has %v", only, t.model, t.route.ranked)
