@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
+	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -26,6 +27,7 @@ const minRegionTimeout = time.Second
 type connectFlags struct {
 	listen               string
 	regionTimeout, grace time.Duration
+	pages                pageFlags
 }
 
 func newConnect() *cobra.Command {
@@ -48,6 +50,7 @@ HTTPS_PROXY, HTTP_PROXY and NO_PROXY.`,
 	cmd.Flags().StringVar(&f.listen, "listen", defaultConnectAddr, "`address` for the application")
 	cmd.Flags().DurationVar(&f.regionTimeout, "region-timeout", place.RegionTimeout, "`time` within which a region that answers no ping is given up")
 	cmd.Flags().DurationVar(&f.grace, "grace", 25*time.Second, "`time` that running requests get to finish at shutdown")
+	f.pages.register(cmd)
 	return cmd
 }
 
@@ -62,6 +65,9 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
 		return badInput{fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultConnectAddr)}
 	}
+	if err := f.pages.check(); err != nil {
+		return badInput{err}
+	}
 	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", f.listen)
 	if err != nil {
 		return badInput{fmt.Errorf("--listen %s: %w; choose a free HOST:PORT", f.listen, err)}
@@ -70,7 +76,8 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 	adoptLog(cmd.ErrOrStderr(), log)
 	p := connect.New(connect.Options{URL: u, RegionTimeout: f.regionTimeout, Logger: log})
-	server := gateway.NewServer(p, gateway.DefaultHeadLimits(), log)
+	rule := f.pages.rule([]string{f.listen}, f.pages.origins)
+	server := gateway.NewServer(localonly.Guard(p, func() *localonly.Rule { return rule }), gateway.DefaultHeadLimits(), log)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }()
 

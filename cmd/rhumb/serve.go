@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -41,6 +44,7 @@ type serveFlags struct {
 	requireKeys   bool
 	tls           config.TLS
 	cacheAware    bool
+	pages         pageFlags
 }
 
 func newServe() *cobra.Command {
@@ -76,6 +80,7 @@ running requests finish, and a second signal stops the gateway immediately.`,
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
 	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
 	flags.BoolVar(&f.cacheAware, "cache-aware", false, "send each request to the backend that has the start of its prompt cached")
+	f.pages.register(cmd)
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	return cmd
 }
@@ -103,7 +108,7 @@ func (f *serveFlags) source() (config.Source, error) {
 	if f.cacheAware {
 		src.Set = append(src.Set, "agent.balance="+balance.CacheAwareName)
 	}
-	return src, checkBackendFlags(f.backends)
+	return src, errors.Join(checkBackendFlags(f.backends), f.pages.check())
 }
 
 // checkBackendFlags checks the values of --backend.
@@ -135,7 +140,19 @@ type serveRun struct {
 	adminListener net.Listener
 	gateway       standalone
 	banner        serving
-	hasKeys       atomic.Bool
+	keyless       atomic.Pointer[localonly.Rule] // nil if clients need a key, which a web page lacks
+}
+
+// hasKeys reports whether the gateway runs, and requires API keys.
+func (s *serveRun) hasKeys() bool { return s.gateway.Agent != nil && s.keyless.Load() == nil }
+
+// guard applies the rule for web pages that goes with o.
+func (s *serveRun) guard(o *agent.Options) {
+	if o.Keys != nil {
+		s.keyless.Store(nil)
+	} else {
+		s.keyless.Store(s.pages.rule(o.Listen, o.Origins))
+	}
 }
 
 func (f *serveFlags) run(cmd *cobra.Command) error {
@@ -168,7 +185,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return serve(ctx)
 	})
 	g.Go(func() error { return s.gateway.Admin().Serve(running, s.adminListener) })
-	g.Go(func() error { return announce(ctx, cmd, s.gateway.Agent, s.banner, s.hasKeys.Load) })
+	g.Go(func() error { return announce(ctx, cmd, s.gateway.Agent, s.banner, s.hasKeys) })
 	g.Go(func() error {
 		<-ctx.Done()
 		reportDrain(running, cmd)
@@ -218,7 +235,7 @@ func (s *serveRun) options(cfg *config.Config, k *daemonEnv) (agent.Options, err
 	} else if o.Keys, err = s.state.loadKeys(); err != nil {
 		return o, err
 	}
-	if o.Keys == nil && s.hasKeys.Load() {
+	if o.Keys == nil && s.hasKeys() {
 		return o, errors.New("only a restart can open a gateway that requires API keys")
 	}
 	if s.gateway.Agent != nil {
@@ -236,6 +253,7 @@ func (s *serveRun) applyFlags(o *agent.Options) (err error) {
 	if s.cmd.Flags().Changed("listen") {
 		o.Listen = []string{s.listen}
 	}
+	o.Origins = slices.Concat(o.Origins, s.pages.origins)
 	if s.keyFile != "" {
 		if o.Upstream.Credential, err = config.ReadCredential(s.keyFile); err != nil {
 			return fmt.Errorf("--backend-key-file: %w", err)
@@ -267,6 +285,7 @@ func (s *serveRun) listenAdmin(configured string) (net.Listener, error) {
 
 // start creates the agent and binds its gateway.
 func (s *serveRun) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
+	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load) }
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		return nil, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", o.Listen[0], cause.Err)
@@ -278,7 +297,7 @@ func (s *serveRun) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], 
 		return nil, err
 	}
 	s.gateway = newStandalone(a, k, s.release)
-	s.hasKeys.Store(o.Keys != nil)
+	s.guard(&o)
 	s.banner = newBanner(a.Addrs()[0], s.adminListener.Addr().String(), &o, s.release != nil)
 	s.cmd.PrintErr(listenNotice(a.Addrs()[0], &o))
 	return servedGateway{s.gateway, s}, nil
@@ -292,11 +311,14 @@ type servedGateway struct {
 
 // Reload applies o, and reports when that closes the gateway.
 func (g servedGateway) Reload(o agent.Options) error {
-	err := g.standalone.Reload(o)
-	if err == nil && o.Keys != nil && !g.server.hasKeys.Swap(true) {
+	if err := g.standalone.Reload(o); err != nil {
+		return err
+	}
+	if o.Keys != nil && !g.server.hasKeys() {
 		g.server.cmd.PrintErrln("Clients need an API key from now on.")
 	}
-	return err
+	g.server.guard(&o)
+	return nil
 }
 
 func checkNoLoop(backends []string, own netip.AddrPort) error {

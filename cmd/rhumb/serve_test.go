@@ -70,7 +70,7 @@ func TestServePrintsAWorkingRequest(t *testing.T) {
 			exit := make(chan int, 1)
 			go func() {
 				defer stdout.Close()
-				exit <- run(ctx, append([]string{"serve", "-o", "json", "--listen", "127.0.0.1:0", "--backend"}, args...), stdout, t.Output())
+				exit <- run(ctx, append([]string{"serve", "-o", "json", "--listen", "127.0.0.1:0", "--allow-origin", "https://app.example", "--backend"}, args...), stdout, t.Output())
 			}()
 			defer func() {
 				stop()
@@ -91,6 +91,17 @@ func TestServePrintsAWorkingRequest(t *testing.T) {
 			defer res.Body.Close()
 			if text, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK {
 				t.Errorf("%s: %s %s", s.Example, res.Status, text)
+			}
+			for origin, want := range map[string]int{"https://app.example": http.StatusOK, "https://site.example": http.StatusForbidden} {
+				r, _ := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
+				r.Header = http.Header{"Origin": {origin}, "Content-Type": {"application/json"}}
+				res, err := locked.Client().Do(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _ = res.Body.Close(); res.StatusCode != want {
+					t.Errorf("a page of %s got %s", origin, res.Status)
+				}
 			}
 		})
 	}
