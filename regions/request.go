@@ -14,7 +14,7 @@ type Request struct {
 	// Affinity is the session affinity key: a header value, cookie, API key ID
 	// or prompt prefix, depending on the route. Empty means no preference.
 	Affinity string
-	// PromptBytes is the size of the prompt, or 0 if unknown.
+	// PromptBytes is the size of all text that the model reads, or 0 if unknown.
 	PromptBytes int
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model
 	// uses cache-aware balancing.
@@ -48,6 +48,8 @@ type Request struct {
 	// Key is the ID of the request's API key, or empty without authentication.
 	// The secret itself is never sent to pods or other regions.
 	Key string
+	// Controls lists the names of engine controls, in lower case, that the client may send as headers.
+	Controls []string
 	// Same is the model fingerprint that the chosen pod must have. It is set when resuming a
 	// response that another pod began. The zero value accepts any fingerprint.
 	Same Fingerprint

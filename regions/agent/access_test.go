@@ -30,16 +30,11 @@ func alias(name, model, fallback regions.ModelName) modelroute.Route {
 // ringOf returns a ring with a key for each ID. tokenOf gives the key's token.
 func ringOf(t *testing.T, ids ...string) *keyring.Ring {
 	t.Helper()
-	pepper := make([]byte, keyring.HashSize)
 	var keys []keyring.Key
 	for _, id := range ids {
-		keys = append(keys, keyring.Key{ID: id, Hash: keyring.Hash(pepper, "secret")})
+		keys = append(keys, keyring.Key{ID: id})
 	}
-	ring, err := keyring.New(pepper, keys)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ring
+	return ringWith(t, keys...)
 }
 
 func tokenOf(id string) string { return "rhumb_" + id + "_secret" }

@@ -53,10 +53,10 @@ func (m *members) serve(h http.Handler) netip.AddrPort {
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// echoingRegion starts a region with the keys good and bad, whose pods serve gRPC with echoCall.
+// echoingRegion starts a region with the keys good, bad and worse, whose pods serve gRPC with echoCall.
 func (m *members) echoingRegion(id regions.ID, model string) *site {
 	o, pods := m.options(id, model)
-	o.Keys, o.Limits.Body = ringOf(m.t, "good", "bad"), 2<<20
+	o.Keys, o.Limits.Body = ringOf(m.t, "good", "bad", "worse"), 2<<20
 	specs := podsOf(m.t, &o)
 	for i := range specs {
 		specs[i].GRPC = m.serve(http.HandlerFunc(echoCall))
@@ -150,9 +150,14 @@ func (c *tenant) misbehave(ctx context.Context, kind int) {
 
 const misbehaviors = 7
 
-// TestTenantsAreIsolated runs well-behaved clients beside a bad one, on shared connections as behind a load
-// balancer, for a local model and for one that spills over.
 func TestTenantsAreIsolated(t *testing.T) {
+	t.Run("broken requests", testBrokenRequests)
+	t.Run("steering", func(t *testing.T) { inVirtualTime(t, testSteering) })
+}
+
+// testBrokenRequests runs well-behaved clients beside two bad keys, on shared connections as behind a load
+// balancer, for a local model and for one that spills over.
+func testBrokenRequests(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		m.slots, m.count = 32, 2
 		us, eu := m.echoingRegion("us-east", "llama"), m.echoingRegion("eu-west", "mistral")
@@ -173,7 +178,8 @@ func TestTenantsAreIsolated(t *testing.T) {
 				}
 				bad := join("bad")
 				tenants.Go(func() {
-					for _, kind := range bad.rng.Perm(misbehaviors) {
+					for n, kind := range bad.rng.Perm(misbehaviors) {
+						bad.key = []string{"bad", "worse"}[n%2]
 						bad.misbehave(m.t.Context(), kind)
 					}
 				})

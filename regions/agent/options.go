@@ -82,6 +82,8 @@ type Options struct {
 	IssuerCache string
 	// ShareResponses lets any key use a stored response whose ID it knows.
 	ShareResponses bool
+	// Controls is [gateway.Policy.Controls].
+	Controls []string
 	// Origins are the web origins whose pages may call the gateway.
 	Origins []string
 	// Routes are the aliases, splits and fallbacks of model names.

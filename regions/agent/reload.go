@@ -13,7 +13,7 @@ import (
 
 // policy returns the gateway's access policy.
 func (o *Options) policy() gateway.Policy {
-	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys, ExtraPaths: o.ExtraPaths}
+	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys, ExtraPaths: o.ExtraPaths, Controls: o.Controls}
 }
 
 // connections returns the connection limits, with trusted proxies exempt.

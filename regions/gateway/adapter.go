@@ -1,9 +1,13 @@
 package gateway
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
@@ -33,24 +37,58 @@ func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
 	return o.Model == ""
 }
 
-// mayUseAdapters reports whether the key lists the adapters in the body's "lora_path", each by its own name or in
-// SGLang's form MODEL:ADAPTER.
-func (v *requestState) mayUseAdapters() bool {
-	for _, name := range v.adapters {
-		if adapter := regions.ModelName(name); !v.key.Allows(adapter) && !v.key.Allows(v.route.model+":"+adapter) {
-			return false
+// checkAdapters returns an error unless the key lists the adapters that a request for model selects, each by its own
+// name or in SGLang's form MODEL:ADAPTER.
+func (g *Gateway) checkAdapters(key *keyring.Key, model regions.ModelName, f *fields.Request) *refusal {
+	if f.Forbidden != "" {
+		return &refusal{
+			status: http.StatusForbidden, param: f.Forbidden,
+			text: fmt.Sprintf("the gateway cannot check this %q against the API key; remove it, or have the operator add it to agent.allow_controls", f.Forbidden),
 		}
 	}
-	return true
+	if f.Incomplete && listsModels(key) && g.opts.Generates(model) {
+		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
+	}
+	for _, name := range f.Adapters {
+		if adapter := regions.ModelName(name); !key.Allows(adapter) && !key.Allows(model+":"+adapter) {
+			return &refusal{
+				status: http.StatusForbidden, param: "lora_path",
+				text: fmt.Sprintf("this API key may not use the adapter %q; add it to the key's models", clip(name)),
+			}
+		}
+	}
+	return nil
 }
 
-func forbiddenAdapter() error {
-	return &refusal{status: http.StatusForbidden, param: "lora_path", text: `this API key may not use an adapter in "lora_path"; add it to the key's models`}
+// findAdapterTensors records the tensors that select an adapter in an HTTP infer request to a text model.
+func (g *Gateway) findAdapterTensors(v *requestState, r *http.Request) {
+	if v.route.name != routeInfer || !listsModels(v.key) || !g.opts.Generates(v.route.model) {
+		return
+	}
+	d := json.NewDecoder(g.storedBody(r).Content())
+	d.UseNumber()
+	var previous json.Token
+	for depth := 0; depth > 0 || previous == nil; { // binary tensors may follow the object
+		token, err := d.Token()
+		name, _ := token.(string)
+		switch kind, _ := fields.KindOf(name); {
+		case err != nil:
+			v.fields.Incomplete = true
+			return
+		case token == json.Delim('{'):
+			depth++
+		case token == json.Delim('}'):
+			depth--
+		case kind == fields.UnnamedAdapter && previous == "name":
+			v.fields.SetInput(name, "")
+		}
+		previous = token
+	}
 }
 
 // formBoundary returns the boundary of a request's multipart form, or "" if the body is no form.
 func (v *requestState) formBoundary(h http.Header) string {
-	if v.route.name != routeAudio && v.route.name != routeExtra {
+	if !v.isForm {
 		return ""
 	}
 	return peek.Boundary(h.Get("Content-Type"))

@@ -54,7 +54,7 @@ func TestKeyMustListTheAdaptersInLoraPath(t *testing.T) {
 		{"listed", `"lora_path":"other"`, "403"},
 		{"listed", `"lora\u005fpath":"other"`, "403"},
 		{"listed", `"lora_path":["own","other"]`, "403"},
-		{"listed", `"lora_path":"other","lora_path":"own"`, "403"},
+		{"listed", `"lora_path":"other","lora_path":"own"`, "400"},
 		{"listed", `"lora_path":"` + strings.Repeat("x", 256) + `"`, "400"},
 	} {
 		if got := e.served(c.key, "POST /v1/completions", `{"model":"v1",`+c.fields+`}`); got != c.want {

@@ -104,10 +104,12 @@ func (g *Gateway) findKey(d *accessPolicy, v *requestState, r *http.Request, sea
 	if len(r.Header["Authorization"]) > 1 || len(r.Header[keyHeader]) > 1 {
 		err = errInvalidKey
 	} else {
-		v.key, err = d.checkEither(r.Context(), bearer, header.Get(r.Header, keyHeader), v.begun)
+		v.tokens = [2]string{bearer, header.Get(r.Header, keyHeader)}
+		v.key, err = d.checkEither(r.Context(), bearer, v.tokens[1], v.begun)
 	}
 	if errors.Is(err, errTwoKeys) && r.Header["Authorization"] == nil { // a header takes precedence over a ticket
-		v.key, err = d.check(r.Context(), header.Get(r.Header, keyHeader), v.begun)
+		v.tokens[0] = ""
+		v.key, err = d.check(r.Context(), v.tokens[1], v.begun)
 	}
 	if err != nil && ticketErr != nil {
 		// This header makes OpenAI's and Anthropic's SDKs repeat the request at its original URL,
@@ -118,6 +120,7 @@ func (g *Gateway) findKey(d *accessPolicy, v *requestState, r *http.Request, sea
 	if err != nil && g.opts.DefaultKey != "" {
 		if standIn := d.keys.Named(g.opts.DefaultKey); standIn != nil {
 			v.key, err = standIn, nil
+			clear(v.tokens[:])
 		}
 	}
 	return err

@@ -95,7 +95,7 @@ var firstID = regexp.MustCompile(`"id"\s*:\s*"([\w.:=-]{1,255})"`)
 
 // expectBackground prepares to follow a request's response if that will run in the background.
 func (g *Gateway) expectBackground(v *requestState) error {
-	if !v.size.background || v.route.name != routeResponses {
+	if !v.fields.Background || v.route.name != routeResponses {
 		return nil
 	}
 	if !g.background.add(keyLabel(v.key), 1) {
@@ -126,7 +126,7 @@ func (g *Gateway) detach(v *requestState) func() {
 			g.metrics.unsettled.Inc()
 			g.log.Warn("the token counts of a background response are unknown, so it is billed by an estimate that may lack its output", "request_id", v.id)
 		}
-		g.recordProgress(v, meter.Progress{Tokens: meter.WithInput(tokens, v.rec.PromptBytes)})
+		g.recordProgress(v, meter.Progress{Tokens: meter.WithInput(tokens, v.promptBytes)})
 		g.endGrant(v)
 		g.background.add(keyLabel(v.key), -1)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -33,12 +35,11 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 	}
 	// Over HTTP/2, a write deadline that expired during the upload would reset the stream.
 	_ = v.deadlines.SetWriteDeadline(time.Time{})
+	v.fields = d.fieldsFor(v.key, v.class, v.route.frontend)
 	var err error
 	if v.route.name == callStreamInfer {
 		limits.Until = deadline
-		if err = v.readStream(r, limits); err == nil && v.key != nil {
-			r.Body = &authorizedStream{ReadCloser: r.Body, gateway: g, key: v.key}
-		}
+		err = v.readStream(r, limits)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
 		// If the body names the model or the path names a route, the serving model is not known yet. For an
@@ -105,12 +106,16 @@ func (v *requestState) readBody(r *http.Request, limits client.Limits) error {
 			boundary = actualBoundary(boundary, body.Content())
 			// Rewriting the header ensures that the pod uses the same boundary.
 			r.Header.Set("Content-Type", mime.FormatMediaType("multipart/form-data", map[string]string{"boundary": boundary}))
-			form, err := peek.ReadForm(body.Content(), boundary)
+			v.isForm = true
+			form, err := peek.ScanForm(body.Content(), boundary, v.fields.FormField())
 			v.route.model, v.streams = regions.ModelName(form.Model), form.Stream
 			return err
 		}
 	}
-	return v.scanJSON(body)
+	if err := v.scanJSON(body); err != nil {
+		return err
+	}
+	return v.dropControls(r, body, limits)
 }
 
 // actualBoundary returns the multipart boundary that body really uses. After a
@@ -129,33 +134,30 @@ func actualBoundary(declared string, body io.Reader) string {
 }
 
 func (v *requestState) scanJSON(body *client.Body) error {
-	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.route.frontend == regions.HTTP}
+	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.fields.Triton}
 	o.Scalar = func(key, value string) {
-		v.state.set(key, value)
 		if o.Triton || !o.InParameters() {
-			v.size.set(key, value)
+			v.state.set(key, value)
 		}
 	}
-	if v.hasher != nil {
-		o.PromptTo = v.hasher
-	}
-	_, err := body.WriteTo(&o)
-	v.promptBytes = cmp.Or(o.PromptSize, v.promptBytes)
-	v.measure(&o, body)
+	err := v.fields.ScanJSON(body, &o)
+	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: v.fields.Samples}
 	if v.route.name != routeInfer {
+		v.measureText(body)
 		v.prompt = o.Prompt
 	} else if v.state.id != "" && body.Length() <= maxDecoded {
 		v.state.decodeInfer(body.Bytes())
 	}
 	switch {
 	case o.Triton:
+		v.fields.Incomplete = !o.Enough()
 		return nil // the path names the model, and binary tensors may follow the object
 	case err != nil:
 		return err
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
-	v.route.model, v.streams, v.adapters = regions.ModelName(o.Model), o.Stream, o.Adapters
+	v.route.model, v.streams = regions.ModelName(o.Model), o.Stream
 	return nil
 }
 
@@ -168,7 +170,7 @@ func (v *requestState) scanMessage(body *client.Body) error {
 		return errTruncatedCall
 	}
 	v.route.model = regions.ModelName(m.Model)
-	v.measureMessage(body.Content)
+	v.measureMessage(body.Content, body.Length()-messagePrefix)
 	v.state.decodeMessage()
 	return nil
 }

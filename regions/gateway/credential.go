@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
 // check returns the key for an API key or a JSON Web Token. It requires d.keys to be set. An expired API key
@@ -67,31 +65,4 @@ func (d *accessPolicy) named(id string, now time.Time) *keyring.Key {
 		return key
 	}
 	return d.tokens.Named(id)
-}
-
-const errRevoked = peek.BodyError("the API key or token of this stream has expired or was revoked; open a new stream")
-
-// authorizedStream is the client's side of a gRPC stream. Such a stream can carry new requests for hours,
-// so it fails when data arrives after its key has been revoked or has expired.
-type authorizedStream struct {
-	io.ReadCloser
-	gateway *Gateway
-	key     *keyring.Key
-}
-
-func (s *authorizedStream) Read(p []byte) (int, error) {
-	n, err := s.ReadCloser.Read(p)
-	if d := s.gateway.policy.Load(); n > 0 && d.keys != nil {
-		now := s.gateway.opts.Now()
-		current := d.named(s.key.ID, now).WithHash(s.key.Hash)
-		// The expiry time of a token is known only from the token itself, while that of an API key may
-		// have been extended since the stream began.
-		if isToken := d.keys.Named(s.key.ID) == nil; isToken && current != nil {
-			current = s.key
-		}
-		if current == nil || current.Expired(now) {
-			return 0, errRevoked
-		}
-	}
-	return n, err
 }

@@ -197,6 +197,8 @@ type Policy struct {
 	// ExtraPaths are further paths whose POST requests are forwarded to the OpenAI
 	// port of pods.
 	ExtraPaths []string
+	// Controls names the engine controls, whether fields or headers, that clients may send. They are in lower case.
+	Controls []string
 	// Tokens verifies JSON Web Tokens, which are accepted like API keys. It may be nil, and is used only
 	// if Keys is set.
 	Tokens *issuer.Verifier
@@ -213,6 +215,7 @@ type Policy struct {
 type accessPolicy struct {
 	trusted    regions.TrustedProxies
 	extraPaths []string
+	controls   []string
 	keys       *keyring.Ring
 	limiter    *keyring.Limiter // nil without keys
 	pending    bool
@@ -260,6 +263,7 @@ func New(o Options) *Gateway {
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
 	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
+	d.controls = p.Controls
 	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, modelroute.NewTable(p.Routes)
 	d.responses, d.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
 	if p.Keys != nil {
@@ -371,6 +375,9 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 		if err := g.read(d, v, r); err != nil {
 			return err
 		}
+		if err := v.dropQueryFields(r); err != nil {
+			return err
+		}
 		if err := d.openResponseID(v); err != nil {
 			return err
 		}
@@ -384,8 +391,12 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 	if err := g.resolve(d, v, r); err != nil {
 		return err
 	}
-	if !v.mayUseAdapters() {
-		return forbiddenAdapter()
+	g.findAdapterTensors(v, r)
+	if no := g.checkAdapters(v.key, v.route.model, &v.fields); no != nil {
+		return no
+	}
+	if v.stream != nil {
+		r.Body = &authorizedStream{ReadCloser: r.Body, gateway: g, request: v, checked: d, key: v.key}
 	}
 	if v.spilled.From != "" && v.spilled.Model != v.route.model {
 		return notStarted("the spillover token is for another model")
@@ -429,6 +440,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		From:        v.spilled.From,
 		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
 		Key:         keyLabel(v.key),
+		Controls:    g.policy.Load().controls,
 		Only:        v.key.Bound(),
 		Residency:   g.spillResidency(v),
 	}

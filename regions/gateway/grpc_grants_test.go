@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
@@ -93,20 +94,22 @@ func sectionOf(p []byte) *io.SectionReader {
 func TestMaximumOfALargeCall(t *testing.T) {
 	for _, prompt := range []int{10, 3 << 20} {
 		call := callOf(t, prompt)
-		if got := measureCall(sectionOf(call), int64(len(call)-messagePrefix)).size; got.Output != 32_000 || got.Input < int64(prompt/4) {
+		f := fields.Request{Triton: true}
+		readCall(&f, sectionOf(call), int64(len(call)-messagePrefix))
+		if got := sizeFrom(&f, len(call)); got.Output != 32_000 || got.Input < int64(prompt/4) {
 			t.Errorf("with a prompt of %d bytes: got %+v", prompt, got)
 		}
 	}
 }
 
 func FuzzSmallFields(f *testing.F) {
-	f.Add(callOf(f, 10))
-	f.Add([]byte("\x00\x00\x00\x00\x00\x78\x01\x0a\x05a"))
+	f.Add(callOf(f, 10)[messagePrefix:])
+	f.Add([]byte("\x78\x01\x0a\x05a"))
 	f.Fuzz(func(t *testing.T, call []byte) {
-		small, ok := smallFields(sectionOf(call))
+		small, ok := smallFields(sectionOf(call), 5)
 		var got, want inferencepb.ModelInferRequest
 		known := proto.UnmarshalOptions{DiscardUnknown: true}
-		if !ok || len(call) > maxMeasuredField || known.Unmarshal(call[messagePrefix:], &want) != nil {
+		if !ok || len(call) > maxMeasuredField || known.Unmarshal(call, &want) != nil {
 			return
 		}
 		if err := known.Unmarshal(small, &got); err != nil || !proto.Equal(&got, &want) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -36,6 +37,7 @@ type limitedStream struct {
 	io.ReadCloser
 	gateway *Gateway // nil if the stream has no key to check
 	key     *keyring.Key
+	model   regions.ModelName
 	// tracked reports that the proxy says when each request has finished. Otherwise the stream as a whole is one
 	// concurrent request.
 	tracked bool
@@ -56,12 +58,13 @@ type limitedStream struct {
 // enforce makes the stream check its requests, the first of which has been admitted with v.grant.
 func (s *limitedStream) enforce(ctx context.Context, g *Gateway, v *requestState) {
 	s.gateway, s.key, s.tracked = g, v.key, g.opts.Generates(v.route.model)
+	s.model = v.route.model
 	s.grants.now, s.grants.closed = g.opts.Now, !s.tracked
 	ctx, s.stop = context.WithCancel(ctx)
 	s.done = ctx.Done()
 	v.ResponseWriter = &readStopper{v.ResponseWriter, s.stop}
 	if s.tracked && v.grant != nil {
-		s.grants.add(0, v.grant, v.size.call)
+		s.grants.add(0, v.grant, g.sizeOf(v))
 		v.grant = nil
 	}
 }
@@ -130,12 +133,13 @@ func (s *limitedStream) nextMessage() error {
 	s.message = io.MultiReader(bytes.NewReader(prefix[:]), s.ReadCloser)
 	s.left, s.messages = messagePrefix+size, number+1
 	key := s.currentKey()
-	if number == 0 || key.Rate == 0 && key.Limits == (quota.Limits{}) {
+	unrestricted := key.Rate == 0 && key.Limits == (quota.Limits{}) && !listsModels(key)
+	if number == 0 || unrestricted {
 		return nil
 	}
 	head := &spool.Buffer{Threshold: messagePrefix + maxMeasuredCall, Sender: s.limits.Sender}
 	s.store(head)
-	if size <= maxDecoded || s.tracked && (size <= maxMeasuredCall || limitsTokens(key) && size <= s.limits.Size) {
+	if size <= s.mostRead(key) {
 		head.Expect(s.left)
 		if _, err := io.CopyN(head, s.message, s.left); errors.Is(err, io.EOF) {
 			return io.ErrUnexpectedEOF
@@ -144,15 +148,39 @@ func (s *limitedStream) nextMessage() error {
 		}
 		s.message = head.Reader()
 	}
-	call := measureCall(head.Reader(), size)
-	if call.cancels {
+	f := s.gateway.policy.Load().fieldsFor(key, key.Class, regions.GRPC)
+	cancels := readCall(&f, head.Reader(), size)
+	if no := s.gateway.checkAdapters(key, s.model, &f); no != nil {
+		return s.refuse(no)
+	}
+	if cancels {
 		s.grants.add(number, nil, quota.Size{})
 		return nil
 	}
 	if err := s.hold(s.checkRate); err != nil {
 		return err
 	}
-	return s.hold(func() (time.Duration, *refusal) { return s.checkLimits(number, call.size) })
+	return s.hold(func() (time.Duration, *refusal) { return s.checkLimits(number, sizeFrom(&f, int(size))) })
+}
+
+// mostRead returns the size of the largest message that is decoded before it is passed on.
+func (s *limitedStream) mostRead(key *keyring.Key) int64 {
+	switch {
+	case listsModels(key), s.tracked && limitsTokens(key):
+		return max(maxMeasuredCall, s.limits.Size)
+	case s.tracked:
+		return maxMeasuredCall
+	default:
+		return maxDecoded
+	}
+}
+
+// refuse records why the stream takes no more requests, and returns io.EOF.
+func (s *limitedStream) refuse(no *refusal) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refused = no
+	return io.EOF
 }
 
 // currentKey returns the stream's key with the limits that it has at present.
@@ -173,10 +201,7 @@ func (s *limitedStream) hold(check func() (wait time.Duration, no *refusal)) err
 			return nil
 		}
 		if time.Since(began)+wait > maxHold {
-			s.mu.Lock()
-			s.refused = no
-			s.mu.Unlock()
-			return io.EOF
+			return s.refuse(no)
 		}
 		select {
 		case <-time.After(min(wait, holdPoll)):
@@ -236,11 +261,11 @@ func (s *limitedStream) end(v *requestState) {
 	if code, ok := rpc.Answered(h); s.refused == nil || !ok || code != rpc.OK {
 		return
 	}
-	for name, value := range rpc.Trailer(rpc.ResourceExhausted, s.refused.text) {
+	for name, value := range rpc.Trailer(rpc.FromHTTP(s.refused.status), s.refused.text) {
 		h.Del(name)
 		h[http.TrailerPrefix+name] = value
 	}
-	v.rec.Outcome, v.rec.Reason = usage.Interrupted, "too-many-requests"
+	v.rec.Outcome, v.rec.Reason = usage.Interrupted, statusName(s.refused.status)
 	if s.refused.reason != "" {
 		v.rec.Reason = s.refused.reason
 		s.gateway.metrics.limited.WithLabelValues(s.refused.reason).Inc()

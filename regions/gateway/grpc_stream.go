@@ -51,7 +51,7 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	scanner.Field = nil
 	v.state.decodeMessage()
 	v.route.model = regions.ModelName(scanner.Model)
-	v.measureMessage(first.Reader)
+	v.measureMessage(first.Reader, int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])))
 	v.stream = &limitedStream{limits: limits, ReadCloser: struct {
 		io.Reader
 		io.Closer

@@ -11,10 +11,11 @@ import (
 )
 
 // reserve checks a request against its key's fleet-wide limits, and counts it if it is within them.
-// It skips requests that take no slot, and those that spilled over from another region, which has
+// It skips requests that only look something up, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
 func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
-	if v.spilled.From != "" || v.route.takesNoSlot() {
+	engineWorks := !v.route.takesNoSlot() || v.route.name == routeTokenize
+	if v.spilled.From != "" || !engineWorks {
 		return nil
 	}
 	if err := g.expectBackground(v); err != nil || v.key == nil {

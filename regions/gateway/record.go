@@ -182,6 +182,10 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 func (v *requestState) refused(status int) {
 	v.rec.Outcome, v.rec.Reason = usage.Refused, v.Header().Get(proxy.ReasonHeader)
 	if v.rec.Reason == "" {
-		v.rec.Reason = strings.ToLower(strings.ReplaceAll(http.StatusText(status), " ", "-"))
+		v.rec.Reason = statusName(status)
 	}
+}
+
+func statusName(status int) string {
+	return strings.ToLower(strings.ReplaceAll(http.StatusText(status), " ", "-"))
 }

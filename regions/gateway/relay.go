@@ -64,7 +64,7 @@ func (h relay) describe(v *requestState, r *http.Request) (regions.Request, erro
 	req := g.request(v, r)
 	req.Same = regions.Fingerprint{}
 	state := req.State
-	stateful := v.size.background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
+	stateful := v.fields.Background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
 	req.Replayable = (req.Replayable || req.Aside) && !stateful
 	return req, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -24,6 +25,7 @@ type requestState struct {
 	begun     time.Time
 	client    netip.Addr
 	key       *keyring.Key  // nil if unauthenticated
+	tokens    [2]string     // the credentials that gave that key; empty for a spilled request and the default key
 	spilled   regions.Guest // From is set if another region spilled the request over
 	continues offer.Offer   // of the stream that the client continues, if any
 	mover     *mover        // nil unless the client can move the request to another region
@@ -31,15 +33,15 @@ type requestState struct {
 	url       url.URL // the URL for the pod
 	routing   routing
 	state     stateFields
-	size      sizeFields
+	fields    fields.Request
 	release   func() // frees the stored body
 	class     regions.Class
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
 	streams          bool           // the client asked for an event stream
-	adapters         []string       // LoRA adapters that the body selects apart from its model
+	isForm           bool           // the body is a multipart form
 	prompt           []byte         // prefix of the prompt
-	promptBytes      int            // size of the prompt or, if the body has none, of the body
+	promptBytes      int            // size of the text that the model reads or, if the body has none, of the body
 	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
 	done             bool           // the handler returned without a panic
 

@@ -12,6 +12,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -40,16 +41,20 @@ func newSplitMemory() *splitMemory {
 
 // mayUse reports whether a request's key may use the name in v.route.model, which is a model or a route.
 func (d *accessPolicy) mayUse(v *requestState) bool {
-	switch route := d.routes[v.route.model]; {
-	case route != nil && v.spilled.From == "":
+	if route := d.routes[v.route.model]; route != nil && v.spilled.From == "" {
 		_, ok := route.Find(v.key.Allows, func(t modelroute.Target) bool { return route.Leads(t.Model) })
 		return ok
-	case v.spilled.From != "", v.route.response != "":
-		// The client may have named a route that its key lists instead of this model.
-		return d.routes.Reaches(v.key.Allows, v.route.model)
-	default:
-		return d.routes.Lists(v.key.Allows, v.route.model)
 	}
+	return d.mayUseModel(v, v.key)
+}
+
+// mayUseModel reports whether a key may use v.route.model as a model.
+func (d *accessPolicy) mayUseModel(v *requestState, key *keyring.Key) bool {
+	if v.spilled.From != "" || v.route.response != "" {
+		// The client may have named a route that its key lists instead of this model.
+		return d.routes.Reaches(key.Allows, v.route.model)
+	}
+	return d.routes.Lists(key.Allows, v.route.model)
 }
 
 // resolve replaces the name of a route in v.route.model by the model that will serve the request. A

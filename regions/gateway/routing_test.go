@@ -277,8 +277,8 @@ func TestStoredResponseBelongsToItsKey(t *testing.T) {
 		}
 	}
 	own := e.respond("b", "POST /v1/responses", `{"model":"v2"}`)
-	e.respond("b", "POST /v1/responses", `{"model":"v2","previous_response_id":"resp_engine0","previous_response_id":"`+own.ID+`"}`)
-	if strings.Contains(e.last, "resp_engine0") {
+	status := e.served("b", "POST /v1/responses", `{"model":"v2","previous_response_id":"resp_engine0","previous_response_id":"`+own.ID+`"}`)
+	if status != "400" || strings.Contains(e.last, "resp_engine0") {
 		t.Errorf("a duplicate member carried another key's ID to the pod: %s", e.last)
 	}
 	e.policy.ShareResponses = true

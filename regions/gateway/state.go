@@ -33,7 +33,7 @@ func (f *stateFields) set(key, value string) {
 	case "sequence_start":
 		f.start = value == "true"
 	case "previous_response_id":
-		f.previousResponse = cmp.Or(value, f.previousResponse) // an empty duplicate must not hide an ID
+		f.previousResponse = value
 	case "store":
 		f.noStore = value == "false"
 	case "id":

@@ -17,7 +17,7 @@ const maxUnmeasured = 4096
 func (g *Gateway) estimateUnseen(v *requestState) (unbilled int64) {
 	rec := &v.rec
 	if !rec.Unseen {
-		if rec.Outcome == usage.Served && rec.Provider == "" && rec.Shape.Choices() == 1 && v.size.call.Choices <= 1 {
+		if rec.Outcome == usage.Served && rec.Provider == "" && rec.Shape.Choices() == 1 && v.fields.Samples <= 1 {
 			g.paces.Observe(v.route.model, rec.Output, rec.OnPod)
 		}
 		return 0

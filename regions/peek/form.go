@@ -4,7 +4,6 @@ import (
 	"io"
 	"mime"
 	"mime/multipart"
-	"strconv"
 	"strings"
 )
 
@@ -33,6 +32,11 @@ func Boundary(contentType string) string {
 // in which another parser might find a different model. The error is a
 // [BodyError]; the fields found before it are returned too.
 func ReadForm(body io.Reader, boundary string) (Form, error) {
+	return ScanForm(body, boundary, func(string, string) error { return nil })
+}
+
+// ScanForm is like [ReadForm], and passes each part's name and first 256 bytes to field. An error from field ends the scan.
+func ScanForm(body io.Reader, boundary string, field func(name, value string) error) (Form, error) {
 	var form Form
 	parts, named := multipart.NewReader(body, boundary), false
 	for range maxParts + 1 {
@@ -44,15 +48,17 @@ func ReadForm(body io.Reader, boundary string) (Form, error) {
 			return form, errNoForm
 		}
 		name := part.FormName()
-		if name != "model" && name != "stream" {
-			continue
-		}
 		value, err := io.ReadAll(io.LimitReader(part, maxName+1))
-		switch {
-		case err != nil:
+		if err != nil {
 			return form, errNoForm
+		}
+		if err := field(name, string(value)); err != nil {
+			return form, err
+		}
+		switch {
 		case name == "stream":
-			form.Stream, _ = strconv.ParseBool(string(value))
+			form.Stream = IsTrue(string(value))
+		case name != "model":
 		case named:
 			return form, BodyError(`the body has "model" twice`)
 		case len(value) > maxName:

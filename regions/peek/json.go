@@ -18,9 +18,8 @@ const (
 	// "\u006d".
 	maxEscaped = 6
 
-	// maxKey is the length of the longest key that the scanner looks for,
-	// "max_completion_tokens".
-	maxKey = 21
+	// maxKey is the length of the longest key that is reported whatever its escapes.
+	maxKey = 48
 
 	// maxDepth bounds the nesting of JSON values. A tool's JSON Schema has about
 	// 20 levels; Python's parser fails near 1,000.
@@ -50,6 +49,8 @@ type Object struct {
 	// bytes at the top level or in the top-level object "parameters". Strings are
 	// unescaped, and null is skipped.
 	Scalar func(key, value string)
+	// Member, if set, is called after each top-level member. An error ends the scan.
+	Member func(Member) error
 	// Model is the value of "model", empty if there was none so far.
 	Model string
 	// Stream is the value of the top-level member "stream". Like Python's engines, the scanner accepts
@@ -67,8 +68,11 @@ type Object struct {
 	ContextSize int
 	// Prompts is the number of prompts in "prompt" if that is a list of texts or of lists of tokens.
 	Prompts int
-	// Adapters holds the distinct names in "lora_path", by which SGLang selects LoRA adapters.
+	// Adapters holds the distinct names in "lora_path" and "lora_name", which select LoRA adapters.
 	Adapters []string
+
+	offset  int64 // of the next byte
+	current Member
 
 	state  state
 	err    error
@@ -85,6 +89,19 @@ type Object struct {
 	truncated bool   // raw was truncated
 	hex       int    // digits that an escape still needs
 	expect    string // the rest of a literal
+}
+
+// Member locates a top-level member of an [Object].
+type Member struct {
+	// Name is unescaped, and may be empty if it is longer than 48 bytes.
+	Name string
+	// Start is the offset after the brace or comma before the member, and End is that of the one after it.
+	Start, End int64
+	// Value is the offset of the value, and First is the byte there.
+	Value int64
+	First byte
+	// Last reports that the object ends with this member.
+	Last bool
 }
 
 // member identifies a top-level member that affects routing.
@@ -155,6 +172,7 @@ func (o *Object) Write(p []byte) (int, error) {
 			o.ContextSize += used
 		}
 		n += used
+		o.offset += int64(used)
 	}
 	o.passPrompt(p[promptStart:promptEnd])
 	if o.err != nil {
@@ -211,6 +229,11 @@ func (o *Object) step(c byte) error {
 
 // structure reads a byte between values, or the first one of a value.
 func (o *Object) structure(c byte) error {
+	if o.depth <= 1 && o.Member != nil {
+		if err := o.locate(c); err != nil {
+			return err
+		}
+	}
 	switch {
 	case o.state == stateStart && c == '{':
 		return o.open(false)
@@ -232,6 +255,24 @@ func (o *Object) structure(c byte) error {
 		return errNoObject
 	}
 	return nil
+}
+
+// locate follows the bounds of top-level members, and reports each.
+func (o *Object) locate(c byte) (err error) {
+	switch m := &o.current; o.state {
+	case stateStart:
+		m.Start = o.offset + 1
+	case stateValue:
+		m.Name = o.name
+		m.Value = o.offset
+		m.First = c
+	case stateAfter:
+		m.End = o.offset
+		m.Last = c == '}'
+		err = o.Member(*m)
+		m.Start = o.offset + 1
+	}
+	return err
 }
 
 // value reads a value's first byte.
@@ -455,7 +496,7 @@ func (o *Object) handleKey(name string) error {
 	case "parameters":
 		o.member = memberParameters
 		return nil
-	case "lora_path":
+	case "lora_path", "lora_name":
 		o.member = memberAdapters
 		return nil
 	case "text_input", "prompt", "messages", "input":

@@ -101,7 +101,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.resuming = x.stream != nil && x.stream.begun.Load()
 	a.streamed = x.req.Streams || x.stream != nil // until the response shows otherwise
 	a.whole = body.Whole()
-	a.allowed, a.size = x.req.Pods, x.prompt
+	a.allowed, a.size = x.req.Pods, max(x.prompt, int(body.Length()))
 	a.bound = x.req.Aside || pool.Pinned(x.req)
 	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Repeatable() && a.whole
 	x.series().inFlight.Inc()

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -28,7 +29,7 @@ func (x *exchange) readBody() (*client.Body, error) {
 	if err != nil {
 		return body, err
 	}
-	x.prompt = int(body.Length())
+	x.prompt = cmp.Or(x.req.PromptBytes, int(body.Length()))
 	if x.generates() && !isJSON(body) {
 		// Triton would answer invalid JSON with 500, which looks like a pod failure.
 		return body, errNotJSON

@@ -74,7 +74,8 @@ func (x *exchange) outboundHeader() http.Header {
 			}
 		default:
 			// Drop names with underscores too: many HTTP/1.1 servers read X_Forwarded_For as X-Forwarded-For.
-			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && !engine.IsRouterControl(name) && (call || !strings.Contains(name, "_")) {
+			ambiguous := !call && strings.Contains(name, "_")
+			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && !ambiguous && !x.withholds(name) {
 				h[name] = values
 			}
 		}
@@ -103,6 +104,12 @@ func (x *exchange) outboundHeader() http.Header {
 	set("X-Forwarded-Proto", cmp.Or(header.Get(in, "X-Forwarded-Proto"), proto))
 	set("X-Forwarded-Host", cmp.Or(header.Get(in, "X-Forwarded-Host"), x.in.Host))
 	return h
+}
+
+// withholds reports whether a header is an engine control that the client may not send. A client's own proxy leaves
+// that to the region.
+func (x *exchange) withholds(name string) bool {
+	return x.fleet == nil && engine.IsRouterControl(name) && !slices.Contains(x.req.Controls, strings.ToLower(name))
 }
 
 // editResponse removes hop-by-hop headers and the Rhumb-* headers of a pod, and adds the proxy's own.

@@ -177,7 +177,7 @@ func (x *exchange) tokens() usage.Tokens {
 		t.Output, t.Estimated = 0, false // text in these responses is not generated
 	}
 	if x.readsText() {
-		t = meter.WithInput(t, cmp.Or(x.account.PromptBytes, x.req.PromptBytes, x.prompt))
+		t = meter.WithInput(t, x.prompt)
 	}
 	return t
 }

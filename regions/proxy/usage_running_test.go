@@ -130,7 +130,7 @@ func TestEstimatesCoverTheWholeRequest(t *testing.T) {
 		want                         usage.Tokens
 	}{
 		{"tools", "/v1/chat/completions", `"tools":[` + text + `],"messages":` + text, `{}`, estimated(201, 0)},
-		{"instructions", "/v1/responses", `"input":` + text + `,"instructions":` + text, `{}`, estimated(201, 0)},
+		{"instructions", "/v1/responses", `"input":` + text + `,"instructions":` + text, `{}`, estimated(200, 0)},
 		{"system", "/v1/messages", `"prompt":"","system":` + text + `,"messages":` + text, `{}`, estimated(201, 0)},
 		{"documents", "/v1/rerank", `"query":` + text + `,"documents":[` + text + `]`, `{}`, estimated(201, 0)},
 		{

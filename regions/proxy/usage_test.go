@@ -115,7 +115,7 @@ func TestTokensOfEachAPI(t *testing.T) {
 	}{
 		{"chat", "/v1/chat/completions", unaryRequest, `{"usage":{"prompt_tokens":9,"completion_tokens":4,"prompt_tokens_details":{"cached_tokens":5}}}`, exact(9, 5, 4)},
 		{"chat without counts", "/v1/chat/completions", unaryRequest, `{"choices":[{"message":{"content":"12345678"}}]}`, estimated(3, 2)},
-		{"chat with an image", "/v1/chat/completions", `{"model":"llama","prompt":"` + strings.Repeat("A", 1<<20) + `"}`, `{}`, estimated(1025, 0)},
+		{"chat with an image", "/v1/chat/completions", `{"model":"llama","prompt":"data:image/png;base64,` + strings.Repeat("A", 1<<20) + `"}`, `{}`, estimated(1030, 0)},
 		{"embeddings", "/v1/embeddings", unaryRequest, `{"data":[{"embedding":[0.5,-1e3]}],"usage":{"prompt_tokens":7,"total_tokens":7}}`, exact(7, 0, 0)},
 		{"rerank", "/v1/rerank", unaryRequest, `{"usage":{"total_tokens":8},"results":[{"document":{"text":"not generated"}}]}`, exact(8, 0, 0)},
 		{"tokenize", "/tokenize", unaryRequest, `{"usage":{"prompt_tokens":7}}`, usage.Tokens{}},

@@ -49,6 +49,11 @@ func (c *checker) agent(a *Agent) {
 		}
 	}
 	c.distinct("agent.extra_paths", a.ExtraPaths)
+	for i, name := range a.AllowControls {
+		if !gateway.IsControl(name) {
+			c.fail(index("agent.allow_controls", i), fmt.Sprintf("the gateway does not withhold %q", name), "write one field or header, like priority; see docs/keys.md")
+		}
+	}
 }
 
 // placement checks the settings by which directors send clients to the agent.

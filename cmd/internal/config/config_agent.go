@@ -52,6 +52,8 @@ type Agent struct {
 	Upstream Upstream `mapstructure:"upstream"`
 	// Additional paths whose POST requests go to the pods' OpenAI port.
 	ExtraPaths []string `mapstructure:"extra_paths" reload:"live"`
+	// Body fields and headers that clients may send although they steer an engine, like priority or X-Smg-Tenant-Id.
+	AllowControls []string `mapstructure:"allow_controls" reload:"live"`
 	// Token counts and the file of request records; see docs/usage.md.
 	Usage Usage `mapstructure:"usage"`
 	// OpenTelemetry traces.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -22,6 +23,9 @@ var splitUnits = map[string]modelroute.Unit{
 func (c *Config) applyAccess(o *agent.Options) {
 	auth := &c.Agent.Auth
 	o.Origins, o.IssuerCache, o.ShareResponses = c.CORSOrigins, auth.IssuerCache, auth.ShareResponses
+	for _, name := range c.Agent.AllowControls {
+		o.Controls = append(o.Controls, strings.ToLower(name))
+	}
 	for _, i := range auth.Issuers {
 		o.Issuers = append(o.Issuers, i.options())
 	}

@@ -18,6 +18,8 @@ type Details struct {
 	MaxModelLen   int64    `json:"max_model_len,omitempty"`
 	ContextWindow int64    `json:"context_window,omitempty"`
 	Meta          metaJSON `json:"meta,omitempty"` // llama.cpp
+	// NeedsMaxTokens is [Engine.NeedsMaxTokens] of any of the model's pods.
+	NeedsMaxTokens bool `json:"-"`
 }
 
 // metaJSON is a JSON value as text, which keeps Details comparable.
@@ -45,10 +47,11 @@ func parseDetails(body []byte) []Details {
 func (d Details) Merge(other Details) Details {
 	smaller := func(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 	return Details{
-		Root:          cmp.Or(d.Root, other.Root),
-		Parent:        cmp.Or(d.Parent, other.Parent),
-		MaxModelLen:   smaller(d.MaxModelLen, other.MaxModelLen),
-		ContextWindow: smaller(d.ContextWindow, other.ContextWindow),
-		Meta:          cmp.Or(d.Meta, other.Meta),
+		Root:           cmp.Or(d.Root, other.Root),
+		Parent:         cmp.Or(d.Parent, other.Parent),
+		MaxModelLen:    smaller(d.MaxModelLen, other.MaxModelLen),
+		ContextWindow:  smaller(d.ContextWindow, other.ContextWindow),
+		Meta:           cmp.Or(d.Meta, other.Meta),
+		NeedsMaxTokens: d.NeedsMaxTokens || other.NeedsMaxTokens,
 	}
 }

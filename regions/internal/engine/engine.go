@@ -76,6 +76,8 @@ type Engine struct {
 	ContinuesReasoning bool
 	// SendsFinishReasons reports that every whole chat or completion stream has a finish reason.
 	SendsFinishReasons bool
+	// NeedsMaxTokens reports that the engine ignores max_completion_tokens.
+	NeedsMaxTokens bool
 	// Usage is how a stream reports its token counts.
 	Usage Usage
 }
@@ -179,12 +181,12 @@ var engines = []Engine{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
 		HealthPath: "/api/version", LoadsOnDemand: true,
-		DefaultTag: ":latest",
+		DefaultTag: ":latest", NeedsMaxTokens: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.
 		Name: LlamaCPPPython, Owners: []string{"me"}, SendsFinishReasons: true,
-		ProbesInterrupt: true,
+		ProbesInterrupt: true, NeedsMaxTokens: true,
 	},
 	{
 		Name: LlamaSwap, Owners: []string{"llama-swap"},

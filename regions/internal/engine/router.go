@@ -104,16 +104,3 @@ func (r *Router) mayList(l *List) bool {
 	ownerFits := r.Owner == "" || r.Owner == l.owner || len(l.Models) == 0
 	return ownerFits && slices.Contains(r.Fronts, l.Engine.Name)
 }
-
-// IsRouterControl reports whether a header would let a client choose its own priority, or another model, in some
-// router. name must be in canonical form.
-func IsRouterControl(name string) bool {
-	switch name {
-	case dynamoPriority, dynamoStrictPriority, "X-Dynamo-Meta-Policy-Class", "X-Worker-Priority",
-		llmdObjective, "X-Llm-D-Inference-Fairness-Id", "X-Llm-D-Model-Name-Rewrite", "X-Llm-D-Slo-Ttft-Ms", "X-Llm-D-Slo-Tpot-Ms",
-		llmdOldObjective, "X-Gateway-Inference-Fairness-Id", "X-Gateway-Model-Name-Rewrite", "X-Slo-Ttft-Ms", "X-Slo-Tpot-Ms":
-		return true
-	default:
-		return false
-	}
-}

@@ -75,6 +75,7 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 		}
 		for _, m := range s.server.Models {
 			if mayServe(pod, m.Name) || mayServe(pod, m.Base) {
+				m.Details.NeedsMaxTokens = s.server.Engine.NeedsMaxTokens
 				c.Details[m.Name] = c.Details[m.Name].Merge(m.Details)
 			}
 			base := cmp.Or(bases[m.Name], m.Base)

@@ -12,9 +12,7 @@ import (
 // may use it.
 type Account struct {
 	usage.Record
-	// PromptBytes is the size of all text that the model reads, or 0 if the gateway has not measured it.
-	PromptBytes int
-	Shape       Shape
+	Shape Shape
 	// OnPod is how long one pod worked on the request, if it was served without resuming or if Unseen is set.
 	OnPod time.Duration
 	// Unseen reports that the client left before a response that is not streamed had shown its output.

@@ -4,7 +4,6 @@ package meter
 
 import (
 	"encoding/binary"
-	"io"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
@@ -202,49 +201,6 @@ func WithInput(t usage.Tokens, promptBytes int) usage.Tokens {
 func Estimate(size int) int64 { return estimate(int64(size)) }
 
 func estimate(size int64) int64 { return (size + bytesPerToken - 1) / bytesPerToken }
-
-// attachmentBytes is the size at which an attachment counts in an estimate. It corresponds to 1,024
-// tokens, which is typical of an image.
-const attachmentBytes = 1024 * bytesPerToken
-
-// Attachments is a writer that measures the base64 data in a request body. An image of a megabyte
-// costs far fewer tokens than a megabyte of text, so its size must not enter an estimate.
-type Attachments struct {
-	// Excess is the number of bytes by which runs of base64 characters exceed attachmentBytes.
-	Excess int
-	run    int
-}
-
-var _ io.Writer = (*Attachments)(nil)
-
-// Write scans the next bytes of the body. Only long runs matter, so it looks at few bytes of ordinary text.
-func (a *Attachments) Write(p []byte) (int, error) {
-	for at := 0; at < len(p); {
-		// The run is too short unless it reaches this far, so search backwards from there for its end.
-		far := min(len(p), at+max(1, attachmentBytes-a.run))
-		start := far
-		for start > at && isBase64(p[start-1]) {
-			start--
-		}
-		if start > at {
-			a.run, at = far-start, far
-			continue
-		}
-		for far < len(p) && isBase64(p[far]) {
-			far++
-		}
-		before := max(a.run, attachmentBytes)
-		a.run += far - at
-		a.Excess += max(0, a.run-before)
-		at = far
-	}
-	return len(p), nil
-}
-
-// isBase64 reports whether c continues a run. Some JSON encoders escape a slash, so a backslash does.
-func isBase64(c byte) bool {
-	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '/' && c <= '9' || c == '+' || c == '\\'
-}
 
 // Clone returns a Meter that counts on from the same point.
 func (m *Meter) Clone() Meter {

@@ -98,18 +98,23 @@ func FuzzAttachments(f *testing.F) {
 	f.Add([]byte{64, 1, 65, 200, 63, 0, 129}, uint16(1000))
 	f.Add([]byte{255, 255, 64}, uint16(65535))
 	f.Fuzz(func(t *testing.T, runs []byte, part uint16) {
-		var body []byte
-		want := 0
+		var body, want []byte
 		for i, n := range runs[:min(len(runs), 16)] {
-			size := int(n)*64 + i%3
-			body, want = append(append(body, bytes.Repeat([]byte("A"), size)...), ' '), want+max(0, size-4096)
+			run := bytes.Repeat([]byte("A"), int(n)*64+i%3)
+			opening := []string{`","url":"data:image/png;base64,`, `","data": "`, `","text":"`}[i%3]
+			body = slices.Concat(body, []byte(opening), run)
+			if i%3 < 2 {
+				run = run[:min(len(run), 4096)]
+			}
+			want = slices.Concat(want, []byte(opening), run)
 		}
-		var got Attachments
+		var counted bytes.Buffer
+		got := Text{To: &counted}
 		for p := range slices.Chunk(body, int(part)+1) {
 			_, _ = got.Write(p)
 		}
-		if got.Excess != want {
-			t.Fatalf("Excess = %d, want %d", got.Excess, want)
+		if got.Size != len(want) || !bytes.Equal(counted.Bytes(), want) {
+			t.Fatalf("%d bytes count and %d were passed on, want %d", got.Size, counted.Len(), len(want))
 		}
 	})
 }

@@ -211,6 +211,16 @@ func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, b.stored.Reader())
 }
 
+// WriteRange writes the bytes of a whole body from start up to end to w.
+func (b *Body) WriteRange(w io.Writer, start, end int64) (err error) {
+	if data := b.stored.Bytes(); data != nil {
+		_, err = w.Write(data[start:end])
+	} else {
+		_, err = io.CopyN(w, io.NewSectionReader(b.stored.Reader(), start, end-start), end-start)
+	}
+	return err
+}
+
 // Content returns a whole body for random access, or nil if the body is not
 // whole. The result remains readable after Forget, until Release.
 func (b *Body) Content() *io.SectionReader {

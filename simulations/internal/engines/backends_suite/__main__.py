@@ -13,6 +13,7 @@ from backends_suite.healthy import behind_prompt, idle, long_prompt, quick, tool
 from backends_suite.pod import Pod
 from backends_suite.sglang_faults import FAULTS
 from backends_suite.sglang_pod import SGLang
+from backends_suite.tenants import other_case, own_request_id
 from fleet import ROOT, open_fleet
 from steps import Steps
 
@@ -20,11 +21,11 @@ Step = Callable[[Backends[Any]], str]
 
 COMMON = (idle, quick, long_prompt, unstreamed)
 ENGINES: dict[str, tuple[type[Pod], Sequence[Step]]] = {
-    "ollama": (Ollama, (*COMMON, tool_call)),
+    "ollama": (Ollama, (*COMMON, tool_call, other_case)),
     "llama-server": (LlamaServer, (*COMMON, behind_prompt)),
     "llama-cpp-python": (LlamaCppPython, COMMON),
     "litellm": (LiteLLM, (*COMMON, behind_prompt)),
-    "sglang": (SGLang, (*COMMON, behind_prompt, *FAULTS)),
+    "sglang": (SGLang, (*COMMON, behind_prompt, own_request_id, *FAULTS)),
 }
 
 

@@ -1,0 +1,83 @@
+package gateway
+
+import (
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+)
+
+// IsControl reports whether name is a field or a header that [Policy.Controls] can allow.
+func IsControl(name string) bool {
+	kind, usual := fields.KindOf(name)
+	return kind.Guarded() || kind == fields.Nested || usual == fields.SamplingParameters || engine.IsRouterControl(http.CanonicalHeaderKey(name))
+}
+
+// fieldsFor returns an empty set of fields, with the rights of a key. Without keys there are no tenants to keep
+// apart, so every field passes.
+func (d *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, frontend regions.Frontend) fields.Request {
+	f := fields.Request{Triton: frontend != regions.OpenAI}
+	if key == nil {
+		return f
+	}
+	f.Allows = func(name string, kind fields.Kind) bool {
+		switch {
+		case slices.Contains(d.controls, name):
+			return true
+		case kind == fields.Priority: // engines differ in whether high or low values come first
+			return class == regions.ClassHigh
+		default:
+			return kind == fields.UnnamedAdapter && !listsModels(key)
+		}
+	}
+	return f
+}
+
+// listsModels reports whether a key, which may be nil, is restricted to certain models.
+func listsModels(key *keyring.Key) bool { return key != nil && len(key.Models) > 0 }
+
+// dropControls makes a JSON request say to the engine only what the gateway has read and allowed.
+func (v *requestState) dropControls(r *http.Request, body *client.Body, limits client.Limits) error {
+	// Given another type, LiteLLM and llama-swap would read the body as a form, which one of its strings could hold.
+	if v.key != nil && !v.fields.Triton && header.Get(r.Header, "Content-Type") != "application/json" {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	if !v.fields.Drops() {
+		return nil
+	}
+	kept, err := client.Replace(r, limits, func(to io.Writer) error { return v.fields.WriteKept(to, body) })
+	if err == nil {
+		body.Release()
+		v.release = kept.Release
+	}
+	return err
+}
+
+// dropQueryFields removes the query parameters that some servers prefer to the body's fields. One that names another
+// model is an error.
+func (v *requestState) dropQueryFields(r *http.Request) error {
+	if r.URL.RawQuery == "" || r.Method != http.MethodPost || v.route.frontend != regions.OpenAI {
+		return nil
+	}
+	query := r.URL.Query()
+	if query.Has("model") && strings.Join(query["model"], ",") != string(v.route.model) {
+		return badRequest(`the query names another model than the body; remove "model" from the query`)
+	}
+	all := len(query)
+	maps.DeleteFunc(query, func(name string, _ []string) bool {
+		kind, _ := fields.KindOf(name)
+		return kind != fields.Ordinary && !kind.Guarded()
+	})
+	if len(query) < all {
+		r.URL.RawQuery = query.Encode()
+	}
+	return nil
+}

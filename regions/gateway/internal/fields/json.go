@@ -1,0 +1,160 @@
+package fields
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/peek"
+)
+
+// Body is a stored request body.
+type Body interface {
+	Length() int64
+	WriteRange(w io.Writer, start, end int64) error
+}
+
+// span is a range of bytes in a body.
+type span struct{ start, end int64 }
+
+// text is a value that the model reads.
+type text struct {
+	span
+	kind Kind
+}
+
+const (
+	// maxNesting is how deep fields of the kind Nested may be, since each level is scanned again.
+	maxNesting = 4
+	// maxTexts exceeds the texts of any request in which no field is repeated.
+	maxTexts = 256
+	// maxScalar is the longest number or truth value, and maxSampling the longest sampling_parameters, in bytes.
+	maxScalar, maxSampling = 255, 4 << 20
+)
+
+// ScanJSON reads a body with o, and records its fields.
+func (r *Request) ScanJSON(body Body, o *peek.Object) error {
+	return (&object{Request: r, body: body, span: span{0, body.Length()}}).scan(o)
+}
+
+// object is the body's object, or one that is nested in it.
+type object struct {
+	*Request
+	body Body
+	span
+	depth int
+	seen  spellings
+	kept  bool // a member so far has not been dropped
+}
+
+func (in *object) scan(o *peek.Object) error {
+	o.Member = in.member
+	err := in.body.WriteRange(o, in.start, in.end)
+	in.addAdapters(o.Adapters...)
+	return err
+}
+
+func (in *object) member(m peek.Member) (err error) {
+	var kind Kind
+	if in.Triton {
+		kind = tritonKind(m.Name)
+	} else if kind, err = in.seen.add(m.Name); err != nil {
+		return err
+	}
+	if in.drops(m, kind) {
+		in.drop(m)
+		return nil
+	}
+	in.kept = true
+	switch value := (span{in.start + m.Value, in.start + m.End}); {
+	case m.First == 'n': // null
+	case in.depth == maxNesting, len(in.texts) == maxTexts:
+		return peek.BodyError(fmt.Sprintf("the body repeats or nests fields too often, at %q", m.Name))
+	case kind == Nested && m.First == '{':
+		return (&object{Request: in.Request, body: in.body, span: value, depth: in.depth + 1}).scan(&peek.Object{Triton: true})
+	case kind == Context, kind == Prompt, kind == Extra:
+		in.texts = append(in.texts, text{value, kind})
+	case kind == UnnamedAdapter && value.end-value.start > maxScalar:
+		in.require(m.Name, kind)
+	case kind == Switch, kind == Limit, kind == Samples, kind == Candidates, kind == UnnamedAdapter:
+		return in.setScalar(m.Name, kind, value, maxScalar)
+	case in.Triton && m.Name == SamplingParameters:
+		return in.setScalar(m.Name, kind, value, maxSampling)
+	}
+	return nil
+}
+
+// drops reports whether a member is withheld from the engine.
+func (in *object) drops(m peek.Member, kind Kind) bool {
+	switch kind {
+	case Priority, Control:
+		return !in.allows(m.Name, kind)
+	case Nested: // a string could hold an object
+		return !in.Triton && m.First == '"' && !in.allows(m.Name, Control)
+	case Routing, Switch, Limit: // some servers put a nested field in the place of the outer one
+		return !in.Triton && in.depth > 0 && !in.allows(m.Name, Control)
+	default:
+		return false
+	}
+}
+
+// drop leaves out a member and one comma.
+func (in *object) drop(m peek.Member) {
+	cut := span{in.start + m.Start, in.start + m.End}
+	if in.kept {
+		cut.start--
+	} else if !m.Last {
+		cut.end++
+	}
+	in.dropped = append(in.dropped, cut)
+}
+
+// setScalar records a value of at most limit bytes. As in Triton, a list of one value stands for that value.
+func (in *object) setScalar(name string, kind Kind, at span, limit int64) error {
+	if at.end-at.start > limit {
+		return peek.BodyError(fmt.Sprintf("the value of %q is longer than %d bytes", name, limit))
+	}
+	var raw strings.Builder
+	if err := in.body.WriteRange(&raw, at.start, at.end); err != nil {
+		return err
+	}
+	if value := strings.Trim(raw.String(), "[] \t\r\n"); value != "" {
+		in.set(name, kind, unquote(value))
+	}
+	return nil
+}
+
+// unquote returns the content of a JSON string, and any other text as it is.
+func unquote(value string) string {
+	if value[0] != '"' {
+		return value
+	}
+	content := value
+	_ = json.Unmarshal([]byte(value), &content) // several strings stay as they are
+	return content
+}
+
+// WriteText writes the values of the kind Context, Prompt or Extra as they stand in the body.
+func (r *Request) WriteText(w io.Writer, body Body, kind Kind) {
+	for _, t := range r.texts {
+		if t.kind == kind {
+			_ = body.WriteRange(w, t.start, t.end) // a body that cannot be read is not sent either
+		}
+	}
+}
+
+// Drops reports whether the body has fields that the engine must not get.
+func (r *Request) Drops() bool { return len(r.dropped) > 0 }
+
+// WriteKept writes the body without those fields.
+func (r *Request) WriteKept(w io.Writer, body Body) error {
+	var from int64
+	for _, cut := range r.dropped {
+		if err := body.WriteRange(w, from, cut.start); err != nil {
+			return err
+		}
+		from = cut.end
+	}
+	return body.WriteRange(w, from, body.Length())
+}
