@@ -141,6 +141,9 @@ agent:
   # Additional paths whose POST requests are forwarded to the pods' OpenAI port.
   # extra_paths: [/v1/score]         (for example)
 
+  # Body fields and headers that clients may send although they steer an engine.
+  # allow_controls: [id_slot]        (for example)
+
   # Load balancing algorithm: least-connections, cache-aware, round-robin, weighted, ip-hash,
   # uri-hash, peak-ewma, lanes or hash. Use cache-aware for conversations and shared prompts. With
   # hash, each model's affinity setting selects the hash key. A model can override the algorithm.

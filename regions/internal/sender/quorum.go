@@ -52,9 +52,11 @@ func (r *Recent) Since(t time.Time) (n int) {
 	return n
 }
 
-// logSize is the length of a full Log, and PerSender the most entries that one sender has in it. A client that
-// floods the gateway therefore weighs little.
-const logSize, PerSender = 32, 6
+// logSize is the length of a full Log.
+const logSize = 32
+
+// PerSender is the most entries that one sender has in a [Log]. A client that floods the gateway therefore weighs little.
+const PerSender = 6
 
 // Log holds a value for each of the latest requests, oldest first.
 type Log[T any] []Entry[T]
