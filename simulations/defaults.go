@@ -2,6 +2,7 @@ package simulations
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -115,11 +116,7 @@ var kinds = map[string]Resolver{
 
 // Kinds returns the sorted names of the resolver presets.
 func Kinds() []string {
-	var names []string
-	for name := range kinds {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(kinds))
 	return names
 }
 

@@ -3,6 +3,7 @@ package wakeup
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -23,4 +24,31 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-timer.C:
 	}
 	return ctx.Err() == nil
+}
+
+// Every yields 0 at once, and the next number at each interval until ctx ends. A slow loop skips intervals.
+func Every(ctx context.Context, interval time.Duration) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for n := 0; yield(n); n++ {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+		}
+	}
+}
+
+// Poll calls check at each interval until it succeeds or limit has passed, and returns its last result.
+func Poll(ctx context.Context, interval, limit time.Duration, check func() error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for range Every(ctx, interval) {
+		if err = check(); err == nil {
+			break
+		}
+	}
+	return err
 }

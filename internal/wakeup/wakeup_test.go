@@ -2,6 +2,7 @@ package wakeup
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,4 +32,21 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 			t.Error("an ended context is reported as active")
 		}
 	})
+}
+
+func TestPollEndsWithSuccessOrItsLimit(t *testing.T) {
+	for failures, want := range map[int]time.Duration{0: 0, 2: 4 * time.Second, 3: 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			began, calls := time.Now(), 0
+			err := Poll(t.Context(), 2*time.Second, 5*time.Second, func() error {
+				if calls++; calls <= failures {
+					return errors.ErrUnsupported
+				}
+				return nil
+			})
+			if took := time.Since(began); took != want || errors.Is(err, errors.ErrUnsupported) != (failures == 3) {
+				t.Errorf("%d failures: got %v after %s, want %s", failures, err, took, want)
+			}
+		})
+	}
 }

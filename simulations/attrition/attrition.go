@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"regexp"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
+	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
@@ -120,15 +120,10 @@ func Run(ctx context.Context, o Options, progress io.Writer) (Report, error) {
 // firstPort is the start of a run's ports, below the ephemeral range.
 const firstPort = 21000
 
-// randomLoopback returns a loopback address that is unlikely to be in use.
-func randomLoopback() netip.Addr {
-	return netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.IntN(256)), 1})
-}
-
 // open writes the files and starts the processes.
 func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
 	r := &region{opts: o, progress: progress, cluster: cluster.New(o.Bin, o.Dir)}
-	host, port := randomLoopback(), uint16(firstPort)
+	host, port := layout.Random().Net.Addr().Next(), uint16(firstPort)
 	next := func() netip.AddrPort {
 		port++
 		return netip.AddrPortFrom(host, port)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/internal/requester"
 )
@@ -54,11 +55,11 @@ func (l load) close() {
 	l.short.requester.Close()
 }
 
-// run sends requests until done is closed, then waits for those in flight.
-func (l load) run(ctx context.Context, done <-chan struct{}) {
+// run sends requests until sending ends, then waits for those in flight.
+func (l load) run(ctx, sending context.Context) {
 	var all sync.WaitGroup
-	all.Go(func() { l.streams.run(ctx, done) })
-	all.Go(func() { l.short.run(ctx, done) })
+	all.Go(func() { l.streams.run(ctx, sending) })
+	all.Go(func() { l.short.run(ctx, sending) })
 	all.Wait()
 }
 
@@ -74,15 +75,15 @@ type clients struct {
 	tally Tally // guarded by mu until run has returned
 }
 
-// run runs the group's clients until done is closed, then waits for their last requests.
-func (c *clients) run(ctx context.Context, done <-chan struct{}) {
+// run runs the group's clients until sending ends, then waits for their last requests.
+func (c *clients) run(ctx, sending context.Context) {
 	var all sync.WaitGroup
 	for i := range c.n {
 		all.Go(func() {
 			// Stagger the clients, so that a fault hits streams at every stage of progress.
 			each := time.Duration(c.tokens) * c.interToken
 			wait := each * time.Duration(i) / time.Duration(c.n)
-			for n := 0; sleep(wait, done); n++ {
+			for n := 0; wakeup.Sleep(sending, wait); n++ {
 				q := requester.Request{Model: "llama", Prompt: fmt.Sprintf("%s %d asks for the %dth time", c.name, i, n), Tokens: c.tokens}
 				a, err := c.requester.Generate(ctx, q)
 				c.record(q, a, err)
@@ -91,20 +92,6 @@ func (c *clients) run(ctx context.Context, done <-chan struct{}) {
 		})
 	}
 	all.Wait()
-}
-
-// sleep waits for d and returns true, or returns false once done is closed.
-func sleep(d time.Duration, done <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-done:
-	}
-	select {
-	case <-done:
-		return false
-	default:
-		return true
-	}
 }
 
 // record counts the outcome of a request.

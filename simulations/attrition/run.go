@@ -1,71 +1,36 @@
 package attrition
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"syscall"
 	"time"
 
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
-// waitReady waits until the agent reports all pods as serving.
-func (r *region) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	for {
-		n, err := r.servingPods(ctx)
-		if err == nil && n == r.opts.Pods {
-			return nil
-		}
-		select {
-		case s := <-r.cluster.Exits():
-			return s
-		case <-ctx.Done():
-			return fmt.Errorf("timed out with %d of %d pods ready: %w", n, r.opts.Pods, err)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-// servingPods returns the number of pods that accept requests.
-func (r *region) servingPods(ctx context.Context) (int, error) {
+// checkReady returns an error unless the agent reports all pods as serving.
+func (r *region) checkReady(ctx context.Context) error {
 	page, err := process.Get(ctx, r.control, "/api/v1/models")
 	if err != nil {
-		return 0, err
+		return err
 	}
 	var models []struct {
 		Pods int `json:"pods_taking"`
 	}
-	if err := json.Unmarshal(page, &models); err != nil || len(models) != 1 {
-		return 0, fmt.Errorf("agent lists %d models, want 1: %w", len(models), err)
+	if json.Unmarshal(page, &models) != nil || len(models) != 1 || models[0].Pods != r.opts.Pods {
+		return fmt.Errorf("want one model with %d serving pods, but the agent lists %s", r.opts.Pods, page)
 	}
-	return models[0].Pods, nil
-}
-
-// retryCount returns the agent's retry count.
-func (r *region) retryCount(ctx context.Context) (int, error) {
-	page, err := process.Get(ctx, r.control, "/metrics")
-	if err != nil {
-		return 0, err
-	}
-	parser, n := expfmt.NewTextParser(model.LegacyValidation), 0.0
-	families, err := parser.TextToMetricFamilies(bytes.NewReader(page))
-	for _, m := range families["rhumb_proxy_replays_total"].GetMetric() {
-		n += m.GetCounter().GetValue()
-	}
-	return int(n), err
+	return nil
 }
 
 // run injects faults while the clients send requests.
 func (r *region) run(ctx context.Context) (Report, error) {
-	if err := r.waitReady(ctx); err != nil {
+	if err := r.cluster.WaitReady(ctx, 20*time.Second, r.checkReady); err != nil {
 		return Report{}, err
 	}
 	begun := time.Now()
@@ -77,7 +42,7 @@ func (r *region) run(ctx context.Context) (Report, error) {
 	faults, stop := context.WithTimeout(ctx, r.opts.For)
 	defer stop()
 	g, loadCtx := errgroup.WithContext(ctx)
-	g.Go(func() error { c.run(loadCtx, faults.Done()); return nil })
+	g.Go(func() error { c.run(loadCtx, faults); return nil })
 	gone := 0
 	g.Go(func() (err error) {
 		gone, err = r.churnPods(faults)
@@ -87,8 +52,8 @@ func (r *region) run(ctx context.Context) (Report, error) {
 	if err := g.Wait(); err != nil {
 		return Report{}, err
 	}
-	again, err := r.retryCount(ctx)
-	return Report{Gone: gone, Streams: c.streams.tally, Beside: c.short.tally, Again: again, Took: time.Since(begun)}, err
+	metrics, err := process.Get(ctx, r.control, "/metrics")
+	return Report{Gone: gone, Streams: c.streams.tally, Beside: c.short.tally, Again: cluster.Retries(metrics), Took: time.Since(begun)}, err
 }
 
 // churnPods takes pods down in turn, restoring each later, until the context ends. It

@@ -30,7 +30,6 @@ type Server struct {
 
 	active int
 	queue  []func()
-	served int
 }
 
 // Scenario describes a set of pods and their load.
@@ -272,7 +271,6 @@ func (w *world) serve(r *request, lease *pool.Lease) {
 		})
 		w.clock.At(begun+last, func() {
 			s.active--
-			s.served++
 			if len(s.queue) > 0 {
 				next := s.queue[0]
 				s.queue = s.queue[1:]

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -105,10 +106,9 @@ func waitForVictim(ctx context.Context, lookups []lookup) error {
 func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Context) (regions.ID, error), fallbacks []regions.ID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
-	tick := time.NewTicker(PollEvery)
-	defer tick.Stop()
 	var first time.Time
-	for without := 0; without < stablePolls; {
+	without := 0
+	for range wakeup.Every(ctx, PollEvery) {
 		polledAt := time.Now()
 		switch got, err := resolve(ctx); {
 		case err != nil:
@@ -123,13 +123,11 @@ func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Con
 			}
 			without++
 		}
-		select {
-		case <-ctx.Done():
-			return 0, fmt.Errorf("still routing to %s: %w", Victim, context.Cause(ctx))
-		case <-tick.C:
+		if without == stablePolls {
+			return first.Sub(at), nil
 		}
 	}
-	return first.Sub(at), nil
+	return 0, fmt.Errorf("still routing to %s: %w", Victim, context.Cause(ctx))
 }
 
 // OutOfStep sleeps for a random fraction of a second, so that successive faults fall at different

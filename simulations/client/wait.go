@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -19,29 +21,11 @@ const (
 // Until calls cond every 50 ms until it returns nil. After 20 s, or when ctx is canceled,
 // it returns cond's last error.
 func Until(ctx context.Context, cond func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
-	defer cancel()
-	tick := time.NewTicker(PollEvery)
-	defer tick.Stop()
-	for {
-		err := cond()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("condition not met within %v: %w", Patience, err)
-		case <-tick.C:
-		}
+	if err := wakeup.Poll(ctx, PollEvery, Patience, cond); err != nil {
+		return fmt.Errorf("condition not met within %v: %w", Patience, err)
 	}
+	return nil
 }
 
 // Pause sleeps for d or until ctx is canceled.
-func Pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
+func Pause(ctx context.Context, d time.Duration) { wakeup.Sleep(ctx, d) }

@@ -45,7 +45,6 @@ type request struct {
 	fresh     bool // do not reuse a connection
 	begun     bool // the first response byte has arrived
 	first     time.Duration
-	region    int // region the request was sent to
 	server    int // region that served it
 	sent      int
 	resumed   bool

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
@@ -53,8 +53,7 @@ func (l *load) run(ctx context.Context) {
 		if at >= l.crowd.opts.Drill.For {
 			return
 		}
-		client.Pause(ctx, at-l.crowd.since())
-		if ctx.Err() != nil {
+		if !wakeup.Sleep(ctx, at-l.crowd.since()) {
 			return
 		}
 		p := l.crowd.clients[l.rng.IntN(len(l.crowd.clients))]

@@ -54,7 +54,6 @@ func (q *request) send(ctx context.Context, region int) error {
 	defer cancel(nil)
 	late := time.AfterFunc(q.crowd.opts.Drill.Clients.SDK.First, func() { cancel(errTimeout) })
 	defer late.Stop()
-	q.region = region
 	counted := region // region that the request is counted against
 	q.crowd.inFlight[counted].Add(1)
 	defer func() { q.crowd.inFlight[counted].Add(-1) }()

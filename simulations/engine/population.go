@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -103,12 +104,7 @@ func cellsOf(d *simulations.Drill) ([]regions.Cell, error) {
 		}
 		cells = append(cells, regions.Cell{ID: regions.CellID(p.At), Location: at, Known: true, Weight: p.Weight})
 	}
-	slices.SortFunc(cells, func(a, b regions.Cell) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(cells, func(a, b regions.Cell) int { return cmp.Compare(a.ID, b.ID) })
 	return cells, nil
 }
 
@@ -144,10 +140,7 @@ func (p *population) assignResolvers(kinds []simulations.Resolver, rng *rand.Ran
 		for i := p.first[cell]; i < p.first[cell+1]; i++ {
 			k := kindOf(kinds, rng)
 			if left[k] == 0 {
-				open[k], left[k] = len(p.caches), kinds[k].Clients
-				if left[k] == 0 {
-					left[k] = len(p.clients)
-				}
+				open[k], left[k] = len(p.caches), cmp.Or(kinds[k].Clients, len(p.clients))
 				p.kinds[k] = append(p.kinds[k], open[k])
 				p.caches = append(p.caches, newCache(&kinds[k], k, cell, uint32(len(p.caches))))
 			}

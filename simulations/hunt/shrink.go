@@ -75,9 +75,7 @@ func fewerFaults(d *simulations.Drill) []*simulations.Drill {
 // shorter trims the drill to the time needed to converge after its last fault.
 func shorter(d *simulations.Drill) *simulations.Drill {
 	end := (max(lastFaultEnd(d), d.Warm) + convergeTime(d) + finalWindow + time.Second - 1).Truncate(time.Second)
-	if end < d.For {
-		d.For = end
-	}
+	d.For = min(d.For, end)
 	return d
 }
 

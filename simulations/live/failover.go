@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"syscall"
 
 	"github.com/rhumb-lb/rhumb/simulations/client"
 )
@@ -15,10 +14,7 @@ func (w *World) Failover(ctx context.Context, runs int, out io.Writer) error {
 	return client.Losses{
 		{Name: "kill -9 of a region", Run: w.failoverRun(func() error { return w.Kill(client.Victim) })},
 		{Name: "SIGSTOP of a region", Run: w.failoverRun(func() error { return w.Freeze(client.Victim) })},
-		{Name: "SIGSTOP of an agent", Run: w.failoverRun(func() error {
-			_, err := w.agents[regionIndex(client.Victim)].Signal(syscall.SIGSTOP, false)
-			return err
-		})},
+		{Name: "SIGSTOP of an agent", Run: w.failoverRun(w.freezeAgent)},
 	}.Table(ctx, runs, out)
 }
 

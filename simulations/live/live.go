@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
@@ -143,11 +144,7 @@ func (w *World) makeProcesses() {
 
 // all returns every process in start order, pods first.
 func (w *World) all() []*process.Process {
-	var out []*process.Process
-	for _, pods := range w.pods {
-		out = append(out, pods...)
-	}
-	return append(append(out, w.directors...), w.agents...)
+	return slices.Concat(slices.Concat(w.pods...), w.directors, w.agents)
 }
 
 // End stops the agents, then the directors, then the pods. A process that does not exit

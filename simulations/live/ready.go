@@ -2,16 +2,16 @@ package live
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // Ready waits until both directors see every region ready with all of its pods.
@@ -58,9 +58,5 @@ func (w *World) checkDirector(ctx context.Context, d int) error {
 
 // getJSON decodes an admin API response. With a nil target it checks only the HTTP status.
 func getJSON(ctx context.Context, at netip.AddrPort, path string, into any) error {
-	body, err := process.Get(ctx, at, path)
-	if err != nil || into == nil {
-		return err
-	}
-	return json.Unmarshal(body, into)
+	return jsonapi.Client{}.Call(ctx, http.MethodGet, "http://"+at.String()+path, nil, into)
 }

@@ -149,10 +149,12 @@ func (w *World) killAgent(ctx context.Context) (string, error) {
 }
 
 func (w *World) pauseAgent(ctx context.Context) (string, error) {
-	return w.failAndRestore(ctx, func() error {
-		_, err := w.agents[regionIndex(client.Victim)].Signal(syscall.SIGSTOP, false)
-		return err
-	})
+	return w.failAndRestore(ctx, w.freezeAgent)
+}
+
+func (w *World) freezeAgent() error {
+	_, err := w.agents[regionIndex(client.Victim)].Signal(syscall.SIGSTOP, false)
+	return err
 }
 
 func (w *World) killRegion(ctx context.Context) (string, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
@@ -146,17 +147,10 @@ func (w *Fleet) director(i int) {
 // publishPlans publishes planner state every second, like a real director. If a member were silent
 // for longer, its peers would assume that it had been partitioned and send it the full state.
 func (w *Fleet) publishPlans(m *Member) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
+	for range wakeup.Every(w.ctx, time.Second) {
 		r := gossip.Record{Kind: wire.Kind_CONTROL, Payload: make([]byte, 500), Audience: gossip.Audience{Role: gossip.RoleDirector}}
 		if err := m.Publish(r); err != nil {
 			w.t.Errorf("publish the plan of %s: %v", m.Name, err)
-		}
-		select {
-		case <-w.ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }
@@ -230,10 +224,7 @@ func (w *Fleet) Said(s *regions.Status) time.Time { return w.began.Add(s.Models[
 // Drain sets the agent's draining flag and publishes its status.
 func (m *Member) Drain(on bool) {
 	m.draining.Store(on)
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Notify(m.changed)
 }
 
 // Of returns the latest report that m has received from agent. The report's Status is nil if there

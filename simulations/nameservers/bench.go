@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 	"github.com/rhumb-lb/rhumb/simulations/live"
 	"github.com/rhumb-lb/rhumb/simulations/process"
@@ -180,10 +181,8 @@ func (o *Options) measureIdle(ctx context.Context, all []*runner) error {
 			}
 			r.idle = used.cpu
 		}
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, wait) {
 			return ctx.Err()
-		case <-time.After(wait):
 		}
 		for _, r := range all {
 			used, err := usageOf(r.process.PID())
@@ -268,18 +267,12 @@ func (o *Options) varyWeight(ctx context.Context, r *runner) (stop func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		tick := time.NewTicker(time.Second)
-		defer tick.Stop()
-		for weight := 50; ; weight = 110 - weight {
+		for n := range wakeup.Every(ctx, time.Second) {
+			weight := 50 + n%2*10
 			// The error is ignored, because stop may cancel a running command. Any other failure
 			// shows up in the report as a low number of weight changes.
 			if process.Run(ctx, r.config.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.config.Listen.Addr().String()+":8088") == nil {
 				r.Changes++
-			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-tick.C:
 			}
 		}
 	}()

@@ -3,6 +3,7 @@ package nameservers
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -42,10 +43,7 @@ func Median[T ~int64 | ~float64](all []T) (median, low, high T) {
 	n := len(s)
 	median = (s[(n-1)/2] + s[n/2]) / 2
 	// chance is the probability that at most k of n samples are below the true median.
-	cut, chance, term := 0, 0.0, 1.0
-	for range n {
-		term /= 2
-	}
+	cut, chance, term := 0, 0.0, math.Ldexp(1, -n)
 	for k := 0; k < n/2; k++ {
 		if chance += term; chance > 0.025 {
 			break

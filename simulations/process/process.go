@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/netip"
 	"os"
@@ -17,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 )
 
 // Process is a restartable child process.
@@ -171,12 +172,10 @@ func (p *Process) Stop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	timer := time.NewTimer(stopTimeout)
-	defer timer.Stop()
 	select {
 	case <-exited:
 		return nil
-	case <-timer.C:
+	case <-time.After(stopTimeout):
 	case <-ctx.Done():
 	}
 	return errors.Join(fmt.Errorf("%s did not exit within %v of SIGTERM: %s", p.Name, stopTimeout, p.LastWords()), p.Kill())
@@ -192,25 +191,10 @@ func Run(ctx context.Context, dir, bin string, args ...string) error {
 	return nil
 }
 
-// maxResponse limits an admin API response, in bytes. The largest is /metrics.
-const maxResponse = 1 << 20
-
 // Get fetches path from a daemon's admin API. It always opens a new connection, because a
 // pooled one may predate a restart.
 func Get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.String()+path, http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	res, err := transport.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = res.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponse))
-	if err == nil && res.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", res.Status, body)
-	}
+	var body []byte
+	err := jsonapi.Client{}.Call(ctx, http.MethodGet, "http://"+at.String()+path, nil, &body)
 	return body, err
 }

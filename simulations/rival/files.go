@@ -2,14 +2,16 @@ package rival
 
 import (
 	"embed"
-	"errors"
+	"io"
 	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/template"
 
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
@@ -70,12 +72,7 @@ type Group struct {
 
 // Open returns the group's undrained regions, or all regions if every one is drained.
 func (g Group) Open() []*Region {
-	var out []*Region
-	for _, r := range g.Order {
-		if !r.Drained {
-			out = append(out, r)
-		}
-	}
+	out := slices.DeleteFunc(slices.Clone(g.Order), func(r *Region) bool { return r.Drained })
 	if len(out) == 0 {
 		return g.Order
 	}
@@ -100,14 +97,7 @@ func (s *Server) Write(p *Place) error {
 		if err != nil {
 			return err
 		}
-		f, err := os.OpenFile(to+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(text.Execute(f, p), f.Close()); err != nil {
-			return err
-		}
-		return os.Rename(to+".new", to)
+		return atomicfile.SaveFunc(to, 0o600, func(w io.Writer) error { return text.Execute(w, p) })
 	})
 }
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"strings"
 	"text/template"
 
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 )
@@ -166,8 +166,10 @@ func (w *deployment) writeKeys(ctx context.Context) error {
 	return w.cluster.GenerateKeys(ctx, directors, gateways)
 }
 
-// writePods atomically replaces a region's discovery file. The caller must hold r.mu.
-func (w *deployment) writePods(r *site) error {
+// publishPods atomically replaces the file from which the agent discovers the pods.
+func (r *site) publishPods() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var b strings.Builder
 	b.WriteString("pods:")
 	if len(r.pods) == 0 {
@@ -178,9 +180,5 @@ func (w *deployment) writePods(r *site) error {
 			p.name, p.at(podPort), p.at(metricsPort), p.model.Name, p.terminating)
 	}
 	b.WriteByte('\n')
-	file := w.cluster.Path(r.name + ".pods")
-	if err := os.WriteFile(file+".new", []byte(b.String()), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return atomicfile.Save(r.deployment.cluster.Path(r.name+".pods"), []byte(b.String()), 0o600)
 }

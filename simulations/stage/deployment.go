@@ -2,21 +2,17 @@ package stage
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
+	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
@@ -57,12 +53,10 @@ type site struct {
 	name       string
 	spec       *simulations.Region
 	agent      *process.Process
-	http       *http.Client // client for the agent's admin API
 
 	mu   sync.Mutex // guards the fields below
 	pods []*pod
-	made int  // number of pods created so far
-	down bool // the whole region has been killed
+	made int // number of pods created so far
 }
 
 // newDeployment creates a deployment without starting any process.
@@ -80,7 +74,6 @@ func newDeployment(o Options, d *simulations.Drill, g network, c *crowd.Crowd) *
 		spec := &d.World.Regions[i]
 		r := &site{deployment: w, name: string(spec.Name), spec: spec}
 		r.agent = daemon(r.name)
-		r.http = w.client(r.name)
 		w.regions = append(w.regions, r)
 	}
 	for i := range d.World.Directors {
@@ -89,15 +82,15 @@ func newDeployment(o Options, d *simulations.Drill, g network, c *crowd.Crowd) *
 	return w
 }
 
-// client returns an HTTP client that connects from inside a site.
-func (w *deployment) client(site string) *http.Client {
-	return &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DialContext: w.dialerFrom(site)}}
+// call calls an API from inside a site; see [jsonapi.Client.Call].
+func (w *deployment) call(ctx context.Context, site, method string, at netip.AddrPort, path string, in, out any) error {
+	return jsonapi.Client{Timeout: 2 * time.Second, Dial: w.dialerFrom(site)}.Call(ctx, method, "http://"+at.String()+path, in, out)
 }
 
 // dialerFrom returns a dial function that connects from inside a site.
 func (w *deployment) dialerFrom(site string) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return w.network.dial(ctx, site, network, address)
+		return w.network.Dial(ctx, site, network, address)
 	}
 }
 
@@ -125,34 +118,16 @@ func (w *deployment) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.waitReady(ctx); err != nil {
+	if err := w.cluster.WaitReady(ctx, readyTimeout, w.stack.checkReady); err != nil {
+		return err
+	}
+	if err := w.applyInitialDrains(ctx); err != nil {
 		return err
 	}
 	return w.startCaches() // last, so that resolvers do not cache startup failures
 }
 
 const readyTimeout = 60 * time.Second
-
-// waitReady waits until each director sees every region with all of its pods.
-func (w *deployment) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := w.stack.checkReady(ctx)
-		if err == nil {
-			return w.applyInitialDrains(ctx)
-		}
-		select {
-		case s := <-w.cluster.Exits():
-			return s
-		case <-ctx.Done():
-			return fmt.Errorf("cluster not ready after %v: %w", readyTimeout, err)
-		case <-tick.C:
-		}
-	}
-}
 
 // applyInitialDrains drains the regions that the drill marks as initially drained.
 func (w *deployment) applyInitialDrains(ctx context.Context) error {
@@ -166,36 +141,6 @@ func (w *deployment) applyInitialDrains(ctx context.Context) error {
 	return nil
 }
 
-// callJSON sends in as JSON and decodes the response into out. Either may be nil.
-func callJSON(ctx context.Context, c *http.Client, method string, at netip.AddrPort, path string, in, out any) error {
-	var body io.Reader = http.NoBody
-	if in != nil {
-		text, err := json.Marshal(in)
-		if err != nil {
-			return err
-		}
-		body = strings.NewReader(string(text))
-	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+at.String()+path, body)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	res, err := c.Do(req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = res.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
-	if err == nil && res.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s %s: %s: %s", method, path, res.Status, text)
-	}
-	if err != nil || out == nil {
-		return err
-	}
-	return json.Unmarshal(text, out)
-}
-
 // killAll kills every process. None has state that needs a graceful stop.
 func (w *deployment) killAll() {
 	all := slices.Concat(w.directors, w.resolvers)
@@ -206,7 +151,6 @@ func (w *deployment) killAll() {
 			all = append(all, p.process)
 		}
 		r.mu.Unlock()
-		r.http.CloseIdleConnections()
 	}
 	cluster.KillAll(all)
 	triton.Sweep(w.shmPrefix())

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -28,7 +29,7 @@ type revertFunc func(context.Context) error
 func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFunc, error) {
 	switch f.Do {
 	case simulations.LoseDirector:
-		p := w.directors[slices.IndexFunc(w.drill.World.Directors, func(d simulations.Director) bool { return d.Name == f.Director })]
+		p := w.daemon(f.Director)
 		return func(context.Context) error { return p.Start() }, p.Kill()
 	case simulations.LoseResolver:
 		w.crowd.Lose(f.Resolver, true)
@@ -99,20 +100,14 @@ func (r *site) inject(ctx context.Context, f *simulations.Fault) (revertFunc, er
 
 // kill kills all processes of the region.
 func (r *site) kill() error {
-	r.mu.Lock()
-	r.down = true
-	pods := slices.Clone(r.pods)
-	r.mu.Unlock()
+	pods := r.targetPods(&simulations.Fault{})
 	// Kill the agent first, so that it cannot retry the pods' requests elsewhere.
 	return errors.Join(r.agent.Kill(), forEachPod(pods, (*pod).kill))
 }
 
 // restart restarts a killed region. Its pods are not ready until the model's load time has passed.
 func (r *site) restart() error {
-	r.mu.Lock()
-	r.down = false
-	pods := slices.Clone(r.pods)
-	r.mu.Unlock()
+	pods := r.targetPods(&simulations.Fault{})
 	return errors.Join(forEachPod(pods, func(p *pod) error { return p.start(true) }), r.agent.Start())
 }
 
@@ -126,9 +121,7 @@ func (r *site) crashLoop(ctx context.Context, f *simulations.Fault, pods []*pod)
 		ctx, cancel = context.WithTimeout(ctx, f.For)
 		defer cancel()
 	}
-	tick := time.NewTicker(f.Every)
-	defer tick.Stop()
-	for {
+	for range wakeup.Every(ctx, f.Every) {
 		if err := forEachPod(pods, (*pod).kill); err != nil {
 			return err
 		}
@@ -136,12 +129,8 @@ func (r *site) crashLoop(ctx context.Context, f *simulations.Fault, pods []*pod)
 		if err := forEachPod(pods, (*pod).restart); err != nil {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }
 
 // replace starts a new pod for each preempted one.
@@ -157,13 +146,10 @@ func (r *site) replace(pods []*pod) error {
 // rollout replaces pods one at a time, terminating each when its replacement is ready.
 func (r *site) rollout(ctx context.Context, f *simulations.Fault, pods []*pod) error {
 	for _, old := range pods {
-		if err := r.newPod(old.model, true); err != nil {
+		if err := r.replace([]*pod{old}); err != nil {
 			return err
 		}
-		if err := r.publishPods(); err != nil {
-			return err
-		}
-		if client.Pause(ctx, old.kind.Load); ctx.Err() != nil {
+		if !wakeup.Sleep(ctx, old.kind.Load) {
 			return ctx.Err()
 		}
 		// Use the same grace period as the simulator.

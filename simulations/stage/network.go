@@ -18,11 +18,11 @@ type network interface {
 	admin(site string) netip.AddrPort
 	// command wraps a command line so that it runs inside a site.
 	command(site, bin string, args []string) (string, []string)
-	// dial connects from a site.
-	dial(ctx context.Context, site, network, address string) (net.Conn, error)
-	// run forwards packets until ctx is canceled.
-	run(ctx context.Context) error
-	close() error
+	// Dial connects from a site.
+	Dial(ctx context.Context, site, network, address string) (net.Conn, error)
+	// Run forwards packets until ctx is canceled.
+	Run(ctx context.Context) error
+	Close() error
 }
 
 // These are the ports that a drill's processes listen on. They can be fixed because every process
@@ -82,14 +82,14 @@ func (l *loopback) admin(site string) netip.AddrPort {
 
 func (l *loopback) command(_, bin string, args []string) (string, []string) { return bin, args }
 
-func (l *loopback) dial(ctx context.Context, _, network, address string) (net.Conn, error) {
+func (l *loopback) Dial(ctx context.Context, _, network, address string) (net.Conn, error) {
 	var d net.Dialer
 	return d.DialContext(ctx, network, address)
 }
 
-func (l *loopback) run(ctx context.Context) error {
+func (l *loopback) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
 
-func (l *loopback) close() error { return nil }
+func (l *loopback) Close() error { return nil }

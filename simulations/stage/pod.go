@@ -111,13 +111,6 @@ func (p *pod) start(loads bool) error {
 	return p.process.Start()
 }
 
-// publishPods writes the current pod list for the agent to discover.
-func (r *site) publishPods() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.deployment.writePods(r)
-}
-
 // kill kills the pod if it is running.
 func (p *pod) kill() error {
 	if err := p.process.Kill(); !errors.Is(err, process.ErrNotRunning) {
@@ -145,9 +138,7 @@ func (p *pod) signal(s syscall.Signal) error {
 
 // setFaults tells the simulated pod which faults to exhibit, such as slow or failing responses.
 func (p *pod) setFaults(ctx context.Context, s tritontest.Switches) error {
-	c := p.site.deployment.client(p.site.name)
-	defer c.CloseIdleConnections()
-	return callJSON(ctx, c, http.MethodPut, p.at(controlPort), "/faults", s, nil)
+	return p.site.deployment.call(ctx, p.site.name, http.MethodPut, p.at(controlPort), "/faults", s, nil)
 }
 
 // terminate stops the pod as Kubernetes does: it marks the pod as terminating, sends SIGTERM,
@@ -166,11 +157,9 @@ func (p *pod) terminate(ctx context.Context, grace time.Duration) error {
 	if err != nil {
 		return err
 	}
-	t := time.NewTimer(grace)
-	defer t.Stop()
 	select {
 	case <-ended:
-	case <-t.C:
+	case <-time.After(grace):
 	case <-ctx.Done():
 	}
 	return p.remove()

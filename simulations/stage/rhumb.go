@@ -29,7 +29,7 @@ func (o rhumbStack) command(site string) (string, []string) {
 
 // drain sets the drain through the agent's admin API.
 func (o rhumbStack) drain(ctx context.Context, r *site, on bool) error {
-	return callJSON(ctx, r.http, http.MethodPost, o.deployment.network.admin(r.name), "/api/v1/drain",
+	return r.deployment.call(ctx, r.name, http.MethodPost, o.deployment.network.admin(r.name), "/api/v1/drain",
 		map[string]any{"draining": on, "reason": "a drill"}, nil)
 }
 
@@ -38,13 +38,11 @@ func (o rhumbStack) checkReady(ctx context.Context) error {
 	for i := range w.drill.World.Directors {
 		name := w.drill.World.Directors[i].Name
 		var have []adminapi.Region
-		c := w.client(name)
 		// A starting director lists regions before it answers queries, so check its health too.
-		err := callJSON(ctx, c, http.MethodGet, w.network.admin(name), "/healthz", nil, nil)
+		err := w.call(ctx, name, http.MethodGet, w.network.admin(name), "/healthz", nil, nil)
 		if err == nil {
-			err = callJSON(ctx, c, http.MethodGet, w.network.admin(name), "/api/v1/regions", nil, &have)
+			err = w.call(ctx, name, http.MethodGet, w.network.admin(name), "/api/v1/regions", nil, &have)
 		}
-		c.CloseIdleConnections()
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
@@ -97,7 +95,7 @@ func (o rhumbStack) capacity(ctx context.Context, r *site) (load, slots float64)
 	var models []modelStatus
 	var pods []podStatus
 	at := o.deployment.network.admin(r.name)
-	if callJSON(ctx, r.http, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || callJSON(ctx, r.http, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
+	if r.deployment.call(ctx, r.name, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || r.deployment.call(ctx, r.name, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
 		return 0, 0
 	}
 	for _, m := range models {

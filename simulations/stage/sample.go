@@ -1,14 +1,13 @@
 package stage
 
 import (
-	"bytes"
 	"context"
-	"io"
 	"net/http"
-	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
 
 // sampleInterval is the interval between load samples, the same as in the simulator.
@@ -17,10 +16,8 @@ const sampleInterval = 200 * time.Millisecond
 // sampleRegion records the load, slots and retries of region i until ctx is canceled.
 func (s *drillRun) sampleRegion(ctx context.Context, i int) error {
 	r := s.deployment.regions[i]
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
 	again := 0
-	for {
+	for range wakeup.Every(ctx, sampleInterval) {
 		load, slots := s.deployment.stack.capacity(ctx, r)
 		if ctx.Err() != nil {
 			return nil
@@ -34,12 +31,8 @@ func (s *drillRun) sampleRegion(ctx context.Context, i int) error {
 		if n > 0 {
 			again = n
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // activePod returns the named pod, or nil if it is unknown or terminating.
@@ -54,33 +47,9 @@ func (r *site) activePod(name string) *pod {
 	return nil
 }
 
-// retryMetric starts each sample line of the agent's retry counter.
-var retryMetric = []byte("\nrhumb_proxy_replays_total")
-
 // retryCount returns the agent's retry count since it started, or 0 if unavailable.
 func (r *site) retryCount(ctx context.Context) int {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+r.deployment.network.admin(r.name).String()+"/metrics", http.NoBody)
-	if err != nil {
-		return 0
-	}
-	res, err := r.http.Do(req)
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = res.Body.Close() }()
-	page, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
-	if err != nil {
-		return 0
-	}
-	sum := 0.0
-	for rest := page; ; {
-		at := bytes.Index(rest, retryMetric)
-		if at < 0 {
-			return int(sum)
-		}
-		rest = rest[at+1:]
-		line, _, _ := bytes.Cut(rest, []byte("\n"))
-		n, _ := strconv.ParseFloat(string(line[bytes.LastIndexByte(line, ' ')+1:]), 64)
-		sum += n
-	}
+	var page []byte
+	_ = r.deployment.call(ctx, r.name, http.MethodGet, r.deployment.network.admin(r.name), "/metrics", nil, &page)
+	return cluster.Retries(page)
 }

@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 	"github.com/rhumb-lb/rhumb/simulations/size"
@@ -143,10 +143,10 @@ func withDeployment(ctx context.Context, o Options, d *simulations.Drill, record
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, g.close()) }()
+	defer func() { err = errors.Join(err, g.Close()) }()
 	ctx, cancel := context.WithCancel(ctx)
 	moving := make(chan error, 1)
-	go func() { moving <- g.run(ctx) }()
+	go func() { moving <- g.Run(ctx) }()
 	defer func() {
 		cancel()
 		err = errors.Join(err, <-moving)
@@ -171,7 +171,7 @@ func newCrowd(resolvers *caches, record func(simulations.Request)) (*crowd.Crowd
 	o := crowd.Options{
 		Drill: d, Zone: zone, Record: record,
 		Dial: func(ctx context.Context, place, network, address string) (net.Conn, error) {
-			return g.dial(ctx, placeSite(d, place), network, address)
+			return g.Dial(ctx, placeSite(d, place), network, address)
 		},
 	}
 	if resolvers.real {
@@ -245,8 +245,7 @@ func (s *drillRun) run(ctx context.Context, progress func(time.Duration)) (*simu
 
 // sleepUntil sleeps until the given drill time. It returns false if ctx is canceled.
 func (s *drillRun) sleepUntil(ctx context.Context, at time.Duration) bool {
-	client.Pause(ctx, at-time.Since(s.began))
-	return ctx.Err() == nil
+	return wakeup.Sleep(ctx, at-time.Since(s.began))
 }
 
 // runFault injects a fault at its start time and reverts it after its duration.

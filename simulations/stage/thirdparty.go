@@ -183,7 +183,7 @@ func (o *thirdPartyStack) command(site string) (string, []string) {
 // nearest region for each client group.
 func (o *thirdPartyStack) checkReady(ctx context.Context) error {
 	for _, r := range o.deployment.regions {
-		if err := callJSON(ctx, r.http, http.MethodGet, o.deployment.at(r.name, gatewayPort), healthPath, nil, nil); err != nil {
+		if err := r.deployment.call(ctx, r.name, http.MethodGet, o.deployment.at(r.name, gatewayPort), healthPath, nil, nil); err != nil {
 			return err
 		}
 	}

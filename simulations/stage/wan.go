@@ -3,7 +3,6 @@ package stage
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -142,15 +141,6 @@ func (g *wanNetwork) command(site, bin string, args []string) (string, []string)
 	cmd := g.Command(site, bin, args...)
 	return cmd.Path, cmd.Args[1:]
 }
-
-// dial connects from inside the site's namespace.
-func (g *wanNetwork) dial(ctx context.Context, site, network, address string) (net.Conn, error) {
-	return g.Dial(ctx, site, network, address)
-}
-
-func (g *wanNetwork) run(ctx context.Context) error { return g.Run(ctx) }
-
-func (g *wanNetwork) close() error { return g.Close() }
 
 // inject applies a network fault and returns the function that reverts it.
 func (g *wanNetwork) inject(f *simulations.Fault) (revertFunc, error) {

@@ -20,7 +20,7 @@ func TestNetworkFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := g.close(); err != nil {
+		if err := g.Close(); err != nil {
 			t.Error(err)
 		}
 	}()

@@ -1,16 +1,18 @@
 package wan
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 )
 
 // Client controls a WAN in another process through its Unix socket.
@@ -47,52 +49,22 @@ func (c Client) Site(ctx context.Context, name string) (Site, error) {
 
 // Do sends a command. The error wraps [ErrRefused] if the WAN rejects it.
 func (c Client) Do(ctx context.Context, o Order) (Outcome, error) {
-	body, err := json.Marshal(o)
-	if err != nil {
-		return Outcome{}, err
-	}
 	var done Outcome
-	return done, c.call(ctx, http.MethodPost, orderPath, body, &done)
+	return done, c.call(ctx, http.MethodPost, orderPath, o, &done)
 }
 
 // callTimeout bounds a call. The WAN responds immediately unless its process is stopped.
 const callTimeout = 10 * time.Second
 
-// maxResponse limits the size of a response, in bytes. The largest response is the state of a WAN
-// with 254 sites, whose 64,262 links take about 300 bytes each, or 19 MB in all.
-const maxResponse = 64 << 20
-
-func (c Client) call(ctx context.Context, method, path string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "unix", c.Socket)
+func (c Client) call(ctx context.Context, method, path string, in, out any) error {
+	api := jsonapi.Client{Timeout: callTimeout, Refused: ErrRefused, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", c.Socket)
 	}}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return fmt.Errorf("cannot reach a WAN at %s; start one with rhumb wan up FILE, or pass its --socket: %w", c.Socket, err)
+	err := api.Call(ctx, method, "http://localhost"+path, in, out)
+	if unreached, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("cannot reach a WAN at %s; start one with rhumb wan up FILE, or pass its --socket: %w", c.Socket, unreached.Err)
 	}
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode == http.StatusOK {
-		return json.Unmarshal(text, into)
-	}
-	var reply struct {
-		Error string `json:"error"`
-	}
-	if json.Unmarshal(text, &reply) == nil && reply.Error != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, strings.TrimPrefix(reply.Error, ErrRefused.Error()+": "))
-	}
-	return fmt.Errorf("WAN control API returned %s: %s", resp.Status, text)
+	return err
 }
 
 // String formats the sites, the links and the delivery timing statistics.

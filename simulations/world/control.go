@@ -1,21 +1,20 @@
 package world
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
@@ -82,46 +81,12 @@ var ErrRefused = errors.New("refused")
 // Send sends a command to the demo running at l. The error wraps [ErrRefused] if the demo
 // rejects it.
 func Send(ctx context.Context, l layout.Layout, o Order) error {
-	err := callAPI(ctx, http.MethodPost, "http://"+l.Control().String()+"/api/v1/orders", o, &o)
-	if errors.Is(err, errNoResponse) {
+	err := api.Call(ctx, http.MethodPost, "http://"+l.Control().String()+"/api/v1/orders", o, &o)
+	if errors.As(err, new(*url.Error)) {
 		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo, or pass its --net and --port: %w", l.Control(), err)
 	}
 	return err
 }
 
-var errNoResponse = errors.New("no response")
-
-// callAPI sends in, unless it is nil, to one of the demo's JSON APIs, and decodes the response into out. The error
-// wraps [ErrRefused] if the API rejects the request, and errNoResponse if it cannot be reached.
-func callAPI(ctx context.Context, method, url string, in, out any) error {
-	var body bytes.Buffer
-	if in != nil {
-		if err := json.NewEncoder(&body).Encode(in); err != nil {
-			return err
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, url, &body)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	transport := &http.Transport{DisableKeepAlives: true}
-	resp, err := transport.RoundTrip(req)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errNoResponse, err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode == http.StatusOK {
-		return json.NewDecoder(resp.Body).Decode(out)
-	}
-	var reply struct {
-		Error string `json:"error"`
-	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-	if json.Unmarshal(text, &reply) == nil && reply.Error != "" {
-		return fmt.Errorf("%w: %s", ErrRefused, reply.Error)
-	}
-	return fmt.Errorf("%s returned %s: %s", url, resp.Status, text)
-}
+// api calls the demo's JSON APIs.
+var api = jsonapi.Client{Timeout: 10 * time.Second, Refused: ErrRefused}

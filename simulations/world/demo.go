@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/internal/background"
@@ -127,10 +128,8 @@ const watchEvery = 200 * time.Millisecond
 // Watch reports every change in the number of serving pods, as seen by the first
 // director, until ctx is canceled.
 func (w *World) Watch(ctx context.Context, report func(string)) {
-	tick := time.NewTicker(watchEvery)
-	defer tick.Stop()
 	seen := map[regions.ID]map[regions.ModelName]int{}
-	for {
+	for range wakeup.Every(ctx, watchEvery) {
 		for _, r := range w.directors[0].Regions() {
 			was := seen[r.ID]
 			if was == nil {
@@ -143,11 +142,6 @@ func (w *World) Watch(ctx context.Context, report func(string)) {
 				}
 				was[m.Name] = m.Pods.Taking()
 			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

@@ -24,22 +24,22 @@ func (w *World) Crash(region string, pod int) error {
 	return nil
 }
 
-// Kill stops a region's agent and pods abruptly, like a power failure.
-func (w *World) Kill(region string) error {
+func (w *World) atSite(region string, do func(*site) error) error {
 	s, err := w.site(region)
 	if err != nil {
 		return err
 	}
-	return s.kill()
+	return do(s)
+}
+
+// Kill stops a region's agent and pods abruptly, like a power failure.
+func (w *World) Kill(region string) error {
+	return w.atSite(region, (*site).kill)
 }
 
 // Darken black-holes a region: connections are not refused, but nothing responds.
 func (w *World) Darken(region string) error {
-	s, err := w.site(region)
-	if err != nil {
-		return err
-	}
-	return s.blackHole()
+	return w.atSite(region, (*site).blackHole)
 }
 
 // Mute partitions a region from gossip. The region keeps serving requests.
@@ -54,20 +54,12 @@ func (w *World) Mute(region string) error {
 
 // Heal clears a region's faults and undoes [World.Drain].
 func (w *World) Heal(ctx context.Context, region string) error {
-	s, err := w.site(region)
-	if err != nil {
-		return err
-	}
-	return s.start(ctx)
+	return w.atSite(region, func(s *site) error { return s.start(ctx) })
 }
 
 // Drain drains or undrains a region in its agent, without an override.
 func (w *World) Drain(region string, on bool) error {
-	s, err := w.site(region)
-	if err != nil {
-		return err
-	}
-	return s.drain(on)
+	return w.atSite(region, func(s *site) error { return s.drain(on) })
 }
 
 // Weather sets the delay and packet loss of all gossip links.

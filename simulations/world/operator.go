@@ -40,7 +40,7 @@ func (w *World) overrideDrain(ctx context.Context, region string, on bool) error
 	}
 	url := "http://" + w.opts.Layout.Admin(0).String() + "/api/v1/overrides"
 	var active override.Standing
-	if err := callAPI(ctx, http.MethodGet, url, nil, &active); err != nil {
+	if err := api.Call(ctx, http.MethodGet, url, nil, &active); err != nil {
 		return fmt.Errorf("read the overrides: %w", err)
 	}
 	o, _ := active.Answer(override.Override{Do: override.Drain, Region: regions.ID(region), Lifts: !on, Owner: cluster.Operator}, time.Now())
@@ -53,7 +53,7 @@ func (w *World) overrideDrain(ctx context.Context, region string, on bool) error
 	if err != nil {
 		return err
 	}
-	if err := callAPI(ctx, http.MethodPost, url, adminapi.SignedOverride{Cert: w.operator.Cert.DER, Record: record, Force: true}, &o); err != nil {
+	if err := api.Call(ctx, http.MethodPost, url, adminapi.SignedOverride{Cert: w.operator.Cert.DER, Record: record, Force: true}, &o); err != nil {
 		return fmt.Errorf("submit the override: %w", err)
 	}
 	return nil

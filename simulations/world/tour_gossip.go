@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -71,18 +72,12 @@ func (w *World) countStatuses(period context.Context) (statusCounter, error) {
 	for d := range each {
 		each[d].lastSent = map[regions.ID]time.Time{}
 	}
-	tick := time.NewTicker(client.PollEvery)
-	defer tick.Stop()
-	for period.Err() == nil {
+	for range wakeup.Every(period, client.PollEvery) {
 		for d, n := range w.directors {
 			each[d].read(n)
 		}
 		if err := w.checkStates(allReady); err != nil {
 			return all, err
-		}
-		select {
-		case <-period.Done():
-		case <-tick.C:
 		}
 	}
 	for _, b := range each {

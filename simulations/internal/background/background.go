@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -53,14 +54,7 @@ func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 	defer c.Close()
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for n := range wakeup.Every(ctx, interval) {
 		q := client.Question{Model: "llama", Tokens: tokens, From: client.Home{Addr: networks[countries[n%len(countries)]][0].Addr()}}
 		to := at.RedirectURL(n % layout.Directors)
 		switch {
@@ -80,4 +74,5 @@ func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 			_, _ = c.Generate(ctx, to, q, nil)
 		})
 	}
+	return nil
 }

@@ -9,9 +9,12 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"text/template"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
@@ -110,4 +113,31 @@ func KillAll(all []*process.Process) {
 	for _, exited := range pending {
 		<-exited
 	}
+}
+
+// WaitReady polls check until it succeeds, a process exits or the limit has passed.
+func (c *Cluster) WaitReady(ctx context.Context, limit time.Duration, check func(context.Context) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for range wakeup.Every(ctx, 100*time.Millisecond) {
+		if exit := c.PollExit(); exit != nil {
+			return exit
+		}
+		if err = check(ctx); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("cluster not ready after %v: %w", limit, err)
+}
+
+// Retries returns the number of retries on an agent's metrics page.
+func Retries(page []byte) (sum int) {
+	for line := range bytes.Lines(page) {
+		if bytes.HasPrefix(line, []byte("rhumb_proxy_replays_total")) {
+			fields := bytes.Fields(line)
+			n, _ := strconv.ParseFloat(string(fields[len(fields)-1]), 64)
+			sum += int(n)
+		}
+	}
+	return sum
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -18,17 +19,10 @@ const recoveryTimeout = 90 * time.Second
 
 // WaitRecovery is like [client.Until], but allows time for flap damping.
 func WaitRecovery(ctx context.Context, cond func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
-	defer cancel()
-	for {
-		err := cond()
-		if err == nil {
-			return nil
-		}
-		if client.Pause(ctx, client.PollEvery); ctx.Err() != nil {
-			return fmt.Errorf("cluster not ready: %w", err)
-		}
+	if err := wakeup.Poll(ctx, client.PollEvery, recoveryTimeout, cond); err != nil {
+		return fmt.Errorf("cluster not ready: %w", err)
 	}
+	return nil
 }
 
 // Checker checks a demo cluster from the outside, as its clients see it.
