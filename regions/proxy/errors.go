@@ -57,9 +57,8 @@ func (e *headerError) Error() string { return e.text }
 
 // refusedError reports that no pod or peer region can take a request.
 type refusedError struct {
-	refusal   pool.Refusal
-	model     regions.ModelName
-	spilledIn bool // the request came from another region, which can retry it
+	refusal pool.Refusal
+	model   regions.ModelName
 }
 
 // Error returns the message for the client.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
@@ -203,12 +204,5 @@ func (x *exchange) cause() error {
 
 // sleepUntil sleeps until the given time. It returns false if the request's context ends first.
 func (x *exchange) sleepUntil(until time.Time) bool {
-	timer := time.NewTimer(until.Sub(x.proxy.opts.Now()))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-x.ctx.Done():
-		return false
-	}
+	return wakeup.Sleep(x.ctx, until.Sub(x.proxy.opts.Now()))
 }

@@ -9,6 +9,7 @@ package triton
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -101,19 +102,30 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 	if body != "" {
 		method = http.MethodPost
 	}
-	got, err := c.exchange(ctx, at, call{method: method, path: path, body: body})
+	got, err := c.fetch(ctx, at, call{method: method, path: path, body: body})
+	if err == nil {
+		return got, regions.SawReady, nil
+	}
 	sight := regions.SawNotReady
-	switch {
-	case err != nil:
-		sight = classifyError(err)
-	case got.status != http.StatusOK:
-		err = got.statusError()
-	case got.truncated:
-		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
-	default:
-		return got.body, regions.SawReady, nil
+	if f, ok := errors.AsType[*failure](err); ok {
+		sight = f.sight
 	}
 	return nil, sight, fmt.Errorf("%s %s%s: %w", method, at, path, err)
+}
+
+// fetch sends a request and returns the body of a 200 response.
+func (c *Client) fetch(ctx context.Context, at netip.AddrPort, req call) ([]byte, error) {
+	got, err := c.exchange(ctx, at, req)
+	switch {
+	case err != nil:
+		return nil, err
+	case got.status != http.StatusOK:
+		return nil, got.statusError()
+	case got.truncated:
+		return nil, fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
+	default:
+		return got.body, nil
+	}
 }
 
 // ready sends one GET request and classifies the result.

@@ -15,10 +15,10 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
 // Requests are written directly to a connection instead of through
@@ -122,17 +122,18 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (res
 	if _, err := conn.Write(c.request(at, req)); err != nil {
 		return response{}, noResponseFailure(ctx, fmt.Errorf("send the request: %w", err))
 	}
-	counted := &countingReader{r: io.LimitReader(conn, headerLimit+c.options.MaxBody)}
+	allowed := headerLimit + c.options.MaxBody
+	limited := &io.LimitedReader{R: conn, N: allowed}
 	reader := readers.Get().(*bufio.Reader)
 	defer readers.Put(reader)
-	reader.Reset(counted)
+	reader.Reset(limited)
 	defer reader.Reset(nil)
 	resp, err := http.ReadResponse(reader, &http.Request{Method: req.method})
-	if err != nil && counted.n == 0 {
+	if err != nil && limited.N == allowed {
 		return response{}, noResponseFailure(ctx, fmt.Errorf("read response: %w", err))
 	}
 	if err != nil {
-		return response{}, badResponseFailure(ctx, fmt.Errorf("read response after %d bytes: %w", counted.n, err))
+		return response{}, badResponseFailure(ctx, fmt.Errorf("read response after %d bytes: %w", allowed-limited.N, err))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	got := response{status: resp.StatusCode}
@@ -173,7 +174,7 @@ func (c *Client) request(at netip.AddrPort, req call) []byte {
 func dialFailure(ctx context.Context, err error) error {
 	sight := regions.SawRefused
 	switch {
-	case cancelled(ctx), isLocalError(err):
+	case cancelled(ctx), link.Scarce(err): // or an agent without file descriptors would empty every pool
 		sight = 0
 	case timedOut(ctx, err):
 		sight = regions.SawTimeout
@@ -213,28 +214,4 @@ func cancelled(ctx context.Context) bool { return errors.Is(ctx.Err(), context.C
 func timedOut(ctx context.Context, err error) bool {
 	var network net.Error
 	return ctx.Err() != nil || errors.As(err, &network) && network.Timeout()
-}
-
-// isLocalError reports whether err is due to resource exhaustion on this
-// machine. Counting it against pods would empty every pool when the agent runs
-// out of file descriptors.
-func isLocalError(err error) bool {
-	for _, lack := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL} {
-		if errors.Is(err, lack) {
-			return true
-		}
-	}
-	return false
-}
-
-// countingReader counts the bytes read.
-type countingReader struct {
-	r io.Reader
-	n int64
-}
-
-func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
-	return n, err
 }

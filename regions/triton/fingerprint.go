@@ -79,7 +79,7 @@ func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string
 	if err != nil {
 		return regions.Fingerprint{}, err
 	}
-	body, err := c.get(ctx, at, path+"/config")
+	body, err := c.fetch(ctx, at, call{method: http.MethodGet, path: path + "/config"})
 	if err != nil {
 		return regions.Fingerprint{}, err
 	}
@@ -92,7 +92,7 @@ func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string
 
 // metadata fetches a model's metadata.
 func (c *Client) metadata(ctx context.Context, at netip.AddrPort, path string) (*metadata, error) {
-	body, err := c.get(ctx, at, path)
+	body, err := c.fetch(ctx, at, call{method: http.MethodGet, path: path})
 	if err != nil {
 		return nil, err
 	}
@@ -101,21 +101,6 @@ func (c *Client) metadata(ctx context.Context, at netip.AddrPort, path string) (
 		return nil, fmt.Errorf("decode model metadata as JSON: %w", err)
 	}
 	return meta, nil
-}
-
-// get sends a GET request and returns the body of a 200 response.
-func (c *Client) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
-	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path})
-	switch {
-	case err != nil:
-		return nil, err
-	case got.status != http.StatusOK:
-		return nil, got.statusError()
-	case got.truncated:
-		return nil, fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
-	default:
-		return got.body, nil
-	}
 }
 
 // placement lists the settings that may differ between pods serving the same

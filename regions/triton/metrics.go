@@ -111,21 +111,15 @@ const (
 // Metrics scrapes Triton's metrics port. A status other than 200 yields a
 // [*StatusError].
 func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error) {
-	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: "/metrics"})
-	switch {
-	case err != nil:
-	case got.status != http.StatusOK:
-		err = got.statusError()
-	case got.truncated:
-		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
-	case len(got.body) == 0:
+	page, err := c.fetch(ctx, at, call{method: http.MethodGet, path: "/metrics"})
+	if err == nil && len(page) == 0 {
 		// Triton's metrics server returns an empty 200 for unknown paths.
 		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
 		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", at, err)
 	}
-	m, err := DecodeMetrics(got.body)
+	m, err := DecodeMetrics(page)
 	if err != nil {
 		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, err)
 	}

@@ -34,18 +34,11 @@ type IndexEntry struct {
 // Index lists the models in a server's repository, loaded or not, in the
 // server's order. A status other than 200 yields a [*StatusError].
 func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, error) {
-	got, err := c.exchange(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
-	switch {
-	case err != nil:
-	case got.status != http.StatusOK:
-		err = got.statusError()
-	case got.truncated:
-		err = fmt.Errorf("the response is longer than %d bytes", c.options.MaxBody)
-	}
+	body, err := c.fetch(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
 	if err != nil {
 		return nil, fmt.Errorf("fetch repository index of pod %s: %w", at, err)
 	}
-	entries, err := decodeIndex(got.body)
+	entries, err := decodeIndex(body)
 	if err != nil {
 		return nil, fmt.Errorf("read the repository index of pod %s: %w", at, err)
 	}

@@ -3,8 +3,9 @@ package tritontest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -30,11 +31,7 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 		replyError(w, jsonType, err)
 		return
 	}
-	body, readErr := readBody(r)
-	if readErr != nil {
-		panic(http.ErrAbortHandler) // the client disconnected
-	}
-	q, err := decodeGenerate(body, eng.Model())
+	q, err := decodeGenerate(readBody(r), eng.Model())
 	if err != nil {
 		replyError(w, jsonType, err)
 		return
@@ -163,11 +160,7 @@ func response(m Model, q core.Request, s core.Step) []byte {
 	if q.NumOutput {
 		out["num_output_tokens"] = strconv.Itoa(s.Tokens)
 	}
-	keys := make([]string, 0, len(out))
-	for k := range out {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
+	keys := slices.Sorted(maps.Keys(out))
 	b := []byte{'{'}
 	for i, k := range keys {
 		if i > 0 {

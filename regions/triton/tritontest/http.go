@@ -1,11 +1,11 @@
 package tritontest
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -171,10 +171,8 @@ func serveMemory(w http.ResponseWriter, r *http.Request, kind, region, action st
 
 // allowed reports whether the request uses one of methods, and responds with 405 if not.
 func allowed(w http.ResponseWriter, r *http.Request, contentType string, methods ...string) bool {
-	for _, m := range methods {
-		if r.Method == m {
-			return true
-		}
+	if slices.Contains(methods, r.Method) {
+		return true
 	}
 	reply(w, http.StatusMethodNotAllowed, contentType, errorJSON("Method Not Allowed"))
 	return false
@@ -197,12 +195,12 @@ func errorJSON(text string) string {
 }
 
 // readBody reads at most maxInput+1 bytes, enough for the decoder to detect an oversized body.
-func readBody(r *http.Request) ([]byte, error) {
+func readBody(r *http.Request) []byte {
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxInput+1))
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
+	if err != nil {
+		panic(http.ErrAbortHandler) // the client disconnected
 	}
-	return body, nil
+	return body
 }
 
 // appendJSON appends s as a JSON string. Like rapidjson, it escapes only quotes, backslashes and

@@ -33,11 +33,7 @@ func (p *process) serveInfer(w http.ResponseWriter, r *http.Request, name, versi
 		replyError(w, plainType, err)
 		return
 	}
-	body, readErr := readBody(r)
-	if readErr != nil {
-		panic(http.ErrAbortHandler)
-	}
-	body, err = inflate(body, r.Header.Get("Content-Encoding"))
+	body, err := inflate(readBody(r), r.Header.Get("Content-Encoding"))
 	if err != nil {
 		w.Header().Set("Accept-Encoding", "gzip, deflate")
 		replyError(w, plainType, err)

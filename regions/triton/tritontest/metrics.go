@@ -25,11 +25,17 @@ func (p *process) serveMetrics(w http.ResponseWriter, r *http.Request) {
 }
 
 // exposition writes the Prometheus text format, one family after the other.
-type exposition struct{ strings.Builder }
+type exposition struct {
+	strings.Builder
+	current string // the family being written
+}
 
-// family writes the HELP and TYPE lines of a metric family.
+// family writes the HELP and TYPE lines of a metric family, unless it has begun.
 func (x *exposition) family(name, kind, help string) {
-	fmt.Fprintf(x, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
+	if x.current != name {
+		x.current = name
+		fmt.Fprintf(x, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
+	}
 }
 
 // sample writes one sample. labels holds alternating keys and values, which are
@@ -119,12 +125,8 @@ func (p *process) metricsText() string {
 // trtllm writes the TensorRT-LLM backend's gauges.
 func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 	const requests, blocks = "nv_trt_llm_request_metrics", "nv_trt_llm_kv_cache_block_metrics"
-	begun := make(map[string]bool)
 	write := func(e core.Loaded, name, help, label string, values ...any) {
-		if !begun[name] {
-			x.family(name, "gauge", help)
-			begun[name] = true
-		}
+		x.family(name, "gauge", help)
 		for i := 0; i+1 < len(values); i += 2 {
 			x.sample(name, values[i+1].(float64), label, values[i].(string), "model", e.Model.Name, "version", strconv.Itoa(e.Model.Version))
 		}
@@ -147,13 +149,6 @@ func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 
 // vllm writes the vllm:* metrics of models that enable CustomMetrics.
 func (x *exposition) vllm(models []core.Loaded) {
-	begun := make(map[string]bool)
-	family := func(s core.Series, kind string) {
-		if !begun[s.Name] {
-			x.family(s.Name, kind, s.Help)
-			begun[s.Name] = true
-		}
-	}
 	var all []core.Series // every model has the same metric names
 	for _, e := range models {
 		if e.Model.CustomMetrics {
@@ -164,11 +159,11 @@ func (x *exposition) vllm(models []core.Loaded) {
 	for _, s := range all {
 		labels := []string{"model", s.Model.Name, "version", strconv.Itoa(s.Model.Version)}
 		if s.Bounds == nil {
-			family(s, "counter")
+			x.family(s.Name, "counter", s.Help)
 			x.sample(s.Name, s.Sum, labels...)
 			continue
 		}
-		family(s, "histogram")
+		x.family(s.Name, "histogram", s.Help)
 		count := int64(0)
 		for i, n := range s.Counts {
 			count += n

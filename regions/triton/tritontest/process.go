@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,13 +34,7 @@ type listeners struct{ api, grpc, openai, metrics *socket.Listener }
 
 // all returns the enabled listeners, starting with the HTTP API.
 func (l listeners) all() []*socket.Listener {
-	var out []*socket.Listener
-	for _, ln := range []*socket.Listener{l.api, l.grpc, l.openai, l.metrics} {
-		if ln != nil {
-			out = append(out, ln)
-		}
-	}
-	return out
+	return slices.DeleteFunc([]*socket.Listener{l.api, l.grpc, l.openai, l.metrics}, func(ln *socket.Listener) bool { return ln == nil })
 }
 
 // newProcess takes ownership of the listeners. Nothing runs until start is called.

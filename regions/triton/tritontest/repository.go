@@ -15,10 +15,7 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 	if !allowed(w, r, jsonType, http.MethodPost) {
 		return
 	}
-	body, readErr := readBody(r)
-	if readErr != nil {
-		panic(http.ErrAbortHandler)
-	}
+	body := readBody(r)
 	var fields []member
 	if len(body) > 0 {
 		if err := checkJSON(body); err != nil {

@@ -67,10 +67,7 @@ func (r *repository) load(lifetime context.Context, name string) <-chan struct{}
 	if e == nil {
 		return nil
 	}
-	if r.stateLocked(e) == StateReady {
-		return closedChan()
-	}
-	if e.state == StateLoading {
+	if state := r.stateLocked(e); state == StateReady || state == StateLoading {
 		return e.loaded
 	}
 	e.state, e.loaded, e.engine = StateLoading, make(chan struct{}), newEngine(r.server, e.model)
@@ -220,10 +217,4 @@ func (r *repository) controllable() *Error {
 		return Unavailable("explicit model load / unload is not allowed if polling is enabled")
 	}
 	return nil
-}
-
-func closedChan() chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // The name and version reported in server metadata.
@@ -149,14 +151,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	wakeup.Sleep(ctx, d)
+	return ctx.Err()
 }
 
 // GPU returns GPU utilization: the fraction of the last complete interval in which any sequence

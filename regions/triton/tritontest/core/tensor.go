@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -34,7 +35,7 @@ func (f *Fields) AddInput(in Input) *Error {
 // checkTensors rejects inputs and requested outputs that the model does not have.
 func (f Fields) checkTensors(m Model) *Error {
 	for _, name := range f.Outputs {
-		if !has(m.Outputs(), name) {
+		if !slices.ContainsFunc(m.Outputs(), func(t Tensor) bool { return t.Name == name }) {
 			return Invalid("unexpected inference output '%s' for model '%s'", name, m.Name)
 		}
 	}
@@ -77,15 +78,6 @@ func (f Fields) convertTensors(m Model) *Error {
 	return nil
 }
 
-func has(all []Tensor, name string) bool {
-	for _, t := range all {
-		if t.Name == name {
-			return true
-		}
-	}
-	return false
-}
-
 // Output is an output tensor of a response.
 type Output struct {
 	Name, Datatype string
@@ -113,16 +105,7 @@ func (q Request) Shown(m Model, s Step) []Output {
 	if len(q.Outputs) == 0 {
 		return all
 	}
-	var shown []Output
-	for _, o := range all {
-		for _, name := range q.Outputs {
-			if o.Name == name {
-				shown = append(shown, o)
-				break
-			}
-		}
-	}
-	return shown
+	return slices.DeleteFunc(all, func(o Output) bool { return !slices.Contains(q.Outputs, o.Name) })
 }
 
 // BinaryOutput returns the binary encoding of o.

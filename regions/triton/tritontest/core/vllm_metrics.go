@@ -19,10 +19,7 @@ func (s *Series) add(v float64) {
 	if s.Sum += v; s.Bounds == nil {
 		return
 	}
-	i := 0
-	for i < len(s.Bounds) && v > s.Bounds[i] {
-		i++
-	}
+	i, _ := slices.BinarySearch(s.Bounds, v)
 	s.Counts[i]++
 }
 

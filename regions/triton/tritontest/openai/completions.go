@@ -60,18 +60,12 @@ type (
 // Triton's finish reason is always "stop".
 var finish, assistant = "stop", "assistant"
 
-func (h *Handler) chat(w http.ResponseWriter, r *http.Request, b []byte) {
-	eng, req, q, p := h.decodeChat(b)
-	h.run(w, r, eng, req, q, p, true)
-}
+const chatPath = "/v1/chat/completions"
 
+// complete serves a completion or chat completion, and aborts the connection if the response is incomplete.
 func (h *Handler) complete(w http.ResponseWriter, r *http.Request, b []byte) {
-	eng, req, q, p := h.decodeCompletion(b)
-	h.run(w, r, eng, req, q, p, false)
-}
-
-// run serves a decoded request and aborts the connection if the response is incomplete.
-func (h *Handler) run(w http.ResponseWriter, r *http.Request, eng *core.Engine, req request, q core.Request, p *apiError, chat bool) {
+	chat := r.URL.Path == chatPath
+	eng, req, q, p := h.decodeCompletion(b, chat)
 	if p != nil {
 		reply(w, p.status, object{"detail": p.detail})
 		return

@@ -3,6 +3,7 @@ package openai
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -35,10 +36,7 @@ func (h *Handler) model(w http.ResponseWriter, name string) {
 }
 
 func (h *Handler) control(w http.ResponseWriter, name, action string) {
-	loaded := false
-	for _, m := range h.models() {
-		loaded = loaded || m.ID == name
-	}
+	loaded := slices.ContainsFunc(h.models(), func(m model) bool { return m.ID == name })
 	switch {
 	case action == "load" && loaded:
 		reply(w, http.StatusBadRequest, detail(fmt.Sprintf("Model '%s' is already loaded", name)))

@@ -58,9 +58,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	m := modelRoute.FindStringSubmatch(r.URL.Path)
 	switch path := r.URL.Path; {
-	case path == "/v1/chat/completions":
-		serve = post(h.chat)
-	case path == "/v1/completions":
+	case path == chatPath, path == "/v1/completions":
 		serve = post(h.complete)
 	case path == "/v1/embeddings":
 		serve = post(h.embed)

@@ -89,8 +89,8 @@ func decode(body []byte, into any) *apiError {
 	return nil
 }
 
-// decodeChat parses and validates a chat completion request.
-func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, *apiError) {
+// decodeCompletion parses and validates a completion or chat completion request.
+func (h *Handler) decodeCompletion(body []byte, chat bool) (*core.Engine, request, core.Request, *apiError) {
 	var r request
 	if p := decode(body, &r); p != nil {
 		return nil, r, core.Request{}, p
@@ -98,34 +98,18 @@ func (h *Handler) decodeChat(body []byte) (*core.Engine, request, core.Request, 
 	switch {
 	case r.Model == "":
 		return nil, r, core.Request{}, unprocessable("missing", "model", "Field required")
-	case len(r.Messages) == 0:
+	case chat && len(r.Messages) == 0:
 		return nil, r, core.Request{}, unprocessable("missing", "messages", "Field required")
-	}
-	eng, p := h.admit(r)
-	if p != nil {
-		return nil, r, core.Request{}, p
-	}
-	if r.MaxCompletionTokens != nil {
-		r.MaxTokens = r.MaxCompletionTokens
-	}
-	return eng, r, r.toCore(eng.Model(), prompt(r.Messages)), nil
-}
-
-// decodeCompletion parses and validates a completion request.
-func (h *Handler) decodeCompletion(body []byte) (*core.Engine, request, core.Request, *apiError) {
-	var r request
-	if p := decode(body, &r); p != nil {
-		return nil, r, core.Request{}, p
-	}
-	switch {
-	case r.Model == "":
-		return nil, r, core.Request{}, unprocessable("missing", "model", "Field required")
-	case len(r.Prompt) == 0:
+	case !chat && len(r.Prompt) == 0:
 		return nil, r, core.Request{}, unprocessable("missing", "prompt", "Field required")
 	}
 	eng, p := h.admit(r)
 	if p != nil {
 		return nil, r, core.Request{}, p
+	}
+	if chat {
+		r.MaxTokens = cmp.Or(r.MaxCompletionTokens, r.MaxTokens)
+		return eng, r, r.toCore(eng.Model(), prompt(r.Messages)), nil
 	}
 	var text string
 	switch {

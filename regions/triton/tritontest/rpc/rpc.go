@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/encoding/gzip" // Triton clients may use gzip
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -51,7 +52,7 @@ func New(lifetime context.Context, c *core.Server) *Server {
 		pass: func() bool { return c.Pass(lifetime) },
 	}
 	s.grpc = grpc.NewServer(
-		grpc.Creds(handshake{s}),
+		grpc.Creds(handshake{insecure.NewCredentials(), s}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing}),
 		grpc.MaxRecvMsgSize(math.MaxInt32), grpc.MaxSendMsgSize(math.MaxInt32), // Triton's limits
 		grpc.WaitForHandlers(true),

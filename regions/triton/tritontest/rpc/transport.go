@@ -26,7 +26,10 @@ func (m multiplexed) Accept() (net.Conn, error) {
 
 // handshake implements plaintext transport credentials. It exposes the connection to handlers
 // and blocks all writes, including ping acks, while the pod hangs.
-type handshake struct{ server *Server }
+type handshake struct {
+	credentials.TransportCredentials
+	server *Server
+}
 
 type connInfo struct {
 	credentials.CommonAuthInfo
@@ -44,19 +47,7 @@ func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	return gated{c, h.server}, connInfo{conn: c}, nil
 }
 
-// ClientHandshake always fails: the credentials are server-only.
-func (handshake) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("client handshake is not supported by server-only credentials")
-}
-
-func (handshake) Info() credentials.ProtocolInfo {
-	return credentials.ProtocolInfo{SecurityProtocol: "insecure"}
-}
-
 func (h handshake) Clone() credentials.TransportCredentials { return h }
-
-// OverrideServerName does nothing: no name is ever checked.
-func (handshake) OverrideServerName(string) error { return nil }
 
 type gated struct {
 	*socket.Conn
