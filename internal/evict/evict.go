@@ -77,6 +77,9 @@ type Destination struct {
 	Redundant bool
 	// MissedCheck means that its latest health check did not pass, and that it has delivered nothing for a second.
 	MissedCheck bool
+	// Quiet means that it has held the request for seconds without any output. A stalled pod that has just passed its
+	// checks again is quiet, although it is not yet [Silent].
+	Quiet bool
 }
 
 // Mobility says how a request could be served elsewhere.
@@ -176,7 +179,7 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		// A stream's keep-alives defeat its client's timeout, so nothing else would end its wait.
 		waitsInVain = r.Stage != Unanswered && !r.Duplex && r.Silence >= LongSilence
 		// A region's output may hide one pod that has stalled.
-		justSlow = d.Health == Working && d.Kind != Peer
+		justSlow = d.Health == Working && !d.Quiet && d.Kind != Peer
 		// A copy is sent again to a free slot, so it needs no retry of its own.
 		survivesTimeout = !justSlow && !held && (movable || r.Role == Second)
 	)

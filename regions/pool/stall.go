@@ -146,6 +146,7 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	s := l.backend
 	passes := s.probed.Pass() && !s.suspect
 	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(s.stall.delivered) >= time.Second}
+	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(s.stall.delivered)) >= suspectSilence
 	switch isSilent := s.stall.stalled || s.stall.silent >= suspectSilence; {
 	case s.stall.frozen:
 		at.Health = evict.Frozen

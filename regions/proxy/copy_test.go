@@ -307,3 +307,19 @@ func TestPausedPodIsALastResort(t *testing.T) {
 		}
 	})
 }
+
+func TestTimeoutMovesARequestOffAStalledPodWhoseChecksFlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newSilentRig(t, silence{0, forever, false}, silence{})
+		time.AfterFunc(10*time.Minute-3*time.Second, func() {
+			g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // so that no copy starts
+			g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
+			<-time.After(2 * time.Second)
+			g.admit("a")
+			g.admit("b")
+		})
+		if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < 10*time.Minute {
+			t.Errorf("after %s, got\n%s", took, text)
+		}
+	})
+}
