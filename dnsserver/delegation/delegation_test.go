@@ -35,6 +35,13 @@ func (everywhere) Lookup(name string, _ dnsserver.Client) (*dnsserver.Answer, ui
 	return &dnsserver.Answer{TTL: 20 * time.Second, Targets: []dnsserver.Target{{Addrs: []netip.Addr{netip.MustParseAddr("203.0.113.1")}}}}, 0, dnsserver.Found
 }
 
+// nowhere is an Answerer that has heard of no region.
+type nowhere struct{ everywhere }
+
+func (nowhere) Lookup(string, dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
+	return nil, 0, dnsserver.Unsure
+}
+
 // rig is a test network that maps every address to a local port.
 type rig struct {
 	*testing.T
@@ -207,6 +214,8 @@ func TestMistakes(t *testing.T) {
 		}, []string{"error    the parent has DS records, but the zone is not signed", "remove at the parent immediately"}},
 		{"a lame server", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Name = "example.org" }) }, []string{
 			"error    ns2.inference.example.com (192.0.2.2) is lame: it answers REFUSED", "set its zone.name to inference.example.com"}},
+		{"no region", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Answerer = nowhere{} }) }, []string{
+			"error    ns2.inference.example.com (192.0.2.2) gives no address for inference.example.com: SERVFAIL", "start a region"}},
 		{"no TCP", func(r *rig) { delete(r.at, "tcp192.0.2.1:53") }, []string{"error    ns1.inference.example.com (192.0.2.1) does not answer over TCP", "open TCP port 53"}},
 		{"no server", func(r *rig) { delete(r.at, "tcp192.0.2.1:53"); delete(r.at, "udp192.0.2.1:53") }, []string{"error    ns1.inference.example.com (192.0.2.1) does not answer: connection refused"}},
 		{"another serial", func(r *rig) { r.director("192.0.2.2", func(o *dnsserver.Options) { o.Zone.Serial = 6 }) }, []string{

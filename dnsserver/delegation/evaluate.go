@@ -67,6 +67,8 @@ func (obs *observations) checkServers(f *findings) {
 			f.add(Wrong, fmt.Sprintf("%v is lame: it answers %s and is not authoritative for %s", &c, dns.RcodeToString[c.rcode], bare(obs.zone)), "set its zone.name to "+bare(obs.zone)+", or remove it from the delegation")
 		case c.tcpErr != nil:
 			f.add(Wrong, fmt.Sprintf("%v does not answer over TCP: %v", &c, c.tcpErr), "open TCP port 53 to all sources: large answers require it")
+		case c.addressErr != nil:
+			f.add(Wrong, fmt.Sprintf("%v gives no address for %s: %v", &c, bare(obs.zone), c.addressErr), "start a region and wait for its model to load; rhumb status on that director shows the regions that it knows")
 		default:
 			f.ok("%v answers over UDP and TCP, serial %d", &c, c.serial)
 		}

@@ -62,6 +62,8 @@ type child struct {
 	serial  uint32
 	found   hosts
 	keys    keys
+
+	addressErr error // of the query for the zone's own address
 }
 
 // keys is the DNSSEC state observed on one server.
@@ -207,6 +209,10 @@ func (cl *dnsClient) queryChild(ctx context.Context, zone, name string, addr net
 	}
 	if !c.auth || c.rcode != dns.RcodeSuccess {
 		return c
+	}
+	reply, c.addressErr = cl.query(ctx, at, question{name: zone, qtype: dns.TypeA})
+	if c.addressErr == nil && reply.Rcode != dns.RcodeSuccess {
+		c.addressErr = errors.New(dns.RcodeToString[reply.Rcode])
 	}
 	if c.found, c.err = cl.fetchNameServers(ctx, zone, at); c.err == nil {
 		c.keys, c.err = cl.fetchKeys(ctx, zone, at)
