@@ -72,7 +72,8 @@ const (
 	// resolver tries another name server.
 	Unready
 	// Unsure: the Answerer does not know the name, but its data is still incomplete. The reply is
-	// SERVFAIL, which resolvers do not cache as nonexistence.
+	// SERVFAIL, which resolvers do not cache as nonexistence. Types that an Answer cannot have, such
+	// as CAA, are answered from the static records.
 	Unsure
 )
 

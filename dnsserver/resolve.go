@@ -48,8 +48,25 @@ func (h *handler) resolve(z *zone, q *query, client Client) outcome {
 		return z.answerStatic(static, q)
 	case Unready:
 		return outcome{drop: dropUnready}
+	case Unsure:
+		if q.qtype != dns.TypeANY && !slices.Contains(routedTypes, q.qtype) {
+			return h.resolveUnrouted(z, q, client)
+		}
 	}
 	return outcome{rcode: dns.RcodeServerFailure, options: replyOptions{hasEDE: true, ede: dns.ExtendedErrorCodeNotReady}}
+}
+
+// resolveUnrouted answers for a name that the Answerer is unsure of, and a type that no Answerer serves. Certificate
+// authorities take SERVFAIL for CAA as a refusal. The reply denies neither the name nor its routed types.
+func (h *handler) resolveUnrouted(z *zone, q *query, client Client) outcome {
+	if static := z.nodes[q.canonical]; static != nil {
+		return outcome{static: static, routed: true}
+	}
+	// A wildcard's CNAME is withheld, because resolvers would apply it to the routed types too.
+	if out := h.resolveWildcard(z, q, client); len(out.answer) > 0 && out.static.sets[dns.TypeCNAME] == nil {
+		return out
+	}
+	return outcome{routed: true, wildcard: true} // as under a wildcard, clients can invent such names
 }
 
 // answerStatic answers from a node's static records. A nil node produces NODATA.

@@ -363,3 +363,42 @@ func TestFloodOfNames(t *testing.T) {
 		}
 	}
 }
+
+// unsureAnswerer has heard of no region.
+type unsureAnswerer struct{ fakeAnswerer }
+
+func (*unsureAnswerer) Lookup(string, Client) (*Answer, uint8, Result) { return nil, 0, Unsure }
+
+// TestUnsureNamesAnswerUnroutedTypes checks that CAA never fails, and that its denial denies no routed type.
+func TestUnsureNamesAnswerUnroutedTypes(t *testing.T) {
+	keys, key := newSigningKey(t, dns.ECDSAP256SHA256)
+	opts := testOptions()
+	opts.Zone.Keys = keys
+	opts.Zone.Static = []string{`*.wild CAA 0 issue "ca.example"`, `*.alias CNAME cdn.example.`}
+	opts.Answerer = &unsureAnswerer{}
+	s, err := New(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for prefix, records := range map[string]int{"": 0, "big.eu.": 0, "x.alias.": 0, "x.wild.": 1} {
+		name := prefix + "example.test."
+		query := func(qtype uint16) *dns.Msg {
+			return unpack(t, s.handler.handle(scratch(), raw{name: name, qtype: qtype, opt: optRecord(1232, 0, doBit)}.wire(), testSource, overTCP))
+		}
+		caa := query(dns.TypeCAA)
+		verify(t, name, caa, key.DNSKEY)
+		if caa.Rcode != dns.RcodeSuccess || len(withoutSignatures(caa.Answer)) != records {
+			t.Errorf("want %d CAA records:\n%v", records, caa)
+		}
+		for _, qtype := range routedTypes {
+			if got := query(qtype); got.Rcode != dns.RcodeServerFailure {
+				t.Errorf("want SERVFAIL:\n%v", got)
+			}
+			for _, rr := range caa.Ns {
+				if proof, ok := rr.(*dns.NSEC); ok && !slices.Contains(proof.TypeBitMap, qtype) {
+					t.Errorf("%v denies %s", proof, dns.TypeToString[qtype])
+				}
+			}
+		}
+	}
+}
