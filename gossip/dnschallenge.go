@@ -46,8 +46,8 @@ type challengeReceipt struct {
 
 // PresentChallenges asks the directors to serve these records in place of this member's previous ones, and waits until
 // every live director does. It fails if a director refuses or none responds. A director that stays silent is only
-// logged, because it is probably down, and then the certificate authority queries another. PresentChallenges must
-// not be called concurrently.
+// logged, because it does not deny records that it lacks, so the certificate authority queries another.
+// PresentChallenges must not be called concurrently.
 func (n *Node) PresentChallenges(ctx context.Context, all []DNSChallenge) error {
 	request := challengeRequest{ID: rand.Text(), Challenges: all}
 	payload, err := json.Marshal(request)
@@ -78,7 +78,7 @@ func (n *Node) PresentChallenges(ctx context.Context, all []DNSChallenge) error 
 	}
 	switch {
 	case confirmed > 0 || serves:
-		n.log.Warn("directors did not confirm the ACME challenges; they are down or need an upgrade", "directors", silent)
+		n.log.Warn("directors did not confirm the ACME challenges; they are down, cut off or need an upgrade", "directors", silent)
 		return nil
 	case len(silent) == 0:
 		return errors.New("no director is connected")

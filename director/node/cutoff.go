@@ -16,8 +16,8 @@ var errCutOff = errors.New("this director reaches no region and answers from its
 // fleetContact is a director's contact with the rest of the fleet.
 type fleetContact struct {
 	cutOff bool // see [director.CutOff]
-	// yields is set if the director is cut off and has peers, which clients should prefer.
-	yields bool
+	// hasPeers is set if there are other directors that resolvers could use.
+	hasPeers bool
 	// deadRedirectors are the addresses to leave out of route.<zone>.
 	deadRedirectors []netip.Addr
 }
@@ -31,7 +31,7 @@ func (l *planLoop) updateContact(in *director.Inputs, now time.Time) {
 	l.roster.update(members, now)
 	peers := l.roster.count(l.set.servers)
 	l.contact.cutOff = director.CutOff(*in, peers)
-	l.contact.yields = l.contact.cutOff && peers > 0
+	l.contact.hasPeers = peers > 0
 	if !l.contact.cutOff && l.synced() { // otherwise the silence of peers says nothing about them
 		self := peer{reaches: len(l.controller.Control().Steady) > 0}
 		if m := findMember(members, l.set.name); m != nil {
@@ -52,7 +52,7 @@ func (n *Node) logContact(w *routingState) {
 	n.loggedContact = w.contact
 	switch {
 	case w.contact.cutOff && !before.cutOff:
-		n.log.Warn("director is cut off from the fleet", "warning", errCutOff, "delays_answers", w.contact.yields)
+		n.log.Warn("director is cut off from the fleet", "warning", errCutOff, "delays_answers", w.contact.hasPeers)
 	case before.cutOff && !w.contact.cutOff:
 		n.log.Info("director is no longer cut off from the fleet")
 	}
@@ -75,7 +75,10 @@ func (a *answerer) ReplyDelay() time.Duration {
 }
 
 // yields reports whether clients should use another director.
-func (a *answerer) yields() bool { return a.state.Load().contact.yields }
+func (a *answerer) yields() bool {
+	contact := &a.state.Load().contact
+	return contact.cutOff && contact.hasPeers
+}
 
 func (n *Node) cutOffWarnings() []string {
 	if !n.loop.state.Load().contact.cutOff {

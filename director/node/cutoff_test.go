@@ -165,3 +165,23 @@ func TestAnswersBeginWithSync(t *testing.T) {
 		t.Errorf("the lookup's result is %v", result)
 	}
 }
+
+func TestOnlyALoneDirectorDeniesAChallenge(t *testing.T) {
+	for directors, want := range map[int]dnsserver.Result{1: dnsserver.NotFound, 2: dnsserver.Unsure} {
+		for _, reached := range []string{"", "eu-west", "eu-west ns2"} {
+			r := amongDirectors(t, directors)
+			r.reach(20, reached)
+			a := r.answers()
+			check := func(name string, want dnsserver.Result) {
+				if _, _, got := a.Lookup(name+".inference.test.", dnsserver.Client{Prefix: british}); got != want {
+					t.Errorf("one of %d directors reaches %q: %s is %v, want %v", directors, reached, name, got, want)
+				}
+			}
+			check("_acme-challenge", want)
+			check("_acme-challenge.new.region", want)
+			check("other", dnsserver.NotFound)
+			a.texts = func(string) []string { return []string{"value"} }
+			check("_acme-challenge", dnsserver.Found)
+		}
+	}
+}

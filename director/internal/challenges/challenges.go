@@ -28,6 +28,9 @@ const (
 	maxShared = 2
 	// maxMembers limits the agents of one region that have records at the same time.
 	maxMembers = 5
+	// crowded is the number of values at one name from which further members must wait. Let's Encrypt reads 4,096
+	// bytes of a response. Each value takes 56, which leaves 600 for the question and signatures.
+	crowded = 60
 )
 
 // Zone describes the names that members may serve.
@@ -84,6 +87,11 @@ func (t *Table) Set(z Zone, from *fleet.Cert, member string, all []gossip.DNSCha
 	}
 	if siblings >= maxMembers {
 		return fmt.Errorf("%d other members of %s %q are ordering certificates", siblings, from.Role, from.Name)
+	}
+	for _, r := range records {
+		if len(t.textsLocked(r.Name, at)) >= crowded {
+			return fmt.Errorf("too many members are proving %s.%s at once", r.Name, z.Name)
+		}
 	}
 	if t.members == nil {
 		t.members = map[memberKey]entry{}
@@ -152,9 +160,13 @@ func (t *Table) All(now time.Time) []acme.Record {
 }
 
 // Texts returns the TXT values of a name relative to the zone, in no particular order.
-func (t *Table) Texts(name string, now time.Time) (values []string) {
+func (t *Table) Texts(name string, now time.Time) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.textsLocked(name, now)
+}
+
+func (t *Table) textsLocked(name string, now time.Time) (values []string) {
 	for _, e := range t.members {
 		for _, r := range e.records {
 			if r.Name == name && t.isLive(e, now) {

@@ -100,3 +100,25 @@ func TestRevocationEndsAMembersRecords(t *testing.T) {
 		t.Errorf("served %v and listed %v, want only the value of eu", got, table.All(noon))
 	}
 }
+
+func TestASharedNameFitsInTheAuthoritysBuffer(t *testing.T) {
+	var table Table
+	present := func(i int, hosts ...string) error {
+		region := fmt.Sprint("r", i)
+		return table.Set(zone, holder(fleet.RoleRegion, region), region+"/a", proofs(region, hosts...), noon)
+	}
+	for i := range 100 { // each region repeats its request
+		if err := present(i%50, "z.test", "z.test"); (err == nil) != (i%50 < 30) {
+			t.Fatalf("region %d: %v", i%50, err)
+		}
+	}
+	if err := present(40, "r40.region.z.test"); err != nil {
+		t.Errorf("another name: %v", err)
+	}
+	if err := present(0); err != nil {
+		t.Fatal(err)
+	}
+	if err := present(40, "z.test", "z.test"); err != nil {
+		t.Errorf("after a withdrawal: %v", err)
+	}
+}
