@@ -214,7 +214,13 @@ groups:
           do: "Search the log for component=acme, and run rhumb check delegation."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateorderfailing
       - alert: RhumbCertificateExpiring
-        expr: rhumb_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
+        expr: |
+          rhumb_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless rhumb_certificate_expiry_timestamp_seconds - time() > rhumb_certificate_lifetime_seconds / 4
+          unless (
+            rhumb_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+            unless rhumb_certificate_expiry_timestamp_seconds - time() > rhumb_certificate_lifetime_seconds / 10
+          )
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -222,9 +228,11 @@ groups:
           do: "Run rhumb renew for a member certificate. Renew a TLS certificate with its issuer."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateexpiring
       - alert: RhumbCertificateExpiryImminent
-        expr: rhumb_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        expr: |
+          rhumb_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+          unless rhumb_certificate_expiry_timestamp_seconds - time() > rhumb_certificate_lifetime_seconds / 10
         labels: {severity: page}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired or expires within two days"
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired or is about to"
           do: "Run rhumb renew for a member certificate. Renew a TLS certificate with its issuer."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateexpiryimminent

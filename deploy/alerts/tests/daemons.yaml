@@ -132,3 +132,21 @@ tests:
           - {value: 1, labels: '{alertname="RhumbCertificateExpiring", severity="ticket", job="d", instance="ns1", certificate="member"}'}
           - {value: 1, labels: '{alertname="RhumbCertificateExpiryImminent", severity="page", job="d", instance="ns1", certificate="admin"}'}
           - {value: 1, labels: '{alertname="RhumbCertificateExpiryImminent", severity="page", job="d", instance="ns1", certificate="redirect"}'}
+
+  - name: certificates for a day have 8, 5 and 2 hours left, and one for a year has 15 days
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_certificate_expiry_timestamp_seconds{job="d", instance="ns1", certificate="gateway"}', values: '28800x40'}
+      - {series: 'rhumb_certificate_lifetime_seconds{job="d", instance="ns1", certificate="gateway"}', values: '86400x40'}
+      - {series: 'rhumb_certificate_expiry_timestamp_seconds{job="d", instance="ns1", certificate="redirect"}', values: '18000x40'}
+      - {series: 'rhumb_certificate_lifetime_seconds{job="d", instance="ns1", certificate="redirect"}', values: '86400x40'}
+      - {series: 'rhumb_certificate_expiry_timestamp_seconds{job="d", instance="ns1", certificate="admin"}', values: '7200x40'}
+      - {series: 'rhumb_certificate_lifetime_seconds{job="d", instance="ns1", certificate="admin"}', values: '86400x40'}
+      - {series: 'rhumb_certificate_expiry_timestamp_seconds{job="d", instance="ns1", certificate="member"}', values: '1296000x40'}
+      - {series: 'rhumb_certificate_lifetime_seconds{job="d", instance="ns1", certificate="member"}', values: '31536000x40'}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbCertificateExpiring", severity="ticket", job="d", instance="ns1", certificate="redirect"}'}
+          - {value: 1, labels: '{alertname="RhumbCertificateExpiryImminent", severity="page", job="d", instance="ns1", certificate="admin"}'}
