@@ -34,7 +34,7 @@ type latencyRegion struct {
 
 // addLatencyRecords adds the Terraform, and a file for each region.
 func (r *renderer) addLatencyRecords(s *Spec) {
-	r.addAs(latencyDir+"/main.tf", "route53-latency.tf", s)
+	r.addAs(latencyDir+"/main.tf", "route53-latency.tf", member{Spec: s})
 	standIns, err := s.awsRegions()
 	r.err = cmp.Or(r.err, err)
 	for name, standIn := range standIns {

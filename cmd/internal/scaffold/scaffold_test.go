@@ -379,6 +379,9 @@ func TestLatencyRecords(t *testing.T) {
 		"a-gcp,location=gcp/europe-west2,address=2001:db8::20,model=llama",
 		"london,location=aws/eu-west-2,address=192.0.2.30,model=llama",
 	}})
+	if got := d.files()["dns/route53-latency/main.tf"]; !strings.Contains(got, `{ host = "route.inference.example.com", type = "A", records = ["`) {
+		t.Errorf("the redirector has no address:\n%s", got)
+	}
 	for region, want := range map[string]string{
 		"us-east": `{"aws_region":"us-east-1","host":"us-east.region.ZONE","addresses":{"A":["192.0.2.10"],"AAAA":["2001:db8::10"]},` +
 			`"checks":{"ZONE":"/rhumb/health","llama.ZONE":"/rhumb/health/llama","mistral.ZONE":"/rhumb/health/org/Mistral-7B"}}`,
