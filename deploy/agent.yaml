@@ -190,6 +190,9 @@ agent:
   # acme:                          (for example) an automatic certificate, in place of tls; needs zone.name
   #   directory: https://acme.example.com/directory
   #   email: ops@example.com
+  #   profile: shortlived
+  #   eab_key_id: kid-1
+  #   eab_key_file: eab.key
   #   state_file: acme.json
 
   # By default, timeouts limit periods of inactivity, not a request's total duration.

@@ -37,6 +37,7 @@ func (k *daemonEnv) useACME(listener *tls.Config, a config.ACME, trust *tls.Conf
 		watched.Remedy = "automatic renewal is failing; the log has the cause"
 		k.acme, err = autotls.New(autotls.Options{
 			Directory: a.Directory, Email: a.Email, StateFile: a.StateFile, Trust: trust, Names: names, Log: k.log, Registry: k.registry,
+			Profile: a.Profile, EABKeyID: a.EABKeyID, EABKeyFile: a.EABKeyFile,
 			Changed: func(leaf *x509.Certificate) {
 				watched.Certificate = leaf
 				k.expiry.SetAutomatic(watched)

@@ -5,6 +5,7 @@
 package autotls
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -26,12 +27,16 @@ type Presenter interface {
 	PresentChallenges(ctx context.Context, all []gossip.DNSChallenge) error
 }
 
-// Options configures a [Manager]. Email and Trust are optional.
+// Options configures a [Manager]. Trust, Email, Profile and the binding are optional.
 type Options struct {
 	// Directory is the URL of the authority's ACME directory, and Trust verifies that server.
 	Directory string
 	Trust     *tls.Config
 	Email     string
+	Profile   string
+	// EABKeyID and EABKeyFile bind a new account to one that the authority already knows (RFC 8555 section 7.3.4).
+	EABKeyID, EABKeyFile string
+
 	StateFile string
 	Names     Names
 	// Changed is called with each certificate that the manager starts to serve.
@@ -46,6 +51,8 @@ type authority interface {
 	order(ctx context.Context, accountKey string, names Names, replaces *x509.Certificate, via Presenter) (chain, key string, err error)
 	// wantsRenewal reports whether the authority asks for the certificate to be renewed by now.
 	wantsRenewal(ctx context.Context, leaf *x509.Certificate) bool
+	// retryAfter returns how long the authority asked the client to wait after the last of these calls, or 0.
+	retryAfter() time.Duration
 }
 
 // Manager keeps one certificate valid. Create it with [New].
@@ -59,11 +66,10 @@ type Manager struct {
 	current atomic.Pointer[tls.Certificate]
 
 	// The remaining fields are used only by Run.
-	state    state
-	unsaved  bool      // state differs from the file
-	failures int       // orders that have failed in a row
-	askAt    time.Time // when to ask the authority whether it wants an early renewal
-	wanted   bool      // it does
+	state   state
+	unsaved bool      // state differs from the file
+	askAt   time.Time // when to ask the authority whether it wants an early renewal
+	wanted  bool      // it does
 }
 
 // New returns a manager that serves the stored certificate, if there is one. It does not contact the authority.
@@ -140,15 +146,25 @@ var errNoDirectors = errors.New("the directors cannot serve challenges")
 // step does what is due, and returns the time until the next step.
 func (m *Manager) step(ctx context.Context, via Presenter) (wait time.Duration, err error) {
 	if names := *m.names.Load(); m.isDue(ctx, names) {
+		if order := fmt.Sprint(m.opts.Directory, " ", names.Hosts); m.state.Backoff.Order != order {
+			m.state.Backoff = backoff{Order: order}
+		}
+		// A longer wait means that the clock was set back.
+		if wait := time.Until(m.state.Backoff.NotBefore); wait > 0 && wait <= maxRetryAfter {
+			return wait, errors.New("the authority has asked for a pause with Retry-After")
+		}
 		// This check costs the authority nothing, so it can be repeated often.
 		if err := via.PresentChallenges(ctx, nil); err != nil {
 			return directorsRetry, fmt.Errorf("%w: %w", errNoDirectors, err)
 		}
 		if err := m.renew(ctx, names, via); err != nil {
-			m.failures++
-			return retryDelay(m.failures), err
+			if ctx.Err() == nil {
+				wait = m.state.Backoff.recordFailure(m.authority.retryAfter(), time.Now())
+				m.unsaved = true
+			}
+			return wait, errors.Join(err, m.save()) // also keeps the account, which the authority may have created
 		}
-		m.failures = 0
+		m.state.Backoff = backoff{}
 	}
 	if err := m.save(); err != nil {
 		return saveRetry, err
@@ -164,7 +180,8 @@ func (m *Manager) isDue(ctx context.Context, names Names) bool {
 		return true
 	}
 	if !m.wanted && !time.Now().Before(m.askAt) {
-		m.askAt, m.wanted = time.Now().Add(askInterval(c.Leaf)), m.authority.wantsRenewal(ctx, c.Leaf)
+		m.wanted = m.authority.wantsRenewal(ctx, c.Leaf)
+		m.askAt = time.Now().Add(max(minAskInterval, cmp.Or(m.authority.retryAfter(), askInterval(c.Leaf))))
 	}
 	return m.wanted
 }
@@ -179,16 +196,16 @@ func (m *Manager) renew(ctx context.Context, names Names, via Presenter) error {
 		m.state.AccountKey, m.unsaved = key, true
 	}
 	var replaces *x509.Certificate
-	// Naming the old certificate exempts the order from rate limits. An authority that has forgotten it
-	// refuses such an order, so every other attempt omits it.
-	if c := m.current.Load(); c != nil && m.state.Directory == m.opts.Directory && m.failures%2 == 0 {
+	// Naming the old certificate exempts the order from rate limits, but only inside the renewal window that the
+	// authority suggests. An authority that has forgotten it refuses such an order, so every other attempt omits it.
+	if c := m.current.Load(); c != nil && m.state.Directory == m.opts.Directory && m.state.Backoff.Failures%2 == 0 {
 		replaces = c.Leaf
 	}
 	next := m.state
 	next.Directory = m.opts.Directory
 	var err error
 	if next.Chain, next.Key, err = m.authority.order(ctx, m.state.AccountKey, names, replaces, via); err != nil {
-		return errors.Join(err, m.save()) // keep the account, which the authority may have created
+		return err
 	}
 	pair, err := next.pair()
 	if err == nil {

@@ -42,6 +42,13 @@ type faults struct {
 	authority, directors error
 	revoked              bool // the authority wants every certificate renewed
 	dropsName            bool
+	retryAfter           time.Duration
+}
+
+func (r *rig) retryAfter() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.faults.retryAfter
 }
 
 func (r *rig) PresentChallenges(context.Context, []gossip.DNSChallenge) error {
@@ -161,6 +168,45 @@ func TestFailedRenewalKeepsTheCertificateAndAlerts(t *testing.T) {
 					r.t.Error("not renewed after the repair")
 				}
 			})
+		})
+	}
+}
+
+func TestRetryAfterOutlastsARestart(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.set(faults{authority: errors.New("rate limited"), retryAfter: 3 * time.Hour})
+		r.start()
+		r.expect(time.Hour, 1, 1)
+		r.start()
+		r.expect(2*time.Hour-time.Second, 1, 1)
+		r.expect(time.Second, 2, 1)
+		r.set(faults{})
+		r.opts.Directory = "https://other.test/dir"
+		r.start()
+		r.expect(0, 3, 0)
+	})
+}
+
+func TestARestartTriesOnceAndKeepsTheBackoff(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.set(faults{authority: errors.New("down")})
+		r.start()
+		r.expect(time.Hour, 5, 1)
+		r.start()
+		r.expect(0, 6, 1)
+		r.expect(time.Hour-time.Second, 6, 1)
+	})
+}
+
+func TestRenewalInformationIsReadWhenTheAuthoritySays(t *testing.T) {
+	for asked, want := range map[time.Duration]time.Duration{0: 6 * time.Hour, time.Second: time.Minute, 9 * time.Hour: 9 * time.Hour} {
+		withRig(t, func(r *rig) {
+			r.set(faults{retryAfter: asked})
+			r.start()
+			r.expect(6*time.Hour, 1, 0)
+			r.set(faults{revoked: true})
+			r.expect(want-time.Second, 1, 0)
+			r.expect(time.Second, 2, 0)
 		})
 	}
 }

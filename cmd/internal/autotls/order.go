@@ -3,15 +3,18 @@ package autotls
 import (
 	"context"
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 const (
@@ -23,21 +26,39 @@ const (
 	cacheWait = 2 * time.Second
 )
 
-// client is an ACME authority.
+// client is an ACME authority. It is not safe for concurrent use.
 type client struct {
-	opts Options
-	http *http.Client
+	opts      Options
+	transport http.RoundTripper
+	wait      time.Duration // see retryAfter
 }
 
 func newClient(o Options) *client {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.Trust.Clone(), IdleConnTimeout: requestTimeout}
-	return &client{opts: o, http: &http.Client{Transport: transport, Timeout: requestTimeout}}
+	return &client{opts: o, transport: transport}
 }
 
 // session returns a protocol client without the nonces of earlier orders, which have expired.
 func (c *client) session() *acme.Client {
-	return &acme.Client{Directory: c.opts.Directory, HTTPClient: c.http, UserAgent: "rhumb", PollInterval: time.Second}
+	c.wait = 0
+	sender := &http.Client{Transport: c, Timeout: requestTimeout}
+	return &acme.Client{Directory: c.opts.Directory, HTTPClient: sender, UserAgent: "rhumb", PollInterval: time.Second}
 }
+
+// RoundTrip notes the Retry-After of errors, which acmez discards, and of renewal information, which is read with GET.
+// In other responses the header only paces the polling of one order.
+func (c *client) RoundTrip(r *http.Request) (*http.Response, error) {
+	res, err := c.transport.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	if res.StatusCode >= http.StatusBadRequest || r.Method == http.MethodGet {
+		c.wait = max(c.wait, parseRetryAfter(res.Header.Get("Retry-After"), time.Now()))
+	}
+	return res, nil
+}
+
+func (c *client) retryAfter() time.Duration { return c.wait }
 
 func (c *client) order(ctx context.Context, accountKey string, names Names, replaces *x509.Certificate, via Presenter) (chain, keyPEM string, err error) {
 	solver := &solver{names: names, via: via}
@@ -46,6 +67,9 @@ func (c *client) order(ctx context.Context, accountKey string, names Names, repl
 	defer cancel()
 	session := acmez.Client{Client: c.session(), ChallengeSolvers: map[string]acmez.Solver{acme.ChallengeTypeDNS01: solver}}
 	account, err := c.account(ctx, session.Client, accountKey)
+	if problem, _ := errors.AsType[acme.Problem](err); problem.Type == acme.ProblemTypeExternalAccountRequired {
+		err = fmt.Errorf("%w; set acme.eab_key_id and acme.eab_key_file", err)
+	}
 	if err != nil {
 		return "", "", fmt.Errorf("register with %s: %w", c.opts.Directory, err)
 	}
@@ -62,6 +86,7 @@ func (c *client) order(ctx context.Context, accountKey string, names Names, repl
 		return "", "", err
 	}
 	params.Replaces = replaces
+	params.Profile = c.opts.Profile
 	chains, err := session.ObtainCertificate(ctx, params)
 	problem, _ := errors.AsType[acme.Problem](err)
 	switch {
@@ -85,7 +110,32 @@ func (c *client) account(ctx context.Context, session *acme.Client, keyPEM strin
 	if c.opts.Email != "" {
 		account.Contact = []string{"mailto:" + c.opts.Email}
 	}
+	if c.opts.EABKeyID != "" {
+		if known, err := session.GetAccount(ctx, account); err == nil { // some authorities accept a binding only once
+			return known, nil
+		}
+		macKey, err := ReadEABKey(c.opts.EABKeyFile)
+		if err != nil {
+			return acme.Account{}, err
+		}
+		if err := account.SetExternalAccountBinding(ctx, session, acme.EAB{KeyID: c.opts.EABKeyID, MACKey: macKey}); err != nil {
+			return acme.Account{}, err
+		}
+	}
 	return session.NewAccount(ctx, account)
+}
+
+// ReadEABKey returns the MAC key of an external account binding, in base64url without padding.
+func ReadEABKey(file string) (string, error) {
+	key, err := userfile.ReadLine(file)
+	if err != nil {
+		return "", err
+	}
+	key = strings.TrimRight(key, "=")
+	if _, err := base64.RawURLEncoding.DecodeString(key); err != nil {
+		return "", fmt.Errorf("%s does not contain a key in base64url", file)
+	}
+	return key, nil
 }
 
 // wantsRenewal treats an error as no, because authorities need not offer this service.

@@ -3,6 +3,9 @@ package autotls
 import (
 	"crypto/x509"
 	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strconv"
 	"time"
 )
 
@@ -13,13 +16,35 @@ const (
 	saveRetry = time.Minute
 	// minWait is the least time between two steps.
 	minWait = time.Second
+	// minAskInterval and maxRetryAfter keep a wrong Retry-After from causing a flood of requests, or an expiry.
+	minAskInterval = time.Minute
+	maxRetryAfter  = 24 * time.Hour
 )
 
-// retryDelay returns the wait after a number of failed orders in a row. At most five fail in any hour, which is
-// what Let's Encrypt allows for one name and account.
-func retryDelay(failures int) time.Duration {
+// backoff describes the orders that have failed in a row. A restart may follow a repair, so it waits only for NotBefore.
+type backoff struct {
+	Order     string    `json:"order"` // the authority and the names
+	Failures  uint      `json:"failures"`
+	NotBefore time.Time `json:"not_before"` // from the authority's Retry-After
+}
+
+// recordFailure returns the wait before the next order. At most five fail in any hour, which is what Let's Encrypt
+// allows for one name and account. A random part separates members that have failed together.
+func (b *backoff) recordFailure(retryAfter time.Duration, now time.Time) time.Duration {
 	delays := []time.Duration{10 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
-	return delays[min(failures, len(delays))-1]
+	delay := max(retryAfter, delays[min(b.Failures, uint(len(delays)-1))])
+	b.Failures++
+	b.NotBefore = now.Add(retryAfter)
+	return delay + rand.N(min(delay, time.Minute))
+}
+
+// parseRetryAfter returns the delay in a Retry-After header, or 0 if it has none.
+func parseRetryAfter(value string, now time.Time) time.Duration {
+	at, _ := http.ParseTime(value) // long past after an error
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		at = now.Add(time.Duration(seconds) * time.Second)
+	}
+	return min(max(0, at.Sub(now)), maxRetryAfter)
 }
 
 // renewalTime returns the time at which a third of a certificate's life is left.

@@ -29,6 +29,8 @@ type state struct {
 	Directory string `json:"directory,omitempty"`
 	Chain     string `json:"certificate,omitempty"`
 	Key       string `json:"key,omitempty"`
+
+	Backoff backoff `json:"backoff,omitzero"`
 }
 
 // errDamaged marks a state file that can be read but not used. Everything in it can be obtained again.

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -29,6 +30,15 @@ func (c *checker) acme(parent string, a *ACME, files TLS) {
 		c.fail(at+".state_file", "is missing", "name a file on persistent storage, because authorities limit how often they issue a certificate")
 	}
 	c.outputFile(at+".state_file", &a.StateFile)
+	if (a.EABKeyID == "") != (a.EABKeyFile == "") {
+		c.fail(at, "has only one of eab_key_id and eab_key_file", "set both to what the authority gave you")
+	}
+	c.file(at+".eab_key_file", &a.EABKeyFile, optional)
+	if path := at + ".eab_key_file"; !c.skip && c.readable(path, a.EABKeyFile) {
+		if _, err := autotls.ReadEABKey(a.EABKeyFile); err != nil {
+			c.failWith(path, err, "write the authority's HMAC key as the file's only line")
+		}
+	}
 	if files.CertFile != "" {
 		c.fail(at, "cannot be combined with "+parent+".tls", "remove one of them")
 	}

@@ -37,6 +37,7 @@ func TestACMESettings(t *testing.T) {
 		{", state_file: acme.json", "", "agent.acme.state_file"},
 		{"state_file:", "email: ops, state_file:", "agent.acme.email"},
 		{"  acme:", "  tls: {cert_file: x, key_file: y}\n  acme:", "cannot be combined with agent.tls"},
+		{"state_file:", "eab_key_id: a, state_file:", "only one of eab_key_id and eab_key_file"},
 		{"zone:", "#", "needs zone.name"},
 	} {
 		_, err := Parse("agent.yaml", []byte(strings.Replace(acmeAgent, c.old, c.edited, 1)), Source{SkipFiles: true})

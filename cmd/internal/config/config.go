@@ -79,6 +79,12 @@ type ACME struct {
 	Directory string `mapstructure:"directory"`
 	// Optional contact address of the account.
 	Email string `mapstructure:"email"`
+	// Certificate profile to order, such as Let's Encrypt's shortlived. By default the authority chooses.
+	Profile string `mapstructure:"profile"`
+	// Key ID for an authority that requires external account binding.
+	EABKeyID string `mapstructure:"eab_key_id"`
+	// File containing the HMAC key of that binding, in base64url.
+	EABKeyFile string `mapstructure:"eab_key_file"`
 	// File in which the daemon keeps its account, certificate and key. Required. Each daemon needs its own.
 	StateFile string `mapstructure:"state_file" file:"output"`
 }

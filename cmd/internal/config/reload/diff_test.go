@@ -145,7 +145,7 @@ func TestFiles(t *testing.T) {
 			fixed = append(fixed, f.setting)
 		}
 	}
-	if want := []string{"fleet.ca_file", "fleet.gateway_ca_file"}; !slices.Equal(fixed, want) {
+	if want := []string{"fleet.ca_file", "fleet.gateway_ca_file", "director.redirect.acme.eab_key_file", "agent.acme.eab_key_file"}; !slices.Equal(fixed, want) {
 		t.Errorf("fixed files %v, want %v", fixed, want)
 	}
 	if want := []string{
