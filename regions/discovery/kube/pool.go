@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -110,13 +112,19 @@ func (p *inferencePool) slice(object runtime.Object) *discoveryv1.EndpointSlice 
 	return nil
 }
 
-// sliceOf describes a pod as a slice, which has no endpoint unless the pod has an address and may still run.
+// sliceOf describes a pod as a slice, which has no endpoint unless the pod has an address, may still run and
+// generates output.
 func (p *inferencePool) sliceOf(pod *corev1.Pod) *discoveryv1.EndpointSlice {
 	slice := &discoveryv1.EndpointSlice{}
 	slice.Name, slice.Namespace, slice.UID, slice.ResourceVersion = pod.Name, pod.Namespace, pod.UID, pod.ResourceVersion
 	if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return slice
 	}
+	switch pod.Labels["llm-d.ai/role"] {
+	case "prefill", "encode", "encode-prefill":
+		return slice
+	}
+	slice.Annotations = pod.Annotations
 	for _, ip := range pod.Status.PodIPs {
 		family := discoveryv1.AddressTypeIPv6
 		if addr, _ := netip.ParseAddr(ip.IP); addr.Is4() {
@@ -133,10 +141,23 @@ func (p *inferencePool) sliceOf(pod *corev1.Pod) *discoveryv1.EndpointSlice {
 	return slice
 }
 
-// complete returns a slice for each pod and target port, because each port is a server of its own.
+// isActivePort reports whether a pod serves on one of the pool's ports. Without an annotation, it serves on all.
+func isActivePort(annotations map[string]string, port int32) bool {
+	for _, key := range []string{"llm-d.ai/active-ports", "inference.networking.k8s.io/active-ports"} {
+		if list, ok := annotations[key]; ok {
+			return slices.Contains(strings.Fields(strings.ReplaceAll(list, ",", " ")), strconv.Itoa(int(port)))
+		}
+	}
+	return true
+}
+
+// complete returns a slice for each pod and active port, because each port is a server of its own.
 func (p *inferencePool) complete(pods []*discoveryv1.EndpointSlice) (all []*discoveryv1.EndpointSlice) {
 	for _, pod := range pods {
 		for i, port := range p.ports {
+			if !isActivePort(pod.Annotations, port) {
+				continue
+			}
 			slice := pod.DeepCopy()
 			slice.Ports = []discoveryv1.EndpointPort{{Port: &port}}
 			for j := range slice.Endpoints {

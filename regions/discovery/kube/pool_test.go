@@ -97,5 +97,16 @@ func TestInferencePool(t *testing.T) {
 		want("without the pool", "")
 		change(`{"spec":{"selector":{"matchLabels":{"app":"new"}},"targetPorts":[{"number":8000},{"number":8001}]}}`)
 		want("with another selector and two ports", "inference/b 10.0.0.2:8000 false; inference/b/8001 10.0.0.2:8001 false")
+		const b = "inference/b 10.0.0.2:8000 false; inference/b/8001 10.0.0.2:8001 false"
+		relabel := func(role, annotations string) {
+			pod := podJSON("c", "new", `,"annotations":{`+annotations+`}`, `"podIPs":[{"ip":"10.0.0.3"}]`)
+			api.podEvents <- strings.Replace(pod, `"app"`, `"llm-d.ai/role":"`+role+`","app"`, 1)
+		}
+		relabel("decode", `"llm-d.ai/active-ports":"9000, 8001"`)
+		want("with one active port", b+"; inference/c/8001 10.0.0.3:8001 false")
+		relabel("prefill", "")
+		want("as a prefill pod", b)
+		relabel("prefill-decode", `"inference.networking.k8s.io/active-ports":"8000"`)
+		want("with both roles and the older annotation", b+"; inference/c 10.0.0.3:8000 false")
 	})
 }
