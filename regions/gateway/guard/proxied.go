@@ -81,6 +81,10 @@ func readProxyHeader(from io.Reader) (*proxyproto.Header, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the header: %w", err)
 	}
+	// The library refuses PROXY with an unspecified family, which like LOCAL and version 1's UNKNOWN names no client.
+	if rest, v2 := bytes.CutPrefix(header.Bytes(), proxyproto.SIGV2); v2 && rest[0] == byte(proxyproto.PROXY) && rest[1] == byte(proxyproto.UNSPEC) {
+		rest[0] = byte(proxyproto.LOCAL)
+	}
 	return proxyproto.Read(bufio.NewReader(&header))
 }
 

@@ -60,6 +60,8 @@ func TestProxyProtocol(t *testing.T) {
 			{"another client", "PROXY TCP6 2001:db8::7 2001:db8::1 4711 443\r\n", "2001:db8::7"},
 			{"a health check", sigV2 + "\x20\x00\x00\x00", "127.0.0.1"},
 			{"an unknown client", "PROXY UNKNOWN\r\n", "127.0.0.1"},
+			{"an unspecified family", sigV2 + "\x21\x00\x00\x00", "127.0.0.1"},
+			{"an unknown command", sigV2 + "\x22\x00\x00\x00", "refused"},
 			{"no header", "", "refused"},
 			{"a bad address", "PROXY TCP4 192.0.2 192.0.2.1 4711 443\r\n", "refused"},
 		} {
