@@ -270,6 +270,7 @@ test-tutorials: build ## run the tutorials on llama-server and the recipes on si
 	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
+	.tools/engines/latest/bin/python $(ENGINES)/certificates.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_growth.py
 	.tools/engines/latest/bin/python $(ENGINES)/recipes.py
 

@@ -70,7 +70,7 @@ def build_network(fleet: Fleet) -> None:
             ip -n {name} route add default via {router}""")
 
 
-def start_authority(fleet: Fleet) -> Path:
+def start_authority(fleet: Fleet, dns_port: int = 53, **overrides: object) -> Path:
     """Starts pebble, and returns a file that stands for the system's list of trusted CAs."""
     trusted, key = fleet.folder / "trusted.pem", fleet.folder / "pebble.key"
     shell(f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -days 1 \
@@ -82,10 +82,11 @@ def start_authority(fleet: Fleet) -> Path:
         "privateKey": str(key),
         "profiles": {"default": {"description": "short", "validityPeriod": CERTIFICATE_SECONDS}},
     }
-    (fleet.folder / "pebble.json").write_text(json.dumps({"pebble": config}))
+    (fleet.folder / "pebble.json").write_text(json.dumps({"pebble": config | overrides}))
     # Without the reuse of authorizations, every renewal has to solve its challenges.
     settings = ("env", "PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0")
-    fleet.start("pebble", *settings, TOOLS / "pebble/pebble", "-config", "pebble.json", "-dnsserver", f"{SERVICES}:53")
+    resolver = f"{SERVICES}:{dns_port}"
+    fleet.start("pebble", *settings, TOOLS / "pebble/pebble", "-config", "pebble.json", "-dnsserver", resolver)
     context = ssl.create_default_context(cafile=trusted)
     url = f"https://{SERVICES}:15000/roots/0"
     root = eventually(fleet, lambda: urllib.request.urlopen(url, context=context, timeout=10).read())
@@ -94,13 +95,14 @@ def start_authority(fleet: Fleet) -> Path:
     return bundle
 
 
-def start_resolver(fleet: Fleet, delegation: str) -> None:
-    """Starts unbound with a root zone that holds the parent's records."""
+def start_resolver(fleet: Fleet, delegation: str, port: int = 53) -> str:
+    """Starts unbound with a root zone that holds the parent's records, and returns the process's name."""
     root = f". 60 IN SOA root. root. 1 60 60 60 60\n. 60 IN NS root.\nacme.example.com. 60 IN A {SERVICES}\n"
-    (fleet.folder / "root.zone").write_text(root + delegation)
-    (fleet.folder / "unbound.conf").write_text(f"""
+    name = f"unbound-{port}"
+    (fleet.folder / f"{name}.zone").write_text(root + delegation)
+    (fleet.folder / f"{name}.conf").write_text(f"""
 server:
-  interface: {SERVICES}
+  interface: {SERVICES}@{port}
   access-control: 0.0.0.0/0 allow
   do-ip6: no
   incoming-num-tcp: 100  # pebble opens three connections for each name
@@ -112,10 +114,11 @@ server:
   use-syslog: no
 auth-zone:
   name: .
-  zonefile: root.zone
+  zonefile: {name}.zone
   for-downstream: no
 """)
-    fleet.start("unbound", "unbound", "-d", "-c", "unbound.conf")
+    fleet.start(name, "unbound", "-d", "-c", f"{name}.conf")
+    return name
 
 
 def follow_page(fleet: Fleet, terminals: dict[str, Terminal]) -> None:
@@ -169,11 +172,16 @@ def stream_through_renewal(fleet: Fleet, key: str, machines: list[str]) -> None:
     print(f"all {len(before)} certificates were renewed, and {streams} of {streams} streams succeeded meanwhile")
 
 
-def main() -> None:
+def isolate() -> None:
+    """Runs the program again in namespaces of its own, unless it has them."""
     if sys.argv[1:] != ["isolated"]:
         unshare = ["unshare", "--map-root-user", "--net", "--mount"]
-        os.execvp(unshare[0], [*unshare, sys.executable, __file__, "isolated"])
+        os.execvp(unshare[0], [*unshare, sys.executable, sys.argv[0], "isolated"])
     shell("ip link set lo up")
+
+
+def main() -> None:
+    isolate()
     with open_fleet(ROOT / "bin/rhumb", "tutorial-fleet") as fleet:
         build_network(fleet)
         os.environ["SSL_CERT_FILE"] = bundle = str(start_authority(fleet))
