@@ -157,9 +157,10 @@ func (m *Manager) step(ctx context.Context, via Presenter) (wait time.Duration, 
 		if err := via.PresentChallenges(ctx, nil); err != nil {
 			return directorsRetry, fmt.Errorf("%w: %w", errNoDirectors, err)
 		}
+		began := time.Now()
 		if err := m.renew(ctx, names, via); err != nil {
 			if ctx.Err() == nil {
-				wait = m.state.Backoff.recordFailure(m.authority.retryAfter(), time.Now())
+				wait = m.state.Backoff.recordFailure(m.authority.retryAfter(), began, time.Now())
 				m.unsaved = true
 			}
 			return wait, errors.Join(err, m.save()) // also keeps the account, which the authority may have created

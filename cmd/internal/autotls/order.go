@@ -14,6 +14,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -24,6 +25,9 @@ const (
 	// cacheWait lets a resolver's copy of a challenge name expire, which may hold only another
 	// region's values. Directors serve these records with a TTL of one second.
 	cacheWait = 2 * time.Second
+	// lookupWait keeps the records of a failed validation for a resolver that is still trying directors that are down.
+	// Without them it gets SERVFAIL from the others and goes on for minutes, which also fails the next order.
+	lookupWait = 5 * time.Second
 )
 
 // client is an ACME authority. It is not safe for concurrent use.
@@ -91,6 +95,7 @@ func (c *client) order(ctx context.Context, accountKey string, names Names, repl
 	problem, _ := errors.AsType[acme.Problem](err)
 	switch {
 	case problem.Type == acme.ProblemTypeDNS || problem.Type == acme.ProblemTypeUnauthorized:
+		wakeup.Sleep(ctx, lookupWait)
 		return "", "", fmt.Errorf("%w; run rhumb check delegation %s", err, names.zone)
 	case err != nil:
 		return "", "", err
@@ -169,12 +174,8 @@ func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
 		return err
 	}
 	s.presented = len(s.records)
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(cacheWait):
-		return nil
-	}
+	wakeup.Sleep(ctx, cacheWait)
+	return ctx.Err()
 }
 
 // CleanUp implements acmez.Solver. The records are removed together, by withdraw.

@@ -30,12 +30,12 @@ type backoff struct {
 
 // recordFailure returns the wait before the next order. At most five fail in any hour, which is what Let's Encrypt
 // allows for one name and account. A random part separates members that have failed together.
-func (b *backoff) recordFailure(retryAfter time.Duration, now time.Time) time.Duration {
+func (b *backoff) recordFailure(retryAfter time.Duration, began, now time.Time) time.Duration {
 	delays := []time.Duration{10 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour}
-	delay := max(retryAfter, delays[min(b.Failures, uint(len(delays)-1))])
+	delay := delays[min(b.Failures, uint(len(delays)-1))]
 	b.Failures++
 	b.NotBefore = now.Add(retryAfter)
-	return delay + rand.N(min(delay, time.Minute))
+	return max(retryAfter, began.Add(delay).Sub(now)) + rand.N(min(delay, time.Minute))
 }
 
 // parseRetryAfter returns the delay in a Retry-After header, or 0 if it has none.
