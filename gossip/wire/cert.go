@@ -1,24 +1,16 @@
 package wire
 
-import (
-	"fmt"
-
-	"google.golang.org/protobuf/proto"
-)
+import "fmt"
 
 // EncodeCertRequest encodes a certificate request.
 func EncodeCertRequest(r *CertRequest) ([]byte, error) {
-	b, err := deterministic.Marshal(r)
-	if err != nil {
-		return nil, fmt.Errorf("encode certificate request: %w", err)
-	}
-	return b, nil
+	return encode("certificate request", r, unlimited)
 }
 
 // DecodeCertRequest reads a request for a certificate.
 func DecodeCertRequest(b []byte) (*CertRequest, error) {
-	r := &CertRequest{}
-	if err := decodeSmall(b, r, "certificate request"); err != nil {
+	r, err := decode("certificate request", b, &CertRequest{}, maxMessage)
+	if err != nil {
 		return nil, err
 	}
 	if len(r.GetKeyId()) != keyIDSize {
@@ -32,21 +24,14 @@ func DecodeCertRequest(b []byte) (*CertRequest, error) {
 
 // EncodeCertResponse encodes a certificate response.
 func EncodeCertResponse(r *CertResponse) ([]byte, error) {
-	b, err := deterministic.Marshal(r)
-	if err != nil {
-		return nil, fmt.Errorf("encode certificate response: %w", err)
-	}
-	return b, nil
+	return encode("certificate response", r, unlimited)
 }
 
 // DecodeCertResponse decodes a certificate response without parsing the certificate.
 func DecodeCertResponse(b []byte) (*CertResponse, error) {
-	if len(b) > MaxCert+16 {
-		return nil, fmt.Errorf("decode certificate response: %d bytes, at most %d allowed", len(b), MaxCert+16)
-	}
-	r := &CertResponse{}
-	if err := proto.Unmarshal(b, r); err != nil {
-		return nil, fmt.Errorf("decode certificate response: %w", err)
+	r, err := decode("certificate response", b, &CertResponse{}, MaxCert+16)
+	if err != nil {
+		return nil, err
 	}
 	if len(r.GetCert()) == 0 || len(r.GetCert()) > MaxCert {
 		return nil, fmt.Errorf("decode certificate response: certificate of %d bytes, want 1 to %d", len(r.GetCert()), MaxCert)

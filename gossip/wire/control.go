@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -25,32 +23,12 @@ const (
 
 // EncodeControl validates and encodes a CONTROL (planner state) payload.
 func EncodeControl(c *Control) ([]byte, error) {
-	if err := checkControl(c); err != nil {
-		return nil, fmt.Errorf("encode planner state: %w", err)
-	}
-	b, err := deterministic.Marshal(c)
-	if err != nil {
-		return nil, fmt.Errorf("encode planner state: %w", err)
-	}
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("encode planner state: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	return b, nil
+	return encode("planner state", c, MaxPayload, checkControl)
 }
 
 // DecodeControl decodes a CONTROL payload and checks that all its indexes are in range.
 func DecodeControl(b []byte) (*Control, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode planner state: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	c := &Control{}
-	if err := proto.Unmarshal(b, c); err != nil {
-		return nil, fmt.Errorf("decode planner state: %w", err)
-	}
-	if err := checkControl(c); err != nil {
-		return nil, fmt.Errorf("decode planner state: %w", err)
-	}
-	return c, nil
+	return decode("planner state", b, &Control{}, MaxPayload, checkControl)
 }
 
 func checkControl(c *Control) error {

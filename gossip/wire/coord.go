@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -29,29 +27,12 @@ func RegionHash(id regions.ID) uint32 { return hash32(string(id)) }
 
 // EncodeCoord validates and encodes a COORD payload.
 func EncodeCoord(c *Coord) ([]byte, error) {
-	if err := checkCoord(c); err != nil {
-		return nil, fmt.Errorf("encode coordinates: %w", err)
-	}
-	b, err := deterministic.Marshal(c)
-	if err != nil {
-		return nil, fmt.Errorf("encode coordinates: %w", err)
-	}
-	return b, nil
+	return encode("coordinates", c, unlimited, checkCoord)
 }
 
 // DecodeCoord reads the payload of a COORD body.
 func DecodeCoord(b []byte) (*Coord, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode coordinates: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	c := &Coord{}
-	if err := proto.Unmarshal(b, c); err != nil {
-		return nil, fmt.Errorf("decode coordinates: %w", err)
-	}
-	if err := checkCoord(c); err != nil {
-		return nil, fmt.Errorf("decode coordinates: %w", err)
-	}
-	return c, nil
+	return decode("coordinates", b, &Coord{}, MaxPayload, checkCoord)
 }
 
 func checkCoord(c *Coord) error {

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"hash/fnv"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -53,27 +51,13 @@ func hashEndpoints(all []regions.Endpoint) uint64 {
 
 // EncodeDigest validates and encodes a DIGEST payload.
 func EncodeDigest(d *Digest) ([]byte, error) {
-	if err := checkDigest(d); err != nil {
-		return nil, fmt.Errorf("encode status digest: %w", err)
-	}
-	b, err := deterministic.Marshal(d)
-	if err != nil {
-		return nil, fmt.Errorf("encode status digest: %w", err)
-	}
-	return b, nil
+	return encode("status digest", d, unlimited, checkDigest)
 }
 
 // DecodeDigest reads the payload of a DIGEST body. The result shares no memory
 // with b.
 func DecodeDigest(b []byte) (*Digest, error) {
-	d := &Digest{}
-	if err := decodeSmall(b, d, "digest"); err != nil {
-		return nil, err
-	}
-	if err := checkDigest(d); err != nil {
-		return nil, fmt.Errorf("decode status digest: %w", err)
-	}
-	return d, nil
+	return decode("status digest", b, &Digest{}, maxMessage, checkDigest)
 }
 
 func checkDigest(d *Digest) error {
@@ -91,11 +75,7 @@ func checkDigest(d *Digest) error {
 
 // EncodeHeld encodes a relayed record. The caller must keep the envelope within MaxEnvelope.
 func EncodeHeld(h *Held) ([]byte, error) {
-	b, err := deterministic.Marshal(h)
-	if err != nil {
-		return nil, fmt.Errorf("encode record: %w", err)
-	}
-	return b, nil
+	return encode("record", h, unlimited)
 }
 
 // HeldOverhead is the maximum number of bytes that a Held message adds to the envelope that it wraps:
@@ -106,12 +86,9 @@ const HeldOverhead = 1 + 2 + 1 + 5
 // DecodeHeld decodes a relayed record without parsing its envelope.
 func DecodeHeld(b []byte) (*Held, error) {
 	const most = MaxEnvelope + 32
-	if len(b) > most {
-		return nil, fmt.Errorf("decode record: %d bytes, at most %d allowed", len(b), most)
-	}
-	h := &Held{}
-	if err := proto.Unmarshal(b, h); err != nil {
-		return nil, fmt.Errorf("decode record: %w", err)
+	h, err := decode("record", b, &Held{}, most)
+	if err != nil {
+		return nil, err
 	}
 	if len(h.GetEnvelope()) == 0 || len(h.GetEnvelope()) > MaxEnvelope {
 		return nil, fmt.Errorf("decode record: envelope of %d bytes, want 1 to %d", len(h.GetEnvelope()), MaxEnvelope)
@@ -121,17 +98,13 @@ func DecodeHeld(b []byte) (*Held, error) {
 
 // EncodeWant encodes a status request.
 func EncodeWant(w *Want) ([]byte, error) {
-	b, err := deterministic.Marshal(w)
-	if err != nil {
-		return nil, fmt.Errorf("encode status request: %w", err)
-	}
-	return b, nil
+	return encode("status request", w, unlimited)
 }
 
 // DecodeWant reads a request for a status.
 func DecodeWant(b []byte) (*Want, error) {
-	w := &Want{}
-	if err := decodeSmall(b, w, "status request"); err != nil {
+	w, err := decode("status request", b, &Want{}, maxMessage)
+	if err != nil {
 		return nil, err
 	}
 	if err := checkOrigin(w.GetOrigin()); err != nil {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"unicode"
 	"unicode/utf8"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // Envelope limits. They bound a receiver's cost per record and are far above normal sizes: a
@@ -32,39 +30,15 @@ const (
 	signatureSize = 64 // ed25519, RFC 8032 section 5.1.6
 )
 
-// deterministic encodes equal messages to equal bytes, with fields in numeric order. Golden files
-// check this.
-var deterministic = proto.MarshalOptions{Deterministic: true}
-
 // EncodeEnvelope validates and encodes an envelope.
 func EncodeEnvelope(e *Envelope) ([]byte, error) {
-	if err := checkEnvelope(e); err != nil {
-		return nil, fmt.Errorf("encode envelope: %w", err)
-	}
-	b, err := deterministic.Marshal(e)
-	if err != nil {
-		return nil, fmt.Errorf("encode envelope: %w", err)
-	}
-	if len(b) > MaxEnvelope {
-		return nil, fmt.Errorf("encode envelope: %d bytes, at most %d allowed", len(b), MaxEnvelope)
-	}
-	return b, nil
+	return encode("envelope", e, MaxEnvelope, checkEnvelope)
 }
 
 // DecodeEnvelope decodes an envelope without parsing the body or verifying the signature. The
 // result shares no memory with b.
 func DecodeEnvelope(b []byte) (*Envelope, error) {
-	if len(b) > MaxEnvelope {
-		return nil, fmt.Errorf("decode envelope: %d bytes, at most %d allowed", len(b), MaxEnvelope)
-	}
-	e := &Envelope{}
-	if err := proto.Unmarshal(b, e); err != nil {
-		return nil, fmt.Errorf("decode envelope: %w", err)
-	}
-	if err := checkEnvelope(e); err != nil {
-		return nil, fmt.Errorf("decode envelope: %w", err)
-	}
-	return e, nil
+	return decode("envelope", b, &Envelope{}, MaxEnvelope, checkEnvelope)
 }
 
 func checkEnvelope(e *Envelope) error {
@@ -81,29 +55,12 @@ func checkEnvelope(e *Envelope) error {
 
 // EncodeBody validates a body and returns the bytes to sign.
 func EncodeBody(body *Body) ([]byte, error) {
-	if err := checkBody(body); err != nil {
-		return nil, fmt.Errorf("encode record body: %w", err)
-	}
-	b, err := deterministic.Marshal(body)
-	if err != nil {
-		return nil, fmt.Errorf("encode record body: %w", err)
-	}
-	return b, nil
+	return encode("record body", body, unlimited, checkBody)
 }
 
 // DecodeBody decodes a body of any kind. The result shares no memory with b.
 func DecodeBody(b []byte) (*Body, error) {
-	if len(b) > MaxEnvelope {
-		return nil, fmt.Errorf("decode record body: %d bytes, at most %d allowed", len(b), MaxEnvelope)
-	}
-	body := &Body{}
-	if err := proto.Unmarshal(b, body); err != nil {
-		return nil, fmt.Errorf("decode record body: %w", err)
-	}
-	if err := checkBody(body); err != nil {
-		return nil, fmt.Errorf("decode record body: %w", err)
-	}
-	return body, nil
+	return decode("record body", b, &Body{}, MaxEnvelope, checkBody)
 }
 
 func checkBody(b *Body) error {

@@ -1,10 +1,6 @@
 package wire
 
-import (
-	"fmt"
-
-	"google.golang.org/protobuf/proto"
-)
+import "fmt"
 
 // Limits on KEYS and KEYRING records.
 const (
@@ -23,26 +19,12 @@ const (
 
 // EncodeKeys validates and encodes a KEYS payload.
 func EncodeKeys(k *Keys) ([]byte, error) {
-	if err := checkKeys(k); err != nil {
-		return nil, fmt.Errorf("encode keys: %w", err)
-	}
-	b, err := deterministic.Marshal(k)
-	if err != nil {
-		return nil, fmt.Errorf("encode keys: %w", err)
-	}
-	return b, nil
+	return encode("keys", k, unlimited, checkKeys)
 }
 
 // DecodeKeys reads the payload of a KEYS body.
 func DecodeKeys(b []byte) (*Keys, error) {
-	k := &Keys{}
-	if err := decodeSmall(b, k, "keys"); err != nil {
-		return nil, err
-	}
-	if err := checkKeys(k); err != nil {
-		return nil, fmt.Errorf("decode keys: %w", err)
-	}
-	return k, nil
+	return decode("keys", b, &Keys{}, maxMessage, checkKeys)
 }
 
 func checkKeys(k *Keys) error {
@@ -57,30 +39,13 @@ func checkKeys(k *Keys) error {
 
 // EncodeKeyring validates and encodes a KEYRING payload.
 func EncodeKeyring(k *Keyring) ([]byte, error) {
-	if err := checkKeyring(k); err != nil {
-		return nil, fmt.Errorf("encode keyring: %w", err)
-	}
-	b, err := deterministic.Marshal(k)
-	if err != nil {
-		return nil, fmt.Errorf("encode keyring: %w", err)
-	}
-	return b, nil
+	return encode("keyring", k, unlimited, checkKeyring)
 }
 
 // DecodeKeyring decodes the payload of a KEYRING body. It does not decrypt the
 // sealed keys.
 func DecodeKeyring(b []byte) (*Keyring, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode keyring: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	k := &Keyring{}
-	if err := proto.Unmarshal(b, k); err != nil {
-		return nil, fmt.Errorf("decode keyring: %w", err)
-	}
-	if err := checkKeyring(k); err != nil {
-		return nil, fmt.Errorf("decode keyring: %w", err)
-	}
-	return k, nil
+	return decode("keyring", b, &Keyring{}, MaxPayload, checkKeyring)
 }
 
 func checkKeyring(k *Keyring) error {

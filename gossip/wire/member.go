@@ -1,25 +1,16 @@
 package wire
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // EncodeMeta encodes member metadata, which must fit in 512 bytes.
 func EncodeMeta(m *Meta) ([]byte, error) {
-	b, err := deterministic.Marshal(m)
-	if err != nil {
-		return nil, fmt.Errorf("encode member metadata: %w", err)
-	}
-	if len(b) > maxMessage {
-		return nil, fmt.Errorf("encode member metadata: %d bytes, at most %d allowed", len(b), maxMessage)
-	}
-	return b, nil
+	return encode("member metadata", m, maxMessage)
 }
 
 // DecodeMeta decodes member metadata. Unknown roles are preserved.
 func DecodeMeta(b []byte) (*Meta, error) {
-	m := &Meta{}
-	if err := decodeSmall(b, m, "member metadata"); err != nil {
+	m, err := decode("member metadata", b, &Meta{}, maxMessage)
+	if err != nil {
 		return nil, err
 	}
 	switch {

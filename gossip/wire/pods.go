@@ -7,8 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -80,14 +78,7 @@ func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes 
 			m.Prefill = append(m.Prefill, uint32(min((prefill[i]+prefillUnit-1)/prefillUnit, maxPrefillUnits)))
 		}
 	}
-	if err := checkPods(m); err != nil {
-		return nil, fmt.Errorf("encode pod loads: %w", err)
-	}
-	b, err := deterministic.Marshal(m)
-	if err != nil {
-		return nil, fmt.Errorf("encode pod loads: %w", err)
-	}
-	return b, nil
+	return encode("pod loads", m, unlimited, checkPods)
 }
 
 // DecodePods decodes a PODS payload and returns the region and its nonzero loads.
@@ -98,15 +89,9 @@ func DecodePods(b []byte) (regions.ID, []PodLoad, error) {
 
 // DecodePodsAndPrefixes is [DecodePods], and also returns the keys for the prefix index.
 func DecodePodsAndPrefixes(b []byte) (regions.ID, []PodLoad, []uint64, error) {
-	if len(b) > MaxPayload {
-		return "", nil, nil, fmt.Errorf("decode pod loads: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	m := &Pods{}
-	if err := proto.Unmarshal(b, m); err != nil {
-		return "", nil, nil, fmt.Errorf("decode pod loads: %w", err)
-	}
-	if err := checkPods(m); err != nil {
-		return "", nil, nil, fmt.Errorf("decode pod loads: %w", err)
+	m, err := decode("pod loads", b, &Pods{}, MaxPayload, checkPods)
+	if err != nil {
+		return "", nil, nil, err
 	}
 	var out []PodLoad
 	for i, n := range m.GetInFlight() {

@@ -5,8 +5,6 @@ import (
 	"math"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -57,29 +55,16 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 	for _, t := range r.Further {
 		m.Further, m.FurtherBudgets = append(m.Further, string(t.Region)), append(m.FurtherBudgets, uint64(t.Budget))
 	}
-	if err := checkSpillRow(m); err != nil {
-		return nil, fmt.Errorf("encode spillover targets: %w", err)
-	}
-	b, err := deterministic.Marshal(m)
-	if err != nil {
-		return nil, fmt.Errorf("encode spillover targets: %w", err)
-	}
-	return b, nil
+	return encode("spillover targets", m, unlimited, checkSpillRow)
 }
 
 // DecodeSpillRow reads the payload of a SPILL body. A target whose endpoint has
 // a scheme that this version does not know is left out. The result shares no
 // memory with b.
 func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode spillover targets: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	m := &SpillRow{}
-	if err := proto.Unmarshal(b, m); err != nil {
-		return nil, fmt.Errorf("decode spillover targets: %w", err)
-	}
-	if err := checkSpillRow(m); err != nil {
-		return nil, fmt.Errorf("decode spillover targets: %w", err)
+	m, err := decode("spillover targets", b, &SpillRow{}, MaxPayload, checkSpillRow)
+	if err != nil {
+		return nil, err
 	}
 	r := &regions.SpillRow{
 		Source: regions.ID(m.GetSource()), Model: regions.ModelName(m.GetModel()), Table: m.GetTable(),

@@ -1,10 +1,6 @@
 package wire
 
-import (
-	"fmt"
-
-	"google.golang.org/protobuf/proto"
-)
+import "fmt"
 
 // Limits on protocol messages and push/pull state.
 const (
@@ -27,25 +23,15 @@ const (
 
 // EncodeState encodes push/pull state. It fails if the result exceeds MaxState.
 func EncodeState(s *State) ([]byte, error) {
-	b, err := deterministic.Marshal(s)
-	if err != nil {
-		return nil, fmt.Errorf("encode state: %w", err)
-	}
-	if len(b) > MaxState {
-		return nil, fmt.Errorf("encode state: %d bytes, at most %d allowed", len(b), MaxState)
-	}
-	return b, nil
+	return encode("state", s, MaxState)
 }
 
 // DecodeState decodes push/pull state. It checks counts and sizes but does not parse envelopes
 // or certificates.
 func DecodeState(b []byte) (*State, error) {
-	if len(b) > MaxState {
-		return nil, fmt.Errorf("decode state: %d bytes, at most %d allowed", len(b), MaxState)
-	}
-	s := &State{}
-	if err := proto.Unmarshal(b, s); err != nil {
-		return nil, fmt.Errorf("decode state: %w", err)
+	s, err := decode("state", b, &State{}, MaxState)
+	if err != nil {
+		return nil, err
 	}
 	if len(s.GetRevoked()) > maxRevoked {
 		return nil, fmt.Errorf("decode state: %d lists of revoked certificates, at most %d allowed", len(s.GetRevoked()), maxRevoked)
@@ -64,14 +50,4 @@ func DecodeState(b []byte) (*State, error) {
 		}
 	}
 	return s, nil
-}
-
-func decodeSmall(b []byte, m proto.Message, what string) error {
-	if len(b) > maxMessage {
-		return fmt.Errorf("decode %s: %d bytes, at most %d allowed", what, len(b), maxMessage)
-	}
-	if err := proto.Unmarshal(b, m); err != nil {
-		return fmt.Errorf("decode %s: %w", what, err)
-	}
-	return nil
 }

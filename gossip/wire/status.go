@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -64,17 +62,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 			return nil, fmt.Errorf("encode status: endpoint %q: scheme %q, want http or https", s.Endpoints[i].Host, s.Endpoints[i].Scheme)
 		}
 	}
-	if err := checkStatus(m); err != nil {
-		return nil, fmt.Errorf("encode status: %w", err)
-	}
-	b, err := deterministic.Marshal(m)
-	if err != nil {
-		return nil, fmt.Errorf("encode status: %w", err)
-	}
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("encode status: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	return b, nil
+	return encode("status", m, MaxPayload, checkStatus)
 }
 
 // DecodeStatus decodes a STATUS body. Endpoints with unknown schemes are skipped for forward
@@ -83,15 +71,9 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 	if body.GetKind() != Kind_STATUS {
 		return nil, fmt.Errorf("decode status: the body's kind is %v, want STATUS", body.GetKind())
 	}
-	if len(body.GetPayload()) > MaxPayload {
-		return nil, fmt.Errorf("decode status: %d bytes, at most %d allowed", len(body.GetPayload()), MaxPayload)
-	}
-	m := &Status{}
-	if err := proto.Unmarshal(body.GetPayload(), m); err != nil {
-		return nil, fmt.Errorf("decode status: %w", err)
-	}
-	if err := checkStatus(m); err != nil {
-		return nil, fmt.Errorf("decode status: %w", err)
+	m, err := decode("status", body.GetPayload(), &Status{}, MaxPayload, checkStatus)
+	if err != nil {
+		return nil, err
 	}
 	s := &regions.Status{
 		Agent: regions.AgentID(body.GetOrigin()), Epoch: body.GetEpoch(), Version: body.GetVersion(),

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
@@ -48,15 +46,9 @@ func EncodeUsage(m *quota.Message) ([]byte, error) {
 
 // DecodeUsage decodes and validates the payload of a USAGE record.
 func DecodeUsage(b []byte) (*quota.Message, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode usage: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	u := &Usage{}
-	if err := proto.Unmarshal(b, u); err != nil {
-		return nil, fmt.Errorf("decode usage: %w", err)
-	}
-	if err := checkUsage(u); err != nil {
-		return nil, fmt.Errorf("decode usage: %w", err)
+	u, err := decode("usage", b, &Usage{}, MaxPayload, checkUsage)
+	if err != nil {
+		return nil, err
 	}
 	m := &quota.Message{Boot: u.GetBoot(), Seq: u.GetSeq(), Clock: int64(u.GetClock()), Sent: int64(u.GetSent())}
 	for _, x := range u.GetEntries() {

@@ -3,8 +3,6 @@ package wire
 import (
 	"fmt"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 )
 
 // MemberHash returns the hash that identifies a member in a view.
@@ -12,29 +10,12 @@ func MemberHash(name string) uint32 { return hash32(name) }
 
 // EncodeView validates and encodes a VIEW payload.
 func EncodeView(v *View) ([]byte, error) {
-	if err := checkView(v); err != nil {
-		return nil, fmt.Errorf("encode membership view: %w", err)
-	}
-	b, err := deterministic.Marshal(v)
-	if err != nil {
-		return nil, fmt.Errorf("encode membership view: %w", err)
-	}
-	return b, nil
+	return encode("membership view", v, unlimited, checkView)
 }
 
 // DecodeView reads the payload of a VIEW body.
 func DecodeView(b []byte) (*View, error) {
-	if len(b) > MaxPayload {
-		return nil, fmt.Errorf("decode membership view: %d bytes, at most %d allowed", len(b), MaxPayload)
-	}
-	v := &View{}
-	if err := proto.Unmarshal(b, v); err != nil {
-		return nil, fmt.Errorf("decode membership view: %w", err)
-	}
-	if err := checkView(v); err != nil {
-		return nil, fmt.Errorf("decode membership view: %w", err)
-	}
-	return v, nil
+	return decode("membership view", b, &View{}, MaxPayload, checkView)
 }
 
 func checkView(v *View) error {
