@@ -75,7 +75,7 @@ drill-addresses: build ## move, kill and freeze a region's load balancers under 
 	go test -count=1 -v ./simulations/internal/balancers -args -rhumb $(CURDIR)/bin/rhumb
 
 .PHONY: test-stacks
-test-stacks: build ## check data residency, a hosted provider, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of an earlier release
+test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of an earlier release
 	$(ENGINES)/setup demo
 	$(ENGINES)/setup stacks
 	go test -count=1 -timeout 30m -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -llama $(CURDIR)/.tools/engines \

@@ -17,7 +17,8 @@ import (
 )
 
 func newCheck() *cobra.Command {
-	return newGroup("check", "Check configuration, DNS and regions", newCheckConfig(), newCheckAnswers(), newCheckDelegation(), newCheckFleet(), newCheckRegions())
+	return newGroup("check", "Check configuration, DNS, regions and backends", newCheckConfig(), newCheckAnswers(), newCheckDelegation(), newCheckFleet(), newCheckRegions(),
+		newCheckBackends())
 }
 
 func newCheckConfig() *cobra.Command {

@@ -59,6 +59,7 @@ func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
 		}
 	})
 	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
+	s.dashboard.Backends = a.Backends
 	s.announce()
 	return s
 }

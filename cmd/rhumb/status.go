@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -70,13 +71,26 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // older directors do not have this route
 	var overview adminapi.Overview
 	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
-	attention := formatFindings(overview.Attention, warnings)
+	attention := formatProviders(overview.Providers) + formatFindings(overview.Attention, warnings)
 	if wantsJSON(cmd) {
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
 	}
 	_, err = fmt.Fprintf(out, "%s\n%s", regionList(all), attention)
 	return err
+}
+
+// formatProviders returns a table of the hosted providers, if there are any.
+func formatProviders(hosted []backends.Backend) string {
+	if len(hosted) == 0 {
+		return ""
+	}
+	return "\n" + textTable("PROVIDER\tMODEL\tAGENT\tSTATE\tLAST ERROR", hosted, func(b backends.Backend) []any {
+		if b.LastError != "" {
+			b.LastError += " (" + b.ErrorTime.Local().Format(timeLayout) + ")"
+		}
+		return []any{b.Provider, b.Model, b.Agent, b.State, b.LastError}
+	}) + "\n"
 }
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.

@@ -181,13 +181,17 @@ type usageTable struct {
 
 // cells returns the header and the rows. text formats the cells that are not numbers.
 func (t usageTable) cells(text func(string) string) [][]string {
-	all := [][]string{slices.Concat(t.by, []string{"requests", "input_tokens", "cached_tokens", "output_tokens", "estimated_tokens"})}
+	counts := []string{"requests", "input_tokens", "cached_tokens", "output_tokens", "estimated_tokens"}
+	if slices.ContainsFunc(t.Rows, func(r usage.Row) bool { return r.Hosted > 0 }) {
+		counts = append(counts, "provider_tokens")
+	}
+	all := [][]string{slices.Concat(t.by, counts)}
 	for _, r := range t.Rows {
 		var line []string
 		for _, column := range t.by {
 			line = append(line, text(map[string]string{"day": r.Day, "key": r.Key, "model": r.Model, "region": r.Region}[column]))
 		}
-		for _, n := range []int64{r.Requests, r.Input, r.Cached, r.Output, r.Estimated} {
+		for _, n := range []int64{r.Requests, r.Input, r.Cached, r.Output, r.Estimated, r.Hosted}[:len(counts)] {
 			line = append(line, strconv.FormatInt(n, 10))
 		}
 		all = append(all, line)

@@ -103,6 +103,17 @@ groups:
           summary: 'No pod in {{ $labels.region }} takes requests for {{ or $labels.model "any model" }}'
           do: "Get /api/v1/pods from an agent's admin port to see each pod's state."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnopods
+      - alert: RhumbProviderFailing
+        # The codes that are left out blame the request.
+        expr: >-
+          sum by (provider) (increase(rhumb_provider_requests_total{code!~"2..|400|413|422"}[30m])) >= 3
+          unless sum by (provider) (increase(rhumb_provider_requests_total{code=~"2.."}[30m])) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The hosted provider {{ $labels.provider }} fails every request"
+          do: "Run rhumb status for its last error, and rhumb check backends after the repair."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbproviderfailing
       - alert: RhumbPodsDown
         # Pods that are loading a model count as down, so the rule waits longer than most take.
         expr: >-

@@ -1,6 +1,10 @@
 package adminapi
 
-import "time"
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/backends"
+)
 
 // Overview is the response to GET /api/v1/overview, and the data of each event of GET /api/v1/stream.
 type Overview struct {
@@ -18,6 +22,8 @@ type Overview struct {
 	Overrides []ActiveOverride `json:"overrides"`
 	// Retired lists the models that operators have retired within 31 days. They appear nowhere else.
 	Retired []RetiredModel `json:"retired,omitempty"`
+	// Providers has each agent's view of each model at a hosted provider, from a few seconds ago.
+	Providers []backends.Backend `json:"providers,omitempty"`
 	// NameServers are those of the zone, as this director serves it.
 	NameServers []NameServer `json:"name_servers,omitempty"`
 	// Resilience is computed in the background while clients read the overview. It is absent until the first result is

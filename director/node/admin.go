@@ -46,6 +46,8 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/activity", askAgents(n, n.usage.Activity))
 	m.Handle("GET /api/v1/limits", askAgents(n, n.usage.Limits))
 	m.Handle("GET /api/v1/verdicts", askAgents(n, n.usage.Verdicts))
+	m.Handle("GET /api/v1/backends", askAgents(n, n.usage.Backends))
+	m.Handle("POST /api/v1/backends/probe", n.adminProbe)
 	m.Handle("GET /api/v1/clients", func(*http.Request) (any, error) { return n.adminClients(), nil })
 	m.Handle("GET /api/v1/members", func(*http.Request) (any, error) {
 		out := []adminapi.Member{}

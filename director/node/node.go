@@ -226,6 +226,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
+	g.Go(func() error { return n.usage.WatchProviders(parts, n.dashboard.providers.Store) })
 	if n.shadow == nil {
 		g.Go(func() error { return n.dns.Run(parts) })
 		g.Go(func() error { return n.spill(parts, n.planned) })

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -176,6 +177,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("GET /api/v1/history?region=eu-west", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/preflight?drain=us-east&weight=eu-west=100", "", nil, ok)
 	c.call("GET /api/v1/shadow", "", nil, http.StatusNotFound) // on success it has the type of /api/v1/answers
+	c.call("POST /api/v1/backends/probe", "", backends.Probe{Path: backends.ChatPath}, ok)
 	c.call("POST /api/v1/demo", "", adminapi.DemoAction{Action: "heal", Region: "eu-west"}, ok)
 	c.call("POST /api/v1/challenges", "", adminapi.ChallengeChange{Name: "_acme-challenge", Value: strings.Repeat("a", 43)}, ok)
 	change := gossip.Change{Kind: gossip.RouteChange, Name: "chat", Record: []byte(`{}`)}

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -90,6 +91,9 @@ var operations = []operation{
 		params: []string{onlyKey, listLimit}},
 	{pattern: "GET /api/v1/verdicts", id: "listVerdicts", summary: "List pods with their verdicts", response: adminapi.Verdicts{},
 		params: []string{onlyRegion, onlyModel}},
+	{pattern: "GET /api/v1/backends", id: "listBackends", summary: "List engines and hosted providers, and the fields that clients send", response: backends.List{},
+		params: []string{onlyRegion}},
+	{pattern: "POST /api/v1/backends/probe", id: "probeBackend", summary: "Have an agent send a tiny request to a backend", request: backends.Probe{}, response: backends.Reply{}},
 	{pattern: "GET /api/v1/preflight", id: "preflight", summary: "Predict the overloads that overrides would cause", response: adminapi.Preflight{},
 		params: []string{"drain*: A region to drain", "weight*: A region and its weight in thousandths, such as us-east=500"}},
 	{pattern: "GET /api/v1/overrides", id: "listOverrides", summary: "List active and superseded overrides", response: override.Standing{}},
@@ -148,7 +152,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/backends"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/dashboard"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -41,6 +42,7 @@ type dashboardState struct {
 	// read is signaled whenever an overview is built, and keeps the resilience check running.
 	read       chan struct{}
 	resilience atomic.Pointer[adminapi.Resilience] // nil while no client reads the overview
+	providers  atomic.Pointer[[]backends.Backend]
 	// configProblem describes the last reload if it was rejected or rolled back, and is nil otherwise.
 	configProblem atomic.Pointer[adminapi.Finding]
 
@@ -77,6 +79,9 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		Director: n.opts.Gossip.Name, Zone: strings.TrimSuffix(n.answerer.zone, "."), Time: n.opts.Now(), Planned: w.table.Made,
 		Demo: n.opts.Demo != nil, Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
 		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
+	}
+	if hosted := d.providers.Load(); hosted != nil {
+		o.Providers = *hosted
 	}
 	o.Models = traffic(w.table, &w.inputs, o.Regions)
 	d.recorder.MarkMissed(o.Models)

@@ -10,12 +10,16 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/dashboard"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
 // Standalone serves the dashboard and the routes behind rhumb status for an agent that has no director.
 type Standalone struct {
+	// Backends lists the agent's backends. It may be replaced until the admin API serves.
+	Backends func() backends.List
+
 	status   func() regions.Status
 	recorder overview.Recorder
 	events   overview.Log
@@ -26,7 +30,7 @@ type Standalone struct {
 
 // NewStandalone adds the routes to m, an agent's admin API that is not serving yet. status returns the agent's status.
 func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
-	s := &Standalone{status: status}
+	s := &Standalone{status: status, Backends: func() backends.List { return backends.List{} }}
 	s.feed = dashboard.NewFeed(func() any { return s.overview() })
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
 	dashboard.Mount(m)
@@ -104,7 +108,9 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 
 func (s *Standalone) overview() *adminapi.Overview {
 	now := time.Now()
-	o := overview.Standalone(&s.regions(now)[0], now, s.findings())
+	hosted := s.Backends().Providers()
+	o := overview.Standalone(&s.regions(now)[0], now, append(s.findings(), overview.Providers(hosted)...))
+	o.Providers = hosted
 	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()
 	return o

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -52,4 +53,13 @@ func askAgents[T any](n *Node, collect func(context.Context, usage.Filter) T) ad
 		}
 		return collect(r.Context(), f), nil
 	}
+}
+
+// adminProbe serves [backends.ProbePath].
+func (n *Node) adminProbe(r *http.Request) (any, error) {
+	var p backends.Probe
+	if err := admin.Read(r, &p); err != nil {
+		return nil, err
+	}
+	return n.usage.Probe(r.Context(), p), nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/recent"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -65,6 +66,7 @@ type Agent struct {
 	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
 
 	providers  *provider.Set
+	fields     recent.Fields
 	boundHosts boundHosts
 	restricted atomic.Bool // a key that is bound to regions has been used here
 

@@ -29,6 +29,8 @@ func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
 	route("GET /api/v1/activity", func(f usage.Filter) any { return a.gateway.Activity(f) })
 	route("GET /api/v1/limits", a.keyLimits)
 	route("GET /api/v1/verdicts", a.podVerdicts)
+	route("GET /api/v1/backends", func(usage.Filter) any { return a.Backends() })
+	handle("POST /api/v1/backends/probe", a.probeBackend)
 }
 
 func (a *Agent) recentRequests(f usage.Filter) any {

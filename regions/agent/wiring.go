@@ -186,6 +186,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Ledger = a.counts.Ledger
 	a.providers = a.newProviders(parts)
 	gw.Providers = a.providers
+	gw.Fields = &a.fields
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.fleetAccess = newFleetAccess()
 	a.access.Store(a.newAccess(o))

@@ -41,6 +41,9 @@ type itinerary struct {
 // forward passes a request to the Forwarder. If the model cannot take the request and the request's
 // route has a fallback, it then passes the request on for that model. Hosted providers come last.
 func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
+	if v.route.name == routeChat && g.opts.Fields != nil {
+		g.opts.Fields.Sample(v.begun, func() *io.SectionReader { return g.storedBody(r).Content() })
+	}
 	fallback := mayFallBack(v, req)
 	v.resort = g.providersFor(v, &req, fallback)
 	unchanged := v.routing.route == nil && v.resort == nil && v.routing.stored.engine == "" && !g.omitsAdapter(v, r)
@@ -94,11 +97,8 @@ func (it *itinerary) run() {
 			it.leg = toLastModel
 		case v.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
 			it.leg = toProvider
-		case w.fate == hold:
-			w.release()
-			return
 		default:
-			writeError(v, it.r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText})
+			it.refuse(w)
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func (it *itinerary) judge(status int, reason string) fate {
 			return hold
 		}
 	case toProvider:
-		if providerFailed(status, reason) {
+		if providerFailed(status, reason) || it.v.resort.Claimed().Failed() {
 			return discard
 		}
 	}
@@ -138,7 +138,7 @@ func (it *itinerary) sendToFleet(w *missFilter) {
 	case it.v.resort == nil: // nothing follows, so neither the body nor the response is held
 		it.forwardRewritten(it.v, req, it.releaseBody)
 		return
-	case !it.v.resort.Exhausted():
+	case !it.v.resort.Exhausted(it.g.opts.Now()):
 		req.LastResort = it.v.resort
 	}
 	aborted := true

@@ -124,6 +124,8 @@ type Options struct {
 	LedgerWait time.Duration
 	// Providers are the hosted providers that keys may list. It may be nil.
 	Providers *provider.Set
+	// Fields samples the names of the fields in chat requests. It may be nil.
+	Fields *recent.Fields
 	// Version is reported in server metadata.
 	Version string
 	// Now is the clock for logs and metrics. The default is time.Now.

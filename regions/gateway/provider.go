@@ -3,13 +3,12 @@ package gateway
 import (
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
-	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -31,7 +30,10 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 	if !relays || !hosted || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.fields.Adapters) > 0 {
 		return nil
 	}
-	need := provider.Need{Providers: v.key.Providers, Models: []regions.ModelName{req.Model}, Residency: req.Residency, Size: g.sizeOf(v), Streams: req.Streams}
+	need := provider.Need{
+		Key: v.key.ID, Limits: v.key.Limits, Providers: v.key.Providers, Models: []regions.ModelName{req.Model},
+		Residency: req.Residency, Size: g.sizeOf(v), Streams: req.Streams,
+	}
 	if fallback {
 		need.Models = append(need.Models, v.routing.route.Fallback)
 	}
@@ -39,7 +41,7 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 }
 
 const (
-	noProviderText = "only a hosted provider has this model, and it is at its limit, is failing or has rejected the request"
+	noProviderText = "no pod here has this model, and its hosted provider is at its limit or is failing"
 	bothFailedText = "the connection to the pod was lost, and the provider failed too; the request may have run"
 )
 
@@ -48,9 +50,11 @@ const (
 func (it *itinerary) sendToProvider(w *missFilter) {
 	g, v, req := it.g, it.v, &it.req
 	claim := v.resort.Claimed()
-	ours, theirs := claim.Model()
+	ours := claim.Model()
 	r := it.r.WithContext(it.r.Context())
-	body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error { return renameModel(to, it.original, theirs) })
+	body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error {
+		return claim.WriteBody(to, it.original.Content(), v.route.name == routeChat)
+	})
 	if err != nil {
 		v.resort.End()
 		w.fate = discard
@@ -82,16 +86,24 @@ func providerFailed(status int, reason string) bool {
 	return status >= http.StatusMultipleChoices && reason != "client-gone" && reason != "deadline" && reason != "total-timeout"
 }
 
-// renameModel copies a JSON request with another model, which it adds if the request names none.
-func renameModel(to io.Writer, from *client.Body, model string) (err error) {
-	var named peek.Object
-	_, _ = from.WriteTo(&named) // Gateway.read has checked it
-	var object io.WriterTo = from
-	if named.Model == "" {
-		if object, err = rewrite.WithMember(from.Content(), "model", model); err != nil {
-			return err
-		}
+// refuse responds to a request that neither the fleet nor a provider has taken. fleet holds the fleet's refusal, which
+// stands if its pods are merely busy, since they may accept what a provider rejects.
+func (it *itinerary) refuse(fleet *missFilter) {
+	hasNoPod := fleet.fate == discard || fleet.header.Get(proxy.ReasonHeader) == "no-pod"
+	switch no := it.v.resort.Rejection(it.g.opts.Now()); {
+	case hasNoPod && no != nil:
+		writeError(it.v, it.r, &refusal{status: no.Status, text: no.Text, code: no.Code, param: no.Param})
+	case fleet.fate == discard, hasNoPod && !it.g.hasModel(it.req.Model):
+		writeError(it.v, it.r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText, retry: 1})
+	default:
+		fleet.release()
 	}
-	_, err = object.WriteTo(&rewrite.JSON{To: to, Edits: []rewrite.Edit{{Key: "model", Replace: func(string) string { return model }}}})
-	return err
+}
+
+// modelsFor returns the region's models, followed by those that only the providers of the request's key have.
+func (g *Gateway) modelsFor(v *requestState) []regions.ModelName {
+	if v.key == nil || g.opts.Providers == nil {
+		return g.opts.Models()
+	}
+	return slices.Concat(g.opts.Models(), slices.DeleteFunc(g.opts.Providers.Models(v.key.Providers, v.key.Residency()), g.hasModel))
 }

@@ -168,14 +168,15 @@ func (g *Gateway) storedBody(r *http.Request) *client.Body {
 func (g *Gateway) names(v *requestState) []regions.ModelName {
 	d := g.policy.Load()
 	var names, routes []regions.ModelName
-	for _, m := range g.opts.Models() {
+	models := g.modelsFor(v)
+	for _, m := range models {
 		if v.key.Allows(m) && d.routes[m] == nil {
 			names = append(names, m)
 		}
 	}
 	for name, route := range d.routes {
 		_, permitted := route.Heaviest(v.key.Allows)
-		if _, served := route.Find(v.key.Allows, func(t modelroute.Target) bool { return g.hasModel(t.Model) }); permitted && served {
+		if _, served := route.Find(v.key.Allows, func(t modelroute.Target) bool { return slices.Contains(models, t.Model) }); permitted && served {
 			routes = append(routes, name)
 		}
 	}

@@ -111,7 +111,7 @@ func (s scripted) tokens(thought, text string) (n int) {
 	return n + len(thought) + len(text)
 }
 
-var tokenCount = regexp.MustCompile(`"(prompt_tokens|input_tokens|cache_read_input_tokens|completion_tokens|output_tokens)":[0-9]+`)
+var tokenCount = regexp.MustCompile(`"(prompt_tokens|input_tokens|cache_read_input_tokens|completion_tokens|output_tokens|total_tokens)":[0-9]+`)
 
 // respond returns the events of the response to a request.
 func (s scripted) respond(body []byte) (events []string) {
@@ -153,6 +153,8 @@ func (s scripted) respond(body []byte) (events []string) {
 				switch {
 				case strings.Contains(name, "cache"), n == "0":
 					return name + ":0"
+				case strings.Contains(name, "total"):
+					return fmt.Sprintf("%s:%d", name, scriptedInput+scriptedOutput)
 				case strings.Contains(name, "prompt"), strings.Contains(name, "input"):
 					return fmt.Sprintf("%s:%d", name, scriptedInput+added)
 				default:

@@ -24,6 +24,8 @@ type Row struct {
 	Output   int64 `json:"output_tokens"`
 	// Estimated is the part of Input plus Output that comes from requests with estimated counts.
 	Estimated int64 `json:"estimated_tokens"`
+	// Hosted is the part of Input plus Output that hosted providers served.
+	Hosted int64 `json:"provider_tokens,omitempty"`
 }
 
 // group holds the columns that identify a row.
@@ -37,6 +39,7 @@ func (r *Row) add(s Row) {
 	r.Cached += s.Cached
 	r.Output += s.Output
 	r.Estimated += s.Estimated
+	r.Hosted += s.Hosted
 }
 
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
@@ -54,6 +57,9 @@ func (r *Record) Row() (Row, bool) {
 	}
 	if r.Estimated {
 		row.Estimated = r.Total()
+	}
+	if r.Provider != "" {
+		row.Hosted = r.Total()
 	}
 	return row, true
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -24,6 +25,12 @@ type Provider struct {
 	CAFile string `mapstructure:"ca_file"`
 	// Required. The models that the provider may serve.
 	Models []ProviderModel `mapstructure:"models"`
+	// Defaults for `drop`, `rename` and `header`: `openai`, `azure` or `compatible`.
+	Preset string `mapstructure:"preset"`
+	// Top-level fields that are not sent. Those that determine the form of the response cannot be listed.
+	Drop []string `mapstructure:"drop"`
+	// Top-level fields of chats that the provider knows by another name.
+	Rename []ProviderField `mapstructure:"rename"`
 	// The provider's geography labels. Without any, it serves no request that is bound to a geography.
 	Geographies []string `mapstructure:"geographies"`
 	// Requests in progress across the fleet. 0 means no limit.
@@ -40,7 +47,18 @@ type ProviderModel struct {
 	As string `mapstructure:"as"`
 }
 
+// ProviderField maps a field of a request to a provider's.
+type ProviderField struct {
+	// The name that clients send.
+	Name string `mapstructure:"name"`
+	// The provider's name for it.
+	As string `mapstructure:"as"`
+}
+
 const providersPath = "agent.providers"
+
+// wrappedCredential matches a key that was copied with its surroundings from a script, a header or an environment file.
+var wrappedCredential = regexp.MustCompile(`^(["']|(?i:(authorization: *)?bearer) |(export +)?[A-Za-z_]\w* *= *[^=])`)
 
 func (c *checker) providers(a *Agent) {
 	if len(a.Providers) > 0 && a.Auth.Mode == "none" {
@@ -78,8 +96,10 @@ func (c *checker) providerModels(path string, models []ProviderModel, a *Agent) 
 func (c *checker) providerFiles(providers []Provider) {
 	for i, p := range providers {
 		if path := index(providersPath, i) + ".credential_file"; c.readable(path, p.CredentialFile) {
-			if _, err := ReadCredential(p.CredentialFile); err != nil {
+			if key, err := ReadCredential(p.CredentialFile); err != nil {
 				c.fail(path, err.Error(), "write the provider's key as the file's only line")
+			} else if wrappedCredential.MatchString(key) {
+				c.warn(path, `begins with a quote, "Bearer " or NAME=, which is sent as part of the key`, "write only the key itself")
 			}
 		}
 		if path := index(providersPath, i) + ".ca_file"; c.readable(path, p.CAFile) {
@@ -107,6 +127,10 @@ func (p *Provider) settings() agent.Provider {
 	o := agent.Provider{
 		Name: p.Name, URL: p.URL, Header: p.Header, Models: map[regions.ModelName]string{},
 		Geographies: p.Geographies, Concurrency: p.Concurrency, TokensPerDay: p.TokensPerDay,
+		Preset: p.Preset, Drop: p.Drop, Rename: map[string]string{},
+	}
+	for _, field := range p.Rename {
+		o.Rename[field.Name] = field.As
 	}
 	for _, m := range p.Models {
 		o.Models[regions.ModelName(m.Name)] = cmp.Or(m.As, m.Name)

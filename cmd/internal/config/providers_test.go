@@ -9,6 +9,8 @@ func TestProviderSettings(t *testing.T) {
 	const keys, valid = "auth: {mode: keys, pepper_file: p, keys_file: k}", "name: a, url: https://a.test/v1, models: [{name: llama}]"
 	for _, c := range []struct{ other, provider, problem string }{
 		{keys, valid + ", credential_file: c, header: Api-Key, geographies: [eu], concurrency: 5, tokens_per_day: 100", ""},
+		{keys, valid + ", preset: azure, drop: [user], rename: [{name: seed, as: random_seed}]", ""},
+		{keys, valid + ", drop: [tools]", "providers[0].drop"},
 		{"", valid, "no effect with agent.auth.mode none"},
 		{keys, valid + "}, {" + valid, "providers[1].name: \"a\" is already the name"},
 		{keys, valid + ", header: Api-Key", "providers[0].header"},
@@ -27,6 +29,17 @@ func TestProviderSettings(t *testing.T) {
 		_, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
 		if (err == nil) != (c.problem == "") || err != nil && (!strings.Contains(err.Error(), c.problem) || strings.Contains(err.Error(), "hunter2")) {
 			t.Errorf("%s: got %v, want %q", c.provider, err, c.problem)
+		}
+	}
+}
+
+func TestWrappedCredential(t *testing.T) {
+	for key, want := range map[string]bool{
+		`"sk-1"`: true, `'sk-1'`: true, "Bearer sk-1": true, "OPENAI_API_KEY=sk-1": true, "export KEY = sk-1": true,
+		"sk-1": false, "QUJD=": false, "QUI==": false, "bearer1": false,
+	} {
+		if wrappedCredential.MatchString(key) != want {
+			t.Errorf("%s: want %t", key, want)
 		}
 	}
 }

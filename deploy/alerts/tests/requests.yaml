@@ -114,3 +114,16 @@ tests:
         expr: *firing
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbHighTTFT", severity="ticket", region="eu", model="m"}'}
+
+  - name: one provider refuses its credential, one is busy, and one gets bad requests
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_provider_requests_total{provider="dead", code="401"}', values: '0+1x10'}
+      - {series: 'rhumb_provider_requests_total{provider="busy", code="429"}', values: '0+9x10'}
+      - {series: 'rhumb_provider_requests_total{provider="busy", code="200"}', values: '0+1x10'}
+      - {series: 'rhumb_provider_requests_total{provider="strict", code="400"}', values: '0+9x10'}
+    promql_expr_test:
+      - eval_time: 8m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbProviderFailing", severity="ticket", provider="dead"}'}

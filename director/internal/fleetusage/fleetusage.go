@@ -243,7 +243,7 @@ func (c *Collector) read(ctx context.Context, a Agent, p *progress) error {
 }
 
 func fetch(ctx context.Context, via http.RoundTripper, after *progress) (page usage.Page, err error) {
-	body, err := open(ctx, via, fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version), errOldAgent)
+	body, err := open(ctx, via, http.MethodGet, fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version), nil, errOldAgent)
 	if err != nil {
 		return page, err
 	}

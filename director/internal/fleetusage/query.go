@@ -97,7 +97,7 @@ func (c *Collector) get(ctx context.Context, a Agent, target string) ([]byte, er
 	}
 	transport := c.transport(a)
 	defer transport.CloseIdleConnections()
-	body, err := open(ctx, transport, target, errOldRoutes)
+	body, err := open(ctx, transport, http.MethodGet, target, nil, errOldRoutes)
 	if err != nil {
 		return nil, err
 	}
@@ -114,8 +114,8 @@ func (c *Collector) transport(a Agent) *http.Transport {
 }
 
 // open returns the body of an agent's successful response. If the agent lacks the route, it returns notFound.
-func open(ctx context.Context, via http.RoundTripper, target string, notFound error) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://agent"+target, nil)
+func open(ctx context.Context, via http.RoundTripper, method, target string, body io.Reader, notFound error) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "https://agent"+target, body)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -77,6 +78,7 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 		f.addModel(&o.Models[i], t)
 	}
 	f = append(f, others...)
+	f = append(f, Providers(o.Providers)...)
 	if o.Resilience != nil {
 		f.addResilience(o.Resilience)
 	}
@@ -225,6 +227,18 @@ func Hosts(t *director.Table, hosts []director.Host) []adminapi.Finding {
 		}
 	}
 	return f
+}
+
+// Providers reports the models that hosted providers do not serve.
+func Providers(hosted []backends.Backend) []adminapi.Finding {
+	var f findings
+	for _, b := range hosted {
+		if b.State != backends.Serving && b.State != backends.Unproven {
+			f.add(providerFailing, adminapi.Warning, scope{}, fmt.Sprintf("Provider %s is %s for %s", b.Provider, b.State, b.Model), b.LastError)
+		}
+	}
+	slices.SortStableFunc(f, func(a, b adminapi.Finding) int { return cmp.Compare(a.Title, b.Title) })
+	return slices.CompactFunc(f, func(a, b adminapi.Finding) bool { return a.Title == b.Title })
 }
 
 // addResilience reports the models that would not survive the loss of a region, as a single finding.

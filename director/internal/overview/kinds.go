@@ -28,6 +28,7 @@ const (
 	noPods
 	regionDegraded
 	podsDown
+	providerFailing
 	addressDown
 	DirectorDown
 	AccessDrift
@@ -73,6 +74,7 @@ var kinds = [...]struct {
 	noPods:           {"no-pods", "rhumbnopods", false},
 	regionDegraded:   {"region-degraded", "rhumbregiondegraded", false},
 	podsDown:         {"pods-down", "rhumbpodsdown", false},
+	providerFailing:  {"provider", "rhumbproviderfailing", true},
 	addressDown:      {"address", otherFindings, true},
 	DirectorDown:     {"director-down", otherFindings, true},
 	AccessDrift:      {"access-drift", "rhumbaccessdiffers", true},

@@ -152,7 +152,8 @@ func (y *tally) reported() usage.Tokens {
 		t.Output = c[fieldPredicted]
 	}
 	switch {
-	case t.Input > 0:
+	case t.Input > 0: // Gemini and xAI charge for thinking, but count it only in the total
+		t.Output = max(t.Output, c[fieldTotal]-t.Input)
 	case c[fieldTotal] > t.Output: // rerankers report only a total
 		t.Input = c[fieldTotal] - t.Output
 	default:

@@ -1,7 +1,7 @@
 // Package provider sends requests to hosted providers of OpenAI's API when no pod of the fleet can take them.
 //
 // Read config.go and set.go for the state, resort.go for the choice of a provider, and claim.go and transport.go for a
-// request to one. Providers are never probed: health.go judges them by their responses to clients' requests.
+// request to one. Only operators probe providers: health.go judges them by their responses to clients' requests.
 package provider
 
 import (
@@ -30,6 +30,11 @@ type Config struct {
 	Roots *x509.CertPool
 	// Models maps the fleet's names of models to the provider's.
 	Models map[regions.ModelName]string
+	// Drop lists the fields that are not sent, and Rename maps fields of chats to the provider's names. Preset names
+	// defaults for both.
+	Preset string
+	Drop   []string
+	Rename map[string]string
 	// Geographies are the labels that a request's [regions.Residency] is checked against.
 	Geographies []string
 	// Concurrency and TokensPerDay are fleet-wide limits. Zero means none.
@@ -50,6 +55,9 @@ func (c *Config) Validate() (setting string, err error) {
 	}
 	if err := regions.CheckGeographies(c.Geographies); err != nil {
 		return "geographies", err
+	}
+	if setting, err := c.validateFields(); err != nil {
+		return setting, err
 	}
 	switch {
 	case len(c.Models) == 0:

@@ -1,12 +1,14 @@
 package provider
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,7 +51,7 @@ type provider struct {
 	base      *url.URL
 	endpoint  regions.Endpoint
 	transport *http.Transport
-	health    *health
+	healthOf  map[regions.ModelName]*health
 }
 
 // NewSet returns a Set without providers.
@@ -66,14 +68,41 @@ func (s *Set) Update(configs []Config) {
 	for _, c := range configs {
 		p := &provider{Config: c, account: "\x00provider " + c.Name} // no key or token has such an ID
 		p.base, p.endpoint, _ = c.parseURL()
-		if old := before[c.Name]; old != nil && old.URL == c.URL && old.Credential == c.Credential && old.Roots.Equal(c.Roots) {
-			p.transport, p.health = old.transport, old.health
-		} else {
-			p.transport, p.health = newTransport(&c, s.opts.Dial), new(health)
+		old := before[c.Name]
+		if old == nil || old.URL != c.URL || old.Credential != c.Credential || !old.Roots.Equal(c.Roots) {
+			old = &provider{transport: newTransport(&c, s.opts.Dial)}
+		}
+		p.transport = old.transport
+		p.healthOf = map[regions.ModelName]*health{}
+		for model := range c.Models {
+			p.healthOf[model] = cmp.Or(old.healthOf[model], newHealth())
 		}
 		after[c.Name] = p
 	}
 	s.byName.Store(&after)
+}
+
+// Models returns the models of those among the named providers that a residency allows.
+func (s *Set) Models(names []string, residency regions.Residency) (all []regions.ModelName) {
+	for _, p := range s.allowed(names, residency) {
+		all = slices.AppendSeq(all, maps.Keys(p.Models))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (s *Set) allowed(names []string, residency regions.Residency) (all []*provider) {
+	for _, name := range names {
+		if p := (*s.byName.Load())[name]; p != nil && residency.Allows(p.Geographies) {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// isCapped reports whether p's tokens for the day are used up.
+func (s *Set) isCapped(now time.Time, p *provider) bool {
+	return p.TokensPerDay > 0 && s.opts.Ledger.Used(now, p.account).TokensPerDay >= p.TokensPerDay
 }
 
 // CloseIdle closes idle connections. Call it at shutdown.

@@ -1,8 +1,11 @@
 package provider
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
+	"io"
 	"net"
 	"net/http"
 	"strconv"
@@ -10,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
 const (
@@ -21,6 +25,8 @@ const (
 	pingAfter          = 20 * time.Second
 	idleConns          = 256
 	maxResponseHeaders = 64 << 10
+	// maxErrorBody is how much of a response is searched for an error.
+	maxErrorBody = 64 << 10
 )
 
 // relayedHeaders are the only response headers that reach the client. The others describe the operator's account.
@@ -54,29 +60,23 @@ func (c *Claim) RoundTrip(r *http.Request) (*http.Response, error) {
 	out := r.WithContext(r.Context())
 	out.URL, out.Host, out.Header = c.base.JoinPath(strings.TrimPrefix(r.URL.Path, "/v1")), "", c.requestHeader()
 	out.URL.Path = "/" + strings.TrimPrefix(out.URL.Path, "/") // JoinPath leaves it relative if the base has no path
-	if c.streams {
-		c.health.await(c.set.opts.Now())
-	}
+	c.failure.Store(nil)
 	res, err := c.transport.RoundTrip(out)
-	now := c.set.opts.Now()
+	if err == nil {
+		c.health.responded()
+		err = c.findFailure(res)
+	}
 	if err != nil {
-		c.status = 0
 		c.set.metrics.requests.WithLabelValues(c.Name, "none").Inc()
 		if r.Context().Err() == nil {
-			c.warn(now, "error", err)
+			c.noteFailure(err.Error())
 		}
 		return nil, err
 	}
-	c.status = res.StatusCode
-	c.health.responded()
-	c.set.metrics.requests.WithLabelValues(c.Name, strconv.Itoa(c.status)).Inc()
-	if c.status >= http.StatusMultipleChoices {
-		if !blamesRequest(c.status) {
-			c.health.failed(now, retryAfter(res.Header.Get("Retry-After"), now))
-		}
-		c.warn(now, "status", c.status)
+	c.set.metrics.requests.WithLabelValues(c.Name, strconv.Itoa(res.StatusCode)).Inc()
+	if c.Failed() {
 		_ = res.Body.Close()
-		return &http.Response{StatusCode: c.status, Header: http.Header{}, Body: http.NoBody}, nil
+		return &http.Response{StatusCode: res.StatusCode, Header: http.Header{}, Body: http.NoBody}, nil
 	}
 	header := http.Header{ResponseHeader: {c.Name}}
 	for _, name := range relayedHeaders {
@@ -84,17 +84,49 @@ func (c *Claim) RoundTrip(r *http.Request) (*http.Response, error) {
 			header[name] = values
 		}
 	}
-	return &http.Response{StatusCode: c.status, Header: header, Body: res.Body, ContentLength: res.ContentLength}, nil
+	return &http.Response{StatusCode: res.StatusCode, Header: header, Body: res.Body, ContentLength: res.ContentLength}, nil
+}
+
+// findFailure notes the error in a response, if any, and corrects its status. A stream is searched as it is read.
+func (c *Claim) findFailure(res *http.Response) error {
+	isStream := res.StatusCode == http.StatusOK && strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream")
+	if isStream {
+		if cmp.Or(res.Header.Get("Content-Encoding"), "identity") == "identity" {
+			res.Body = &eventFilter{ReadCloser: res.Body, claim: c, events: sse.NewSplitter(maxEvent), began: time.Now()}
+			res.ContentLength = -1
+			res.Header.Del("Content-Length")
+		}
+		return nil
+	}
+	if res.StatusCode >= http.StatusMultipleChoices { // a stalled body must not keep the request from the queue
+		body := res.Body
+		defer time.AfterFunc(connectTimeout, func() { _ = body.Close() }).Stop()
+	}
+	start, err := io.ReadAll(io.LimitReader(res.Body, maxErrorBody))
+	if failed := c.parseFailure(res.StatusCode, start); failed != nil {
+		failed.retryAfter = retryAfter(res.Header.Get("Retry-After"), c.set.opts.Now())
+		res.StatusCode = failed.Status
+		c.failure.Store(failed)
+		return nil
+	}
+	if err != nil {
+		return cmp.Or(err, res.Body.Close())
+	}
+	res.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(start), res.Body), res.Body}
+	return nil
 }
 
 func (p *provider) requestHeader() http.Header {
 	h := http.Header{"Content-Type": {"application/json"}, "Accept-Encoding": {"identity"}, "User-Agent": {"rhumb"}}
-	switch {
+	switch header := cmp.Or(p.Header, presets[p.Preset].Header); {
 	case p.Credential == "":
-	case p.Header == "" || strings.EqualFold(p.Header, "Authorization"):
+	case header == "" || strings.EqualFold(header, "Authorization"):
 		h.Set("Authorization", "Bearer "+p.Credential)
 	default:
-		h.Set(p.Header, p.Credential)
+		h.Set(header, p.Credential)
 	}
 	return h
 }

@@ -115,6 +115,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case s.spillable(now, refusal, line) && s.spill(now, refusal != pool.Full):
 		return admit.Done
+	case refusal == pool.UnknownModel && req.LastResort != nil:
+		return admit.Pass
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
 		return s.refuse(refusal)
 	case refusal == pool.NoPort && !s.CanSpill(now):

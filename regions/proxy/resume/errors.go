@@ -143,6 +143,10 @@ func statusOf(detail object) int {
 	if string(code) == "stream_interrupted" { // from the gateway of another region
 		return statusBadGateway
 	}
+	hasCode := len(code) > 0 && string(code) != "null"
+	if !hasCode && string(detail.value("type")) == `"server_error"` { // as OpenAI sends it
+		return statusInternal
+	}
 	switch string(detail.value("type")) { // Anthropic's API has no codes
 	case `"rate_limit_error"`:
 		return statusTooMany

@@ -66,7 +66,8 @@ func TestProvider(t *testing.T) {
 	if *rhumb == "" {
 		t.Skip("run make test-stacks")
 	}
-	f := startFleetWithProvider(t, &region{name: "paris", location: "aws/eu-west-3"}, &region{name: "dublin", location: "aws/eu-west-1"},
+	providers := fmt.Sprintf(providerConfig, providerIP, providerConcurrency, providerCap)
+	f := startFleetWithProvider(t, providers, &region{name: "paris", location: "aws/eu-west-3"}, &region{name: "dublin", location: "aws/eu-west-1"},
 		&region{name: "stockholm", location: "aws/eu-north-1"})
 	f.fillFleet()
 	f.killAllPods()
@@ -78,7 +79,7 @@ func TestProvider(t *testing.T) {
 	f.must(f.cluster.PollExit())
 }
 
-func startFleetWithProvider(t *testing.T, regions ...*region) *fleet {
+func startFleetWithProvider(t *testing.T, providers string, regions ...*region) *fleet {
 	t.Helper()
 	t.Setenv("RHUMB_HOME", t.TempDir())
 	f := &fleet{T: t, cluster: cluster.New(*rhumb, t.TempDir()), regions: regions, tokens: map[string]string{}}
@@ -94,8 +95,7 @@ func startFleetWithProvider(t *testing.T, regions ...*region) *fleet {
 		r.addr = netip.AddrFrom4([4]byte{127, 78, byte(1 + i), 1})
 		f.run("keygen", "region", r.name, "--endpoint", r.url(), "--geography", "eu")
 		config := strings.Replace(agentConfig, "name: p, http:", `name: p, openai: "%[2]s:9000", http:`, 1)
-		f.write(r.name+".yaml", "%s%s", fmt.Sprintf(config, r.name, r.addr, r.location, podSlots, "keys.yaml"),
-			fmt.Sprintf(providerConfig, providerIP, providerConcurrency, providerCap))
+		f.write(r.name+".yaml", "%s%s", fmt.Sprintf(config, r.name, r.addr, r.location, podSlots, "keys.yaml"), providers)
 		r.agent = f.cluster.Daemon("agent", r.name)
 		f.all = append(f.all, r.agent)
 		model := tritontest.DefaultModel("llama")
@@ -278,8 +278,8 @@ func (f *fleet) expectOnly(what, pattern string, n int, send func(ctx context.Co
 	}
 }
 
-func (f *fleet) beginChat(ctx context.Context, url, key string, stream bool, tokens int, maxWait string) (*http.Response, error) {
-	body := fmt.Sprintf(`{"model":"llama","messages":[{"role":"user","content":"Count."}],"stream":%t,"max_tokens":%d}`, stream, tokens)
+func (f *fleet) beginChat(ctx context.Context, url, key string, stream bool, tokens int, maxWait string, members ...string) (*http.Response, error) {
+	body := fmt.Sprintf(`{%s"model":"llama","messages":[{"role":"user","content":"Count."}],"stream":%t,"max_tokens":%d}`, strings.Join(members, ""), stream, tokens)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v1/chat/completions", strings.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -290,8 +290,8 @@ func (f *fleet) beginChat(ctx context.Context, url, key string, stream bool, tok
 }
 
 // chat returns the status of a short request and the region or provider that responded, or else what went wrong.
-func (f *fleet) chat(ctx context.Context, url, key string, stream bool, maxWait string) string {
-	res, err := f.beginChat(ctx, url, key, stream, 8, maxWait)
+func (f *fleet) chat(ctx context.Context, url, key string, stream bool, maxWait string, members ...string) string {
+	res, err := f.beginChat(ctx, url, key, stream, 8, maxWait, members...)
 	if err != nil {
 		return err.Error()
 	}

@@ -7,6 +7,7 @@ import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Finding, Model, Overview, Region, RetiredModel, Traffic } from "../schema";
 import { Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf, useLimit } from "../widgets";
+import { Providers } from "./providers";
 
 /** Says for how long a finding has applied at the time now, and links to its runbook entry. */
 function Background({ finding: { since, runbook, title }, now }: { finding: Finding; now: string }) {
@@ -210,6 +211,7 @@ export function OverviewView({ overview, params }: ViewProps) {
       </div>
       {(showsAll ? models : models.slice(0, modelLimit)).map((traffic) => <ModelTable key={traffic.model} overview={overview} traffic={traffic} />)}
       {!showsAll && models.length > modelLimit && <button onClick={() => setShowsAll(true)}>Show all {models.length} models</button>}
+      <Providers overview={overview} />
       {overview.retired && <Retired models={overview.retired} />}
     </>
   );

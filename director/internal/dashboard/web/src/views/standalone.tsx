@@ -3,6 +3,7 @@ import { type ViewProps, navigate } from "../route";
 import { Card, Table } from "../widgets";
 import { Attention, Headline, type Pool, poolColumns } from "./overview";
 import { Pods } from "./pods";
+import { Providers } from "./providers";
 import { LastHour } from "./region";
 
 const fleetColumns = ["Share", "Rerouting"];
@@ -22,6 +23,7 @@ export function StandaloneView({ overview, params }: ViewProps) {
         </Card>
       )}
       <Pods region={region.id} />
+      <Providers overview={overview} />
       {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000} onModel={(name) => navigate("", { model: name })} />}
     </>
   );

@@ -1,0 +1,66 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+)
+
+// Backends lists the providers' models, and one pod in rotation for each engine and model.
+func (a *Agent) Backends() backends.List {
+	all := append([]backends.Backend{}, a.providers.Backends()...)
+	for _, p := range a.pool.Pods() {
+		if p.State.Takes() {
+			all = append(all, backends.Backend{Model: string(p.Model), Pod: string(p.ID), Engine: a.engine(p.ID)})
+		}
+	}
+	for i := range all {
+		all[i].Region = string(a.opts.Region)
+	}
+	slices.SortStableFunc(all, backends.Compare)
+	return backends.List{Backends: slices.CompactFunc(all, backends.Alike), Fields: a.fields.Names()}
+}
+
+// probeBackend serves [backends.ProbePath].
+func (a *Agent) probeBackend(r *http.Request) (any, error) {
+	var p backends.Probe
+	if err := admin.Read(r, &p); err != nil {
+		return nil, err
+	}
+	if !p.IsValid() {
+		return nil, admin.Invalid("want the path of chats, completions or embeddings, like %s", backends.ChatPath)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), backends.ProbeTimeout)
+	defer cancel()
+	send := a.inventory.Probe
+	if p.Provider != "" {
+		send = a.providers.Probe
+	}
+	body, reply := send(ctx, p)
+	for event := range bytes.SplitSeq(body, []byte("data:")) {
+		var m meter.Meter
+		m.Body(event)
+		reply.Counted = reply.Counted || m.Reported().Input > 0
+	}
+	reply.Resumes = p.Provider == "" && a.resumesStreams(regions.PodID(p.Pod), regions.ModelName(p.Model))
+	return reply, nil
+}
+
+// resumesStreams reports whether a pod's chats could go on elsewhere, or its generate streams if it has no chats.
+func (a *Agent) resumesStreams(pod regions.PodID, model regions.ModelName) bool {
+	route, name := a.proxy.RouteOf(model), a.engine(pod)
+	reading, _ := a.signals.Reading(pod, model)
+	continues := route.Profile.Name != ""
+	if name != "" {
+		continues = engine.Named(name).Resumes(engine.ChatAPI, route.Profile.Name == resume.OpenAI().Name)
+	}
+	return continues && !route.NoResume && reading.Facts.Fingerprint != (regions.Fingerprint{})
+}
