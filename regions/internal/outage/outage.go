@@ -102,20 +102,17 @@ func (w *Watch) hit(begun, ended time.Time, mayHaveArrived bool) bool {
 }
 
 // Lost reports whether an outage has kept the client from receiving a response that has just ended on c. It takes a
-// quarter of a second, or three seconds if the client is silent. It reports false if ctx ends first. written
+// quarter of a second, or three seconds if the client is silent. If ctx ends first, it decides at once. written
 // means that the whole response was written.
 func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time, written bool) bool {
 	ended := w.now()
 	for range maxChecks {
-		if !wakeup.Sleep(ctx, checkEvery) {
+		stopping := !wakeup.Sleep(ctx, checkEvery)
+		switch state := w.State(c, w.now().Sub(ended)); {
+		case state == Alive:
 			return false
-		}
-		switch w.State(c, w.now().Sub(ended)) {
-		case Alive:
-			return false
-		case Closed: // possibly after the client had it all
+		case state == Closed, stopping: // possibly after the client had it all
 			return w.hit(begun, ended, written)
-		case Silent:
 		}
 	}
 	return w.hit(begun, w.now(), false)

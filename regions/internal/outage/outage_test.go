@@ -37,3 +37,31 @@ func TestFreezeIsNoticedWithoutDirectors(t *testing.T) {
 		})
 	}
 }
+
+func TestShutdownDecidesFromWhatIsKnown(t *testing.T) {
+	for _, c := range []struct {
+		state   State
+		silence time.Duration // of the directors, during the request
+		lost    bool
+	}{
+		{Silent, 20 * time.Second, true},
+		{Closed, 20 * time.Second, true},
+		{Alive, 20 * time.Second, false},
+		{Silent, time.Second, false},
+		{Closed, time.Second, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := NewWatch(time.Now)
+			w.State = func(net.Conn, time.Duration) State { return c.state }
+			w.Heard()
+			begun := time.Now()
+			<-time.After(c.silence)
+			w.Heard()
+			ctx, stop := context.WithTimeout(t.Context(), checkEvery/2)
+			defer stop()
+			if got := w.Lost(ctx, nil, begun, true); got != c.lost {
+				t.Errorf("%+v: got %t", c, got)
+			}
+		})
+	}
+}
