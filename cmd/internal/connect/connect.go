@@ -165,7 +165,7 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 		refusal.write(w, r, req.Frontend)
 		return
 	}
-	if req.Frontend == regions.GRPC && req.Streams {
+	if req.Frontend == regions.GRPC && req.Streams && t.needsTerms() {
 		opened := *t
 		r.Body = &boundStream{r.Body, func() error { return opened.checkUnchanged(r.Context()) }}
 	}

@@ -55,8 +55,10 @@ func credentialOf(r *http.Request) http.Header {
 	return credential
 }
 
-// currentTerms returns the terms for the request's credential and model. A request goes ahead without them only if it
-// has no key or no prompt.
+// needsTerms reports whether the request has a prompt that its key may restrict.
+func (t *trip) needsTerms() bool { return t.hasBody && len(t.credential) > 0 }
+
+// currentTerms returns the terms for the request's credential and model. It fails only if the request needs them.
 func (t *trip) currentTerms(ctx context.Context) (terms, error) {
 	if !t.hasBody && len(t.credential) == 0 {
 		return terms{}, nil
@@ -67,7 +69,7 @@ func (t *trip) currentTerms(ctx context.Context) (terms, error) {
 		identity = append(append(identity, name), t.credential[name]...)
 	}
 	found, err := t.proxy.terms.get(ctx, sha256.Sum256([]byte(strings.Join(identity, "\n"))), lookup.fetchTerms)
-	if !t.hasBody || len(t.credential) == 0 {
+	if !t.needsTerms() {
 		return found, nil
 	}
 	return found, err

@@ -96,7 +96,7 @@ const pollEvery = 50 * time.Millisecond
 
 // Lease implements proxy.Fleet.
 func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error) {
-	if t.routeErr == nil && !t.asksTerms { // the key's restrictions may have changed while a stream ran
+	if t.routeErr == nil && t.needsTerms() { // the key's restrictions may have changed while a stream ran
 		current, err := t.currentTerms(ctx)
 		if err != nil {
 			return nil, err
