@@ -17,7 +17,8 @@ const (
 	commaList  = "repeat or separate with commas"
 )
 
-// unifyFlags makes the flags of cmd and its subcommands read numbers as the configuration file does, and lists with commas.
+// unifyFlags makes the flags of cmd and its subcommands read numbers and durations as the configuration file does, and
+// lists with commas.
 func unifyFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
@@ -25,6 +26,9 @@ func unifyFlags(cmd *cobra.Command) {
 			switch kind := f.Value.Type(); {
 			case kind == "int", kind == "int64", kind == "uint16":
 				f.Value = amountValue{f.Value}
+			case kind == "duration":
+				f.Value = durationValue{f.Value}
+				f.DefValue = strings.TrimPrefix(f.DefValue, "0s") // hidden, as for a list
 			case kind == "stringArray" && strings.Contains(f.Usage, repeatable) && !strings.ContainsAny(syntax, ",="):
 				f.Value, f.Usage = listValue{f.Value}, strings.Replace(f.Usage, repeatable, commaList, 1)
 				f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // pflag hides an empty default only for its own types
@@ -51,6 +55,18 @@ func (v amountValue) Set(text string) error {
 		return errors.New("want a whole number, like 500, 20k or 1.5M")
 	}
 	return nil
+}
+
+// durationValue is a duration flag that also accepts days and weeks.
+type durationValue struct{ pflag.Value }
+
+// Set implements [pflag.Value].
+func (v durationValue) Set(text string) error {
+	d, ok := userfile.ParseDuration(text)
+	if !ok {
+		return errors.New("want a duration, like 30s, 12h or 7d")
+	}
+	return v.Value.Set(d.String())
 }
 
 // listValue is a repeatable flag that also splits its values at commas.

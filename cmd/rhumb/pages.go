@@ -15,8 +15,8 @@ import (
 type pageFlags struct{ hosts, origins []string }
 
 func (f *pageFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.hosts, "allow-host", nil, "public host `name` by which clients may reach a loopback address, or *; can be repeated")
-	cmd.Flags().StringSliceVar(&f.origins, "allow-origin", nil, "web `origin` whose pages may send requests, or *; can be repeated")
+	cmd.Flags().StringArrayVar(&f.hosts, "allow-host", nil, "public host `name` by which clients may reach a loopback address, or *; can be repeated")
+	cmd.Flags().StringArrayVar(&f.origins, "allow-origin", nil, "web `origin` whose pages may send requests, or *; can be repeated")
 }
 
 func (f *pageFlags) check() error {
