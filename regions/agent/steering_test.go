@@ -121,6 +121,9 @@ func testSteering(m *members) {
 		{local + `,"Model":"large"`, time.Second},
 		{local + `,"rid":"1","priority":-9`, 50 * time.Millisecond},
 		{local + `,"documents":"` + strings.Repeat("ab c", 15_000) + `"`, time.Second},
+		{hosted + `,"refuse":429`, time.Second},
+		{hosted + `,"refuse":500`, time.Second},
+		{hosted + `,"n":100000,"max_tokens":100000`, 50 * time.Millisecond},
 	} {
 		var hostile sync.WaitGroup
 		for i, key := range []string{"bad", "worse", "bad", "worse"} {
