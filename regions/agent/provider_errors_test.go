@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // hostedReply is a provider's response. It is a stream if its body has an event.
@@ -152,6 +153,23 @@ func TestCheckNamesARefusedFieldBeforeAnyClientMeetsIt(t *testing.T) {
 			if strings.Join(r.Problems, "\n") != want || !r.Counted {
 				s.t.Errorf("%+v", r)
 			}
+		}
+	})
+}
+
+// The URL of a backend does not say which API it has.
+func TestCheckUsesTheDetectedAPI(t *testing.T) {
+	inVirtualTime(t, func(m *members) {
+		m.count = 1
+		o, pods := m.options("eu-west", "llama")
+		engine := http.NewServeMux()
+		engine.Handle("/v1/models", &steerable{t: m.t})
+		engine.Handle(backends.ChatPath, &steerable{t: m.t})
+		setPods(m.t, &o, []regions.Pod{{ID: "pod", HTTP: m.serve(engine), Models: []regions.PodModel{{Name: "llama"}}}})
+		s := m.start(o, pods)
+		body, reply := s.inventory.Probe(m.t.Context(), backends.Probe{Backend: s.Backends().Backends[0], Path: backends.ChatPath})
+		if !bytes.Contains(body, []byte("usage")) {
+			m.t.Errorf("got %q, %+v", body, reply)
 		}
 	})
 }

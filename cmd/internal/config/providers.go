@@ -58,10 +58,11 @@ type ProviderField struct {
 const providersPath = "agent.providers"
 
 // wrappedCredential matches a key that was copied with its surroundings from a script, a header or an environment file.
-var wrappedCredential = regexp.MustCompile(`^(["']|(?i:(authorization: *)?bearer) |(export +)?[A-Za-z_]\w* *= *[^=])`)
+var wrappedCredential = regexp.MustCompile(`^(["'{]|(?i:(authorization: *)?bearer) |(export +)?[A-Za-z_]\w* *= *[^=])`)
 
 func (c *checker) providers(a *Agent) {
-	if len(a.Providers) > 0 && a.Auth.Mode == "none" {
+	mayHaveKeys := a.Auth.Mode != "none" || len(a.Backends) > 0 // rhumb serve keeps them in its state directory
+	if len(a.Providers) > 0 && !mayHaveKeys {
 		c.fail(providersPath, "has no effect with agent.auth.mode none, since only keys that list a provider use it", "write mode: keys, or remove this")
 	}
 	for i := range a.Providers {

@@ -11,6 +11,7 @@ func TestProviderSettings(t *testing.T) {
 		{keys, valid + ", credential_file: c, header: Api-Key, geographies: [eu], concurrency: 5, tokens_per_day: 100", ""},
 		{keys, valid + ", preset: azure, drop: [user], rename: [{name: seed, as: random_seed}]", ""},
 		{keys, valid + ", drop: [tools]", "providers[0].drop"},
+		{"backends: [http://gpu.test:8000]", valid, ""},
 		{"", valid, "no effect with agent.auth.mode none"},
 		{keys, valid + "}, {" + valid, "providers[1].name: \"a\" is already the name"},
 		{keys, valid + ", header: Api-Key", "providers[0].header"},
@@ -35,7 +36,7 @@ func TestProviderSettings(t *testing.T) {
 
 func TestWrappedCredential(t *testing.T) {
 	for key, want := range map[string]bool{
-		`"sk-1"`: true, `'sk-1'`: true, "Bearer sk-1": true, "OPENAI_API_KEY=sk-1": true, "export KEY = sk-1": true,
+		`"sk-1"`: true, `'sk-1'`: true, "Bearer sk-1": true, `{"key":"sk-1"}`: true, "OPENAI_API_KEY=sk-1": true, "export KEY = sk-1": true,
 		"sk-1": false, "QUJD=": false, "QUI==": false, "bearer1": false,
 	} {
 		if wrappedCredential.MatchString(key) != want {

@@ -12,7 +12,8 @@ import (
 // Probe sends an operator's test request to a pod, and returns the response's body. A pod without OpenAI's API gets a
 // canary instead.
 func (v *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, reply backends.Reply) {
-	pod, s := v.Pod(regions.PodID(p.Pod)), v.find(regions.PodID(p.Pod))
+	s := v.find(regions.PodID(p.Pod))
+	pod := s.addresses()
 	err := s.canaryHarm(v.requests(pod.ID))
 	switch {
 	case errors.Is(err, errCanaryInterrupts):
