@@ -2,9 +2,7 @@ package director
 
 import (
 	"cmp"
-	"math"
 	"slices"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -23,7 +21,7 @@ type Figures struct {
 	// Capacity is as reported. [Verdict.Confidence] is applied later, because it must keep changing during a
 	// freeze.
 	Capacity, Load regions.MilliSlots
-	// Lasting is Load smoothed to exclude spikes that end before clients can be rerouted.
+	// Lasting is Load smoothed to exclude spikes that end before clients can be rerouted, or that spillover absorbs.
 	Lasting   regions.MilliSlots
 	Wait      regions.Micros
 	Residence regions.Micros
@@ -32,6 +30,9 @@ type Figures struct {
 	Stray int64
 	// Slowdown is [Supply.Slowdown].
 	Slowdown regions.Micros `json:",omitempty"`
+	// Mean is the moving average of Load that Lasting follows, and Window its time constant.
+	Mean   regions.MilliSlots `json:",omitempty"`
+	Window regions.Micros     `json:",omitempty"`
 }
 
 func (f Figures) compare(g Figures) int {
@@ -87,13 +88,16 @@ func (p *planner) currentBasis() *Basis {
 	if before == nil {
 		before = &Basis{}
 	}
+	if p.in.Calm && !slices.ContainsFunc(p.places, func(x Place) bool { return x.Restricted }) {
+		b.Demand = b.Demand.steadied(before.Demand)
+	}
 	stray := map[regions.ModelName][]int64{}
 	slowdowns := map[regions.ModelName][]regions.Micros{}
 	for i := range p.regions {
 		r := &p.regions[i]
 		for _, ms := range r.Models {
 			if stray[ms.Name] == nil {
-				stray[ms.Name] = p.deviations(ms.Name)
+				stray[ms.Name] = p.deviations(ms.Name, before)
 				slowdowns[ms.Name] = p.slowdowns(ms.Name)
 			}
 			now := Figures{
@@ -102,21 +106,10 @@ func (p *planner) currentBasis() *Basis {
 				Wait: min(ms.Wait, maxWait), Residence: min(ms.Residence, maxWait), Stray: stray[ms.Name][i],
 				Slowdown: slowdowns[ms.Name][i],
 			}
-			now.smoothLoad(before.of(r.ID, ms.Name), p.now.Sub(p.in.Control.Landed))
+			now.smoothLoad(before.of(r.ID, ms.Name), p.now.Sub(p.in.Control.Landed), p.spillsBursts(i))
 			b.Figures = append(b.Figures, now)
 		}
 	}
 	slices.SortFunc(b.Figures, Figures.compare)
 	return b
-}
-
-// smoothLoad sets f.Lasting. Answers are cached for at least [TurnEvery], so a spike of requests that finish faster
-// than that is over before clients can move. Lasting is therefore a moving average of Load, whose time constant is
-// TurnEvery minus the service time (f.Residence). If requests last longer than TurnEvery, Lasting equals Load.
-func (f *Figures) smoothLoad(before Figures, passed time.Duration) {
-	over := TurnEvery - f.Residence.Duration()
-	if f.Lasting = f.Load; over <= 0 || f.Residence <= 0 || before.Residence <= 0 || passed < 0 {
-		return
-	}
-	f.Lasting = before.Lasting + regions.MilliSlots(float64(f.Load-before.Lasting)*(1-math.Exp(-passed.Seconds()/over.Seconds())))
 }

@@ -10,9 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// supplyTarget is the utilization at which clients start to overflow to other regions. Below it queues stay short
-// under bursty arrivals, and the headroom absorbs failover traffic.
-const supplyTarget = 850_000 // millionths
+const million = 1_000_000
 
 // microSlots are millionths of a slot, fine enough to split a tiny cell's demand over many regions.
 type microSlots int64

@@ -37,6 +37,9 @@ type Inputs struct {
 	// Undamped plans with the momentary load, puts no limit on load shedding, and sheds nothing from small regions. It
 	// reproduces the plans that earlier releases have recorded.
 	Undamped bool
+	// Calm leaves chance fluctuations of load to spillover. Directors set it. The plans that releases up to 0.3.0 have
+	// recorded lack it, and so replay as they were made.
+	Calm bool
 }
 
 // Latency estimates RTTs between clients and regions.

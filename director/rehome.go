@@ -8,20 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-const (
-	// rehomeAfter is how long a cell must stay away from a region, after the last cached answer has expired, before
-	// its connections there are closed. The share of a nearly full region moves every few seconds, and clients
-	// that returned during such a dip would be sent away again.
-	rehomeAfter = 10 * time.Second
-
-	// rehomeGain is the smallest RTT improvement that is worth a reconnect. It is larger than the usual variation of
-	// measured RTTs.
-	rehomeGain regions.Micros = 5000
-
-	// connectTime is how long a client may take from a DNS answer to an accepted connection.
-	connectTime = 2 * time.Second
-)
-
 // Rehomer brings keep-alive clients back from a distant region once a nearer one has room for them again, for
 // example after a failover or a surge. Such clients never query DNS, so a new plan alone does not move them.
 //

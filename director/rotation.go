@@ -35,10 +35,6 @@ func rotationOrder(n counts) *buckets {
 	return &out
 }
 
-// TurnEvery is the rotation interval: how long a shared resolver (one that sends no client subnet) in a cell that is
-// split among regions gets the same answer. It is the lowest TTL that resolvers honor.
-const TurnEvery = 5 * time.Second
-
 // Turn returns the number of the rotation interval that contains now, starting at 1.
 func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64(TurnEvery)) }
 

@@ -6,26 +6,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Load shedding parameters.
-const (
-	// shedWithin is the width of the ramp: the range of excess load over which a region's share of new clients falls to
-	// zero. Its unit is the standard deviation of a full region's load, which is the square root of its slots. The ramp
-	// is quadratic, because overreacting to a small excess causes oscillation. The width was tuned on a region of 144
-	// slots, where it spans 22 percentage points of utilization. With 15 points, plans changed more under steady load;
-	// with 25, surges queued longer. shedMost caps the width, in millionths of capacity, for small regions. Without the
-	// cap, the backlog after a region loses most of its pods lasts a third longer.
-	shedWithin, shedMost = 2.65, 300_000
-
-	// shedSlots is the smallest capacity that sheds from its target load. In smaller regions moving even one resolver's
-	// clients shifts too much of the load, so they begin one standard deviation later, when they have a queue.
-	shedSlots = 40
-
-	// shedGain is how many times its excess a region may shed beyond that excess, at a service time of TurnEvery.
-	// That is above the whole ramp. It falls with the square of the service time. With 2, shares swing less under steady
-	// load, but surges queue longer.
-	shedGain = 5
-)
-
 // admitFractions returns the fraction of each region's capacity offered to new clients, in
 // millionths. The fraction falls once a region's utilization exceeds both the target and the tier's average.
 // Capacity in hold-down is left out of that average, so the other regions fill up instead of shedding clients to

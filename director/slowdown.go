@@ -7,28 +7,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-const (
-	// A region's time to first token (TTFT) counts as equal to another's up to equalTTFT times as much, and
-	// in full from slowTTFT times, in thousandths. A full batch alone adds up to half, and moving clients
-	// because of load would make them oscillate.
-	equalTTFT, slowTTFT = 1500, 2000
-
-	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt
-	// waits for one decoding step, which takes that much longer on a busy pod.
-	ignoredSlowdown regions.Micros = 50_000
-
-	// ignoredChange replaces ignoredSlowdown when a region can be compared only with its own past, since the
-	// other regions may prove no faster.
-	ignoredChange regions.Micros = 250_000
-
-	// maxUnconfirmed caps the advantage that the fastest region gets on its own word, if a third region is
-	// there to confirm it and does not. A false report can therefore attract only clients from nearby.
-	maxUnconfirmed regions.Micros = 100_000
-
-	// trialOneIn is the fraction of a slow region's clients that it keeps, so that it goes on measuring itself.
-	trialOneIn = 64
-)
-
 // slowdowns returns, by region, how much later the first token of a model comes than in the fastest region
 // that serves like prompts. Agents publish a new curve only after a clear change, so the result is steady.
 func (p *planner) slowdowns(m regions.ModelName) []regions.Micros {

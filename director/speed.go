@@ -10,18 +10,6 @@ import (
 // comparable between slow and fast GPUs.
 type relativeSpeed []regions.Permille
 
-const (
-	// ignoredRatio and fullRatio are thresholds for the ratio between a region's service time and the median
-	// service time, in thousandths. Ratios up to ignoredRatio count as equal speed, since they occur with identical
-	// GPUs: output lengths vary by continent, and a full batch is a third slower. Ratios of fullRatio or more count
-	// in full.
-	// Those between are interpolated.
-	ignoredRatio, fullRatio = 1300, 2000
-
-	// maxSpeedRatio caps the ratio. The fastest GPU in use for a model is about ten times as fast as the slowest.
-	maxSpeedRatio = 10
-)
-
 // relativeSpeeds compares each region's service time with the median of the best tier.
 func relativeSpeeds(all []Supply, best Tier) relativeSpeed {
 	known := make([]regions.Micros, 0, len(all))

@@ -101,20 +101,30 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 		}
 		n = min(n+1, most)
 	}
+	var claims regions.MilliSlots
+	for i := range s.Supply {
+		claims += s.spillClaim(i)
+	}
 	var out []regions.SpillTarget
 	for _, to := range nearest[:n] {
 		have, p := &s.Supply[to.region], &t.Regions[to.region]
 		part, _ := t.spillShare(to.region)
 		part = part * (regions.Whole - have.Failing) / regions.Whole
-		spare := have.Free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole) / regions.MilliSlots(max(1, len(t.Regions)-1))
+		spare := have.Free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole)
+		spare = spare * s.spillClaim(from) / (claims - s.spillClaim(to.region))
 		out = append(out, regions.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
 	}
 	return out
 }
 
-// loadTolerance is the excess over planned load that is treated as noise. 10% is one standard deviation of a load of
-// 100 requests that arrive at random (Poisson).
-const loadTolerance regions.Permille = 100
+// spillClaim returns a region's weight when a target's free capacity is divided. One with a queue counts as much as
+// all others together, because equal parts of a small target are less than a slot each.
+func (s *Service) spillClaim(region int) regions.MilliSlots {
+	if have := &s.Supply[region]; have.Tier == Fit && have.Wait.Duration() > longWait {
+		return regions.MilliSlots(max(1, len(s.Supply)-2))
+	}
+	return 1
+}
 
 // leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its planned load, or
 // everything if other regions are in a better tier. Without an excess the result is zero, because closing connections

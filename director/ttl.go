@@ -34,19 +34,6 @@ func (s ShortTTL) shorter(t ShortTTL) ShortTTL {
 // pay for the extra lookups.
 const DefaultTTL = minTTL
 
-// TTL limits.
-const (
-	// unstableTTL caps the TTL while clients may have to move soon.
-	unstableTTL = 10 * time.Second
-
-	// minTTL is the lowest TTL. Many resolvers ignore lower ones.
-	minTTL = TurnEvery
-
-	// surgeTime is the time that a surge takes to build. When [Supply.headroomTTL] estimates how soon a region could
-	// fill, it assumes that requests last at least this long, so that short requests do not force a short TTL.
-	surgeTime = 10 * time.Second
-)
-
 // chooseTTLs returns the answer TTL for each region. A cached answer cannot be revoked, so the TTL is at most the
 // time that the region's headroom would last if no request finished. All TTLs are capped while any region is
 // degraded, leaving, failing or recently lost.
@@ -67,10 +54,6 @@ func (p *planner) chooseTTLs(s *Service) []time.Duration {
 	}
 	return out
 }
-
-// shortTTLRetention is how long a reduced TTL stays in force after it was last needed. Without it, load near a
-// threshold would keep changing the TTL, and with it the table, signed answers and gossip.
-const shortTTLRetention = 5 * time.Minute
 
 // retainShortTTL returns the lower of the TTL needed now (needs) and any recently needed TTL, and
 // records it for the next plan.

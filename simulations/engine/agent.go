@@ -219,7 +219,8 @@ func (a *agent) status(now time.Time) *regions.Status {
 	return &regions.Status{
 		Agent: a.id, Region: a.region.spec.Name, Epoch: a.epoch, Version: a.version, Protocol: regions.ProtocolVersion,
 		Location: a.region.location, Endpoints: []regions.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
-		Geographies: a.region.spec.Geographies, Restricted: len(a.region.spec.Geographies) > 0,
+		Geographies: a.region.spec.Geographies,
+		Restricted:  len(a.region.spec.Geographies) > 0 || a.places.Spill == nil, // without spillover, every request is bound here
 	}
 }
 

@@ -1,5 +1,4 @@
 # Seed 1228831. Half of the clients ignore the TTL and stay on one small region, whose queue overflows.
-awaits: spillover that keeps up with short requests from clients that do not move
 seed: 1228831
 for: 2m0s
 warm: 15s

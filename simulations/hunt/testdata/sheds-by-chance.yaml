@@ -1,5 +1,4 @@
 # Seed 1227240. A region that is planned at its target sheds half of its new clients whenever chance fills it.
-awaits: load shedding that tells chance from a surge when requests take 4 to 5 s
 seed: 1227240
 for: 3m0s
 warm: 15s

@@ -1,0 +1,74 @@
+package director
+
+import (
+	"math"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// spillsBursts reports whether plans leave a region's chance bursts to its gateways. A region with restricted requests
+// may have nowhere to send them.
+func (p *planner) spillsBursts(region int) bool { return p.in.Calm && !p.places[region].Restricted }
+
+// smoothLoad sets f.Lasting, f.Mean and f.Window.
+//
+// Answers are cached for at least [TurnEvery], so a spike of shorter requests is over before clients can move, and is
+// always averaged out. While spillover absorbs bursts, the average covers all the time for which the load has been
+// steady, up to calmWindow. Lasting rises with that average, but falls only to a standard deviation above it, so that
+// clients who were moved away are not called back by a lull.
+func (f *Figures) smoothLoad(before Figures, passed time.Duration, spillsBursts bool) {
+	spike := TurnEvery - f.Residence.Duration()
+	switch {
+	case f.Residence <= 0 || before.Residence <= 0 || passed < 0:
+		f.Mean = f.Load
+		f.Lasting = f.Load
+	case !spillsBursts || f.Wait.Duration() > longWait:
+		f.Mean = approach(before.Lasting, f.Load, passed, spike)
+		f.Lasting = f.Mean
+	default:
+		window := min(before.Window.Duration()+passed, longestWindow(f.Load, before.Mean))
+		f.Window = regions.MicrosOf(window)
+		f.Mean = approach(before.Mean, f.Load, passed, max(spike, window))
+		f.Lasting = clamp(before.Lasting, f.Mean, f.Mean+loadSigma(f.Mean))
+	}
+}
+
+// longestWindow returns calmWindow for a load within chance of the mean, and almost nothing for one well beyond it.
+// There is no threshold, because directors that sample a load at different moments must still agree.
+func longestWindow(load, mean regions.MilliSlots) time.Duration {
+	const steepness = 8 // leaves 96% of the window at two standard deviations, and 9% at four
+	sigmas := math.Abs(float64(load-mean)) / float64(loadSigma(max(1, load, mean)))
+	return time.Duration(float64(calmWindow) / (1 + math.Pow(sigmas/surgeSigmas, steepness)))
+}
+
+// loadSigma returns the standard deviation of a load of requests that arrive at random.
+func loadSigma(load regions.MilliSlots) regions.MilliSlots {
+	return regions.MilliSlots(math.Sqrt(float64(load * regions.Slots(1))))
+}
+
+// steadied returns d with each cell's count kept at its earlier value if it has fallen only by chance. A count is at most
+// a third too high, so that many small cells cannot outweigh a large one.
+func (d Demand) steadied(before Demand) Demand {
+	latest := d.Cells
+	d.Cells = make(map[regions.ModelName]map[regions.CellID]int64, len(latest))
+	for m, counts := range latest {
+		held := make(map[regions.CellID]int64, len(counts))
+		for c, n := range counts {
+			chance := int64(surgeSigmas * math.Sqrt(float64(n)))
+			held[c] = n + clamp(before.Cells[m][c]-n, 0, min(chance, n/3))
+		}
+		d.Cells[m] = held
+	}
+	return d
+}
+
+// approach advances an exponential moving average with the time constant over.
+func approach[T ~int64](from, to T, passed, over time.Duration) T {
+	if over <= 0 {
+		return to
+	}
+	return from + T(float64(to-from)*(1-math.Exp(-passed.Seconds()/over.Seconds())))
+}
+
+func clamp[T ~int64](x, least, most T) T { return min(max(x, least), most) }

@@ -1,0 +1,52 @@
+package director
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
+	for name, c := range map[string]struct {
+		load                 uint32 // after a minute at 100
+		wait                 time.Duration
+		restricted, recorded bool
+		least, most          int
+	}{
+		"a burst":                 {load: 120, least: 100, most: 101},
+		"a lull":                  {load: 80, least: 100, most: 100},
+		"a surge":                 {load: 200, least: 180, most: 200},
+		"the end of a surge":      {load: 30, least: 30, most: 40},
+		"a queue":                 {load: 120, wait: 2 * time.Second, least: 120, most: 120},
+		"restricted requests":     {load: 120, restricted: true, least: 120, most: 120},
+		"a plan of release 0.3.0": {load: 120, recorded: true, least: 120, most: 120},
+	} {
+		w := newWorld().region("a", 0, model("llama", 110, 100, 0))
+		w.in.Calm = !c.recorded
+		w.status("a").Restricted = c.restricted
+		m := &w.status("a").Models[0]
+		m.Residence = regions.MicrosOf(TurnEvery)
+		now := epoch
+		for range 60 {
+			w.heard("a", now).plan(now)
+			now = now.Add(time.Second)
+		}
+		m.InFlight = c.load
+		m.Wait = regions.MicrosOf(c.wait)
+		if got := w.plan(now).Services["llama"].Supply[0].Lasting; got < regions.Slots(c.least) || got > regions.Slots(c.most) {
+			t.Errorf("%s: planned with %d millislots, want %d to %d slots", name, got, c.least, c.most)
+		}
+	}
+}
+
+func TestCountsIgnoreAFallByChance(t *testing.T) {
+	of := func(n int64) Demand {
+		return Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": n}}}
+	}
+	for latest, want := range map[int64]int64{500: 500, 360: 400, 100: 130, 9: 12, 0: 0} {
+		if got := of(latest).steadied(of(400)).Cells["llama"]["c0"]; got != want {
+			t.Errorf("a count of %d after 400 is taken as %d, want %d", latest, got, want)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package director
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// The base values of the planner's feedback loops. Journals replay only with the values in this file that wrote them.
+const (
+	// TurnEvery is the rotation interval: how long a shared resolver (one that sends no client subnet) in a cell that is
+	// split among regions gets the same answer. It is the lowest TTL that resolvers honor.
+	TurnEvery = 5 * time.Second
+
+	// supplyTarget is the utilization at which clients start to overflow to other regions. Below it queues stay short
+	// under bursty arrivals, and the headroom absorbs failover traffic.
+	supplyTarget = 850_000 // millionths
+
+	// noiseSigmas is how far a region's observed share of requests may differ from its expected share before plans
+	// correct for the difference. It is in standard deviations of the sampling noise.
+	noiseSigmas = 2
+)
+
+// Smoothing and deviations.
+const (
+	// calmWindow is the longest time constant of the average load. For requests of 5 s it leaves a third of the noise.
+	calmWindow = 6 * TurnEvery
+
+	// surgeSigmas is the change, in standard deviations, that is not put down to chance. Load is sampled every second,
+	// and would exceed noiseSigmas about once a minute.
+	surgeSigmas = noiseSigmas + 1
+
+	// longWait is the queue wait which shows that spillover does not keep up. Gateways spill over at half of it.
+	longWait = time.Second
+
+	// countLifetime is the time constant of the agents' decaying request counts: their half-life of 20 s divided by
+	// ln 2.
+	countLifetime = 29 * time.Second
+)
+
+// Load shedding.
+const (
+	// shedWithin is the width of the ramp: the range of excess load over which a region's share of new clients falls to
+	// zero. Its unit is the standard deviation of a full region's load, which is the square root of its slots. The ramp
+	// is quadratic, because overreacting to a small excess causes oscillation. The width was tuned on a region of 144
+	// slots, where it spans 22 percentage points of utilization. With 15 points, plans changed more under steady load;
+	// with 25, surges queued longer. shedMost caps the width, in millionths of capacity, for small regions. Without the
+	// cap, the backlog after a region loses most of its pods lasts a third longer.
+	shedWithin, shedMost = 2.65, 300_000
+
+	// shedSlots is the smallest capacity that sheds from its target load. In smaller regions moving even one resolver's
+	// clients shifts too much of the load, so they begin one standard deviation later, when they have a queue.
+	shedSlots = 40
+
+	// shedGain is how many times its excess a region may shed beyond that excess, at a service time of TurnEvery.
+	// That is above the whole ramp. It falls with the square of the service time. With 2, shares swing less under steady
+	// load, but surges queue longer.
+	shedGain = 5
+)
+
+// Speed and slowdown.
+const (
+	// ignoredRatio and fullRatio are thresholds for the ratio between a region's service time and the median
+	// service time, in thousandths. Ratios up to ignoredRatio count as equal speed, since they occur with identical
+	// GPUs: output lengths vary by continent, and a full batch is a third slower. Ratios of fullRatio or more count
+	// in full.
+	// Those between are interpolated.
+	ignoredRatio, fullRatio = 1300, 2000
+
+	// maxSpeedRatio caps the ratio. The fastest GPU in use for a model is about ten times as fast as the slowest.
+	maxSpeedRatio = 10
+
+	// A region's time to first token (TTFT) counts as equal to another's up to equalTTFT times as much, and
+	// in full from slowTTFT times, in thousandths. A full batch alone adds up to half, and moving clients
+	// because of load would make them oscillate.
+	equalTTFT, slowTTFT = 1500, 2000
+
+	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt
+	// waits for one decoding step, which takes that much longer on a busy pod.
+	ignoredSlowdown regions.Micros = 50_000
+
+	// ignoredChange replaces ignoredSlowdown when a region can be compared only with its own past, since the
+	// other regions may prove no faster.
+	ignoredChange regions.Micros = 250_000
+
+	// maxUnconfirmed caps the advantage that the fastest region gets on its own word, if a third region is
+	// there to confirm it and does not. A false report can therefore attract only clients from nearby.
+	maxUnconfirmed regions.Micros = 100_000
+
+	// trialOneIn is the fraction of a slow region's clients that it keeps, so that it goes on measuring itself.
+	trialOneIn = 64
+)
+
+// TTLs and closing connections.
+const (
+	// unstableTTL caps the TTL while clients may have to move soon.
+	unstableTTL = 2 * TurnEvery
+
+	// minTTL is the lowest TTL. Many resolvers ignore lower ones.
+	minTTL = TurnEvery
+
+	// surgeTime is the time that a surge takes to build. When [Supply.headroomTTL] estimates how soon a region could
+	// fill, it assumes that requests last at least this long, so that short requests do not force a short TTL.
+	surgeTime = 2 * TurnEvery
+
+	// shortTTLRetention is how long a reduced TTL stays in force after it was last needed. Without it, load near a
+	// threshold would keep changing the TTL, and with it the table, signed answers and gossip.
+	shortTTLRetention = 10 * calmWindow
+
+	// loadTolerance is the excess over planned load that is treated as noise. 10% is one standard deviation of a load of
+	// 100 requests that arrive at random (Poisson).
+	loadTolerance regions.Permille = 100
+
+	// rehomeAfter is how long a cell must stay away from a region, after the last cached answer has expired, before
+	// its connections there are closed. The share of a nearly full region moves every few seconds, and clients
+	// that returned during such a dip would be sent away again.
+	rehomeAfter = 2 * TurnEvery
+
+	// rehomeGain is the smallest RTT improvement that is worth a reconnect. It is larger than the usual variation of
+	// measured RTTs.
+	rehomeGain regions.Micros = 5000
+
+	// connectTime is how long a client may take from a DNS answer to an accepted connection.
+	connectTime = 2 * time.Second
+)
