@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
@@ -73,12 +74,16 @@ func (q *request) endRelay() {
 	}
 }
 
-// fetchRoute asks the directors for the route, and returns the time until the proxy has their response.
+// fetchRoute asks the directors for the route, and returns the time until the proxy has one. The fleet's default
+// route, which a proxy fetches when it starts, is taken to rank the regions as the model's does.
 func (q *request) fetchRoute() time.Duration {
 	w, p := q.w, q.relay.connectProxy
 	a, took, ok := w.queryRedirector(q.client, nameOf(q.load.spec))
 	p.routeDue = w.clock.Now() + took + max(a.TTL, time.Second)
 	if ok {
+		if p.route == nil && !slices.ContainsFunc(w.regions, func(r *region) bool { return len(r.spec.Geographies) > 0 }) {
+			took = min(took, place.RouteWait)
+		}
 		route := make([]regions.ID, len(a.Regions))
 		for i, r := range a.Regions {
 			route[i] = w.regions[r].spec.Name

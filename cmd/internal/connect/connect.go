@@ -156,7 +156,7 @@ func (p *Proxy) BodyLimits() client.Limits { return p.proxy.BodyLimits() }
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	t := &trip{proxy: p, model: req.Model, credential: credentialOf(r), hasBody: r.ContentLength != 0}
 	var listed bool
-	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model); t.routeErr == nil {
+	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model, place.RouteWait); t.routeErr == nil {
 		req.Residency = req.Residency.And(t.route.residency).And(t.route.boundModels[req.Model])
 		t.bound = req.Residency // regions apply the key's restriction themselves
 		t.terms, t.routeErr = t.currentTerms(r.Context())

@@ -75,6 +75,21 @@ func TestRequestsSurviveTheLossOfTheirRegionAndAllDirectors(t *testing.T) {
 	})
 }
 
+func TestFirstRequestWaitsForASilentDirectorOnlyWithGeographies(t *testing.T) {
+	for wait, geographies := range map[time.Duration][]string{place.RouteWait: nil, place.RegionTimeout: {"eu"}} {
+		withRig(t, func(g *rig) {
+			g.region("a")
+			g.endpoints[0]["geographies"] = geographies
+			g.connect()
+			g.director.drop()
+			r := g.generate("any", "llama", "first")
+			if waited := r.took - tokens*tokenGap; r.text != wholeText("llama", "first") || (waited-wait).Abs() > tokenGap {
+				g.Errorf("geographies %q: got %q after waiting %v, want a wait of %v", geographies, r.body, waited, wait)
+			}
+		})
+	}
+}
+
 func TestGRPCStreamSurvivesTheLossOfItsRegion(t *testing.T) {
 	forEachLoss(t, func(g *rig, lose func(*listener), _ time.Duration) {
 		a := g.region("a")

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -58,10 +59,16 @@ func (p *Proxy) Start(ctx context.Context) ([]regions.ID, error) {
 }
 
 // routeFor returns a model's route, in which case listed is true. If the directors have given none, it returns the
-// fleet's default route, whose regions spill the request over or refuse it.
-func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName) (r *route, listed bool, err error) {
+// fleet's default route, whose regions spill the request over or refuse it. It gives the directors only the time wait,
+// unless the fleet has geographies: the model may have been bound to one since the default route was fetched.
+func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName, wait time.Duration) (r *route, listed bool, err error) {
 	if model != "" && len(model) <= maxModelName {
-		if r, err = p.cachedRoute(ctx, model); err == nil || errors.Is(err, errBarred) {
+		limited, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		if slices.ContainsFunc(p.known.all(), (*region).hasGeographies) {
+			limited = ctx
+		}
+		if r, err = p.cachedRoute(limited, model); err == nil || errors.Is(err, errBarred) {
 			return r, err == nil, err
 		}
 	}

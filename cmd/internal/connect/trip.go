@@ -65,13 +65,18 @@ func (t *trip) candidates(only []regions.ID) []regions.ID {
 func (t *trip) labelledFirst(ranked []regions.ID) []regions.ID {
 	var labelled, others []regions.ID
 	for _, id := range ranked {
-		if labels := t.proxy.known.get(id).geographies.Load(); labels != nil && len(*labels) > 0 {
+		if t.proxy.known.get(id).hasGeographies() {
 			labelled = append(labelled, id)
 		} else {
 			others = append(others, id)
 		}
 	}
 	return append(labelled, others...)
+}
+
+func (r *region) hasGeographies() bool {
+	labels := r.geographies.Load()
+	return labels != nil && len(*labels) > 0
 }
 
 // ranked returns the regions of the route, or those among only if that is not empty. These come last if they have
@@ -111,7 +116,7 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 	deadline := time.Now().Add(t.proxy.opts.RegionTimeout)
 	for t.routeErr == nil {
 		// A stream may have run for long, so use the latest route.
-		if r, _, err := t.proxy.routeFor(ctx, t.model); err == nil {
+		if r, _, err := t.proxy.routeFor(ctx, t.model, 0); err == nil {
 			t.route = r
 		}
 		candidates := t.candidates(req.Only)

@@ -11,6 +11,9 @@ import (
 // long a request waits there for an unreachable region to return.
 const RegionTimeout = 3 * time.Second
 
+// RouteWait is how long a client's proxy waits for a model's first route before it uses the fleet's default route.
+const RouteWait = 250 * time.Millisecond
+
 // ChooseRegion returns the region to which a client's proxy sends req: the first in route that req allows and that is
 // not down. If there is none, it returns "", and wait reports whether the request should wait for one to return.
 func ChooseRegion(route []regions.ID, down func(regions.ID) bool, req *regions.Request) (chosen regions.ID, wait bool) {
