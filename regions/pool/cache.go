@@ -140,3 +140,25 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	}
 	return out
 }
+
+// Backlog returns the time that the least busy of the model's pods needs for the prompts that it has yet to read, less
+// the time that so many cached bytes save. It is 0 if that is unknown.
+func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil || m.prefillRate() == 0 {
+		return 0
+	}
+	least := 0
+	for _, s := range m.backends {
+		switch bytes := s.backlog(now) - cached; {
+		case s.open() == 0:
+		case bytes <= 0:
+			return 0
+		case least == 0 || bytes < least:
+			least = bytes
+		}
+	}
+	return time.Duration(float64(least) / m.prefillRate() * float64(time.Second))
+}

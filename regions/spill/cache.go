@@ -43,6 +43,28 @@ func (s *Spiller) Warmer(now time.Time, req regions.Request, local *kvcache.Loca
 	return best, best != ""
 }
 
+// minBacklog is the wait behind other prompts from which a request may spill over, as it would from a gateway's queue.
+const minBacklog = 500 * time.Millisecond
+
+// Sooner returns the first target that is expected to deliver a first token within backlog, the time until a local pod
+// would begin to read the prompt. Long prompts saturate an engine while most of its slots are free.
+func (s *Spiller) Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool) {
+	if backlog < minBacklog {
+		return "", false
+	}
+	row, _ := s.Row(now, req.Model)
+	for _, t := range s.scopeOf(&req).targets(&row) {
+		r := s.opts.Snapshot().Region(t.Region)
+		if r == nil || t.Budget < regions.Slots(1) {
+			continue
+		}
+		if m := r.Model(req.Model); m != nil && s.rtt(r.ID)+m.Wait.Duration()+m.TTFT.Duration() < backlog {
+			return r.ID, true
+		}
+	}
+	return "", false
+}
+
 // outlook describes a peer region's caches for one request.
 type outlook struct {
 	region regions.ID

@@ -98,3 +98,26 @@ func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 		t.Errorf("got %q while eu evicts conversations too, want ap", got)
 	}
 }
+
+func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
+	for name, c := range map[string]struct {
+		backlog, eu, ap time.Duration // eu and ap are the regions' times to first token
+		only            []regions.ID
+		want            regions.ID
+	}{
+		"a short backlog":          {backlog: 400 * time.Millisecond},
+		"a long backlog":           {backlog: time.Second, want: "eu"},
+		"the nearest is as busy":   {backlog: time.Second, eu: time.Second, want: "ap"},
+		"not worth the round trip": {backlog: time.Second, eu: time.Second, ap: 900 * time.Millisecond},
+		"bound to this region":     {backlog: time.Second, only: []regions.ID{"us"}},
+	} {
+		reports := known(map[regions.ID]int32{"ap": 140, "eu": 0})().Reports
+		reports[0].Status.Models[0].TTFT = regions.MicrosOf(c.ap)
+		reports[1].Status.Models[0].TTFT = regions.MicrosOf(c.eu)
+		s := cachingAgent()
+		s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
+		if got, _ := s.Sooner(epoch, regions.Request{Model: "llama", Only: c.only}, c.backlog); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -9,22 +9,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// cacheEstimator is a Pool that estimates what its pods have cached.
+// cacheEstimator is a Pool that estimates what its pods have cached, and have yet to read.
 type cacheEstimator interface {
 	Caches(now time.Time, req regions.Request) kvcache.Local
+	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
 }
 
 var _ cacheEstimator = (*pool.Pool)(nil)
 
-// cacheComparer is a Spiller that knows whether another region's caches serve a request better.
+// cacheComparer is a Spiller that knows whether another region would read a prompt sooner.
 type cacheComparer interface {
 	Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool)
+	Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool)
 }
 
-// followCache tries to lease the peer region whose cache serves the request better than the local pods.
+// followCache tries to lease the peer region that serves the request better than the local pods, because it has
+// the prompt cached or fewer prompts to read first. A conversation does not leave its cache for the latter.
 // It tries once, and only for a request that can still be served here if that region fails.
 func (s *Search) followCache(now time.Time) bool {
-	if s.comparedCaches || len(s.Request.Prefix) == 0 {
+	if s.comparedCaches {
 		return false
 	}
 	s.comparedCaches = true
@@ -35,9 +38,18 @@ func (s *Search) followCache(now time.Time) bool {
 	}
 	req := *s.Request
 	req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
-	local := estimator.Caches(now, req)
-	region, ok := comparer.Warmer(now, req, &local)
-	if !ok {
+	var here kvcache.Outlook
+	var region regions.ID
+	if len(req.Prefix) > 0 {
+		local := estimator.Caches(now, req)
+		here = local.Outlook
+		region, _ = comparer.Warmer(now, req, &local)
+	}
+	unattached := !here.Longest.Continues && req.State == regions.State{}
+	if region == "" && req.Streams && unattached {
+		region, _ = comparer.Sooner(now, req, estimator.Backlog(now, req.Model, here.Cached))
+	}
+	if region == "" {
 		return false
 	}
 	req.Only = []regions.ID{region}

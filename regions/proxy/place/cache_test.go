@@ -10,10 +10,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// warmElsewhere is a Spiller whose region eu has every prompt cached.
+// warmElsewhere is a Spiller whose region eu has every prompt cached, and none to read first.
 type warmElsewhere struct{ elsewhere }
 
 func (*warmElsewhere) Warmer(time.Time, regions.Request, *kvcache.Local) (regions.ID, bool) {
+	return "eu", true
+}
+
+func (*warmElsewhere) Sooner(time.Time, regions.Request, time.Duration) (regions.ID, bool) {
 	return "eu", true
 }
 
@@ -27,6 +31,8 @@ func TestFollowCache(t *testing.T) {
 		"a conversation":      {regions.Request{Prefix: hashes, Replayable: true}, room, "region eu"},
 		"the region is full":  {regions.Request{Prefix: hashes, Replayable: true}, nil, "pod a"},
 		"not cache-aware":     {regions.Request{Replayable: true}, room, "pod a"},
+		"a stream":            {regions.Request{Streams: true, Replayable: true}, room, "region eu"},
+		"a stored response":   {regions.Request{Streams: true, Replayable: true, State: regions.State{Kind: regions.StateResponse, Creates: true}}, room, "pod a"},
 		"not repeatable":      {regions.Request{Prefix: hashes}, room, "pod a"},
 		"from another region": {regions.Request{Prefix: hashes, Replayable: true, From: "ap"}, room, "pod a"},
 	} {

@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/drills"
+)
+
+func TestAnswersHoldStillInABusyRegion(t *testing.T) {
+	t.Parallel()
+	d, err := simulations.Parse("busy.yaml", []byte(`
+for: 9m
+warm: 1m
+world:
+  regions:
+    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 3, slots: 8}]}
+    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 3, slots: 8}]}
+  directors: [{name: ns1, at: eu}]
+clients: {places: [{at: GB, weight: 3}, {at: US, weight: 1}], prefixes: 200, resolvers: [{kind: public-ecs, share: 1}]}
+load: [{fill: 0.6, prompt: {median: 200, sigma: 0.3}, answer: {median: 200, sigma: 0.4}}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var world *World
+	var answers [16]regions.ID
+	var changes [len(answers)]int
+	_, err = Watch(t.Context(), d, &Rhumb{}, Observer{
+		Begin: func(w *World) { world = w },
+		Planned: func(p Planning) {
+			for i := range answers {
+				network := regions.Unit(netip.AddrFrom4([4]byte{10, 0, byte(i), 0}))
+				drawn, _ := director.Draw(p.Table, "llama", regions.Client{Cell: "GB", Unit: network})
+				if drawn.Region != answers[i] && world.Now() > d.Warm && world.Now() < d.For {
+					changes[i]++
+				}
+				answers[i] = drawn.Region
+			}
+		},
+	})
+	if err != nil || slices.Max(changes[:]) > 8 {
+		t.Errorf("the networks' answers changed %v times in 8 minutes, want at most 8; error: %v", changes, err)
+	}
+}
+
+func TestConnectHidesALostDirector(t *testing.T) {
+	t.Parallel()
+	d, err := drills.Load("director-loss")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Watch(t.Context(), d, &Rhumb{Connect: true}, Observer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if 100*r.Totals.Late > r.Totals.Requests {
+		t.Errorf("%d of %d requests were late, want at most 1%%", r.Totals.Late, r.Totals.Requests)
+	}
+}
+
+func TestLongPromptsSpillOverWhileSlotsAreFree(t *testing.T) {
+	t.Parallel()
+	d, err := simulations.Parse("documents.yaml", []byte(`
+for: 2m
+warm: 30s
+world:
+  regions:
+    - {name: small, at: aws/eu-west-1, models: [{name: llama, pods: 2, slots: 256}]}
+    - {name: large, at: aws/us-east-1, models: [{name: llama, pods: 8, slots: 256}]}
+clients: {places: [{at: GB, weight: 1}, {at: US, weight: 1}]}
+load: [{rate: 10, prompt: {median: 4000, sigma: 0.3}, answer: {median: 50, sigma: 0.3}}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Watch(t.Context(), d, &Rhumb{}, Observer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := r.Totals; got.P99 > 1500*time.Millisecond || got.Forwarded == 0 || got.Overshoot > 0.5 {
+		t.Errorf("got %+v, want spillover with free slots, and a p99 of at most 1.5 s", got)
+	}
+}
