@@ -88,7 +88,7 @@ func (p *planner) currentBasis() *Basis {
 	if before == nil {
 		before = &Basis{}
 	}
-	if p.in.Calm && !slices.ContainsFunc(p.places, func(x Place) bool { return x.Restricted }) {
+	if p.calm && !slices.ContainsFunc(p.places, func(x Place) bool { return x.Restricted }) {
 		b.Demand = b.Demand.steadied(before.Demand)
 	}
 	stray := map[regions.ModelName][]int64{}

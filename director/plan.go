@@ -29,6 +29,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	}
 	p.places, p.rows = t.Regions, newRowMaker(ids)
 	p.frozen = p.overrides.Frozen() != nil && in.Control.Basis != nil
+	p.calm = in.Calm && !p.failingOver()
 	if p.frozen {
 		p.base = p.raiseCapacity(in.Control.Basis)
 	} else {
@@ -68,6 +69,7 @@ type planner struct {
 	overrides override.Standing
 	base      *Basis
 	frozen    bool    // base comes from the previous plan
+	calm      bool    // see [Inputs.Calm]
 	control   Control // state for the next plan
 	regions   []regions.Region
 	places    []Place

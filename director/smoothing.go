@@ -9,13 +9,24 @@ import (
 
 // spillsBursts reports whether plans leave a region's chance bursts to its gateways. A region with restricted requests
 // may have nowhere to send them.
-func (p *planner) spillsBursts(region int) bool { return p.in.Calm && !p.places[region].Restricted }
+func (p *planner) spillsBursts(region int) bool { return p.calm && !p.places[region].Restricted }
+
+// failingOver reports whether the clients of a lost region are still arriving elsewhere. That rise is too gradual to
+// tell from chance.
+func (p *planner) failingOver() bool {
+	for i := range p.regions {
+		if p.places[i].Verdict.State == Lost && p.now.Sub(p.regions[i].Heard) < calmWindow {
+			return true
+		}
+	}
+	return false
+}
 
 // smoothLoad sets f.Lasting, f.Mean and f.Window.
 //
 // Answers are cached for at least [TurnEvery], so a spike of shorter requests is over before clients can move, and is
-// always averaged out. While spillover absorbs bursts, the average covers all the time for which the load has been
-// steady, up to calmWindow. Lasting rises with that average, but falls only to a standard deviation above it, so that
+// always averaged out. While spillover absorbs bursts, the time constant is half as long as the load has been
+// steady, up to calmWindow. Lasting rises with the average, but falls only to a standard deviation above it, so that
 // clients who were moved away are not called back by a lull.
 func (f *Figures) smoothLoad(before Figures, passed time.Duration, spillsBursts bool) {
 	spike := TurnEvery - f.Residence.Duration()
@@ -27,7 +38,7 @@ func (f *Figures) smoothLoad(before Figures, passed time.Duration, spillsBursts 
 		f.Mean = approach(before.Lasting, f.Load, passed, spike)
 		f.Lasting = f.Mean
 	default:
-		window := min(before.Window.Duration()+passed, longestWindow(f.Load, before.Mean))
+		window := min(before.Window.Duration()+passed/2, longestWindow(f.Load, before.Mean))
 		f.Window = regions.MicrosOf(window)
 		f.Mean = approach(before.Mean, f.Load, passed, max(spike, window))
 		f.Lasting = clamp(before.Lasting, f.Mean, f.Mean+loadSigma(f.Mean))

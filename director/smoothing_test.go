@@ -12,12 +12,15 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		load                 uint32 // after a minute at 100
 		wait                 time.Duration
 		restricted, recorded bool
+		lostAgo              time.Duration // since another region was last heard
 		least, most          int
 	}{
 		"a burst":                 {load: 120, least: 100, most: 101},
 		"a lull":                  {load: 80, least: 100, most: 100},
 		"a surge":                 {load: 200, least: 180, most: 200},
 		"the end of a surge":      {load: 30, least: 30, most: 40},
+		"a failover":              {load: 120, lostAgo: 10 * time.Second, least: 120, most: 120},
+		"an old loss":             {load: 120, lostAgo: time.Minute, least: 100, most: 101},
 		"a queue":                 {load: 120, wait: 2 * time.Second, least: 120, most: 120},
 		"restricted requests":     {load: 120, restricted: true, least: 120, most: 120},
 		"a plan of release 0.3.0": {load: 120, recorded: true, least: 120, most: 120},
@@ -31,6 +34,9 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		for range 60 {
 			w.heard("a", now).plan(now)
 			now = now.Add(time.Second)
+		}
+		if c.lostAgo > 0 {
+			w.region("b", 4).heard("b", now.Add(-c.lostAgo)).probe("b", excludeProbes, 0)
 		}
 		m.InFlight = c.load
 		m.Wait = regions.MicrosOf(c.wait)
