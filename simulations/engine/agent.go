@@ -31,6 +31,7 @@ type agent struct {
 	queues     *admit.Lines
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
+	directedAt time.Duration // when a director last did so
 	places     place.Places
 	guests     place.Guests
 	budgets    budget.Models
@@ -192,7 +193,7 @@ func (a *agent) publish() {
 	now := a.w.clock.Time()
 	a.spill.Divide(now)
 	a.spill.Replan(now)
-	if at := a.w.clock.Now(); at-a.budgetedAt >= director.SpillLifetime { // the agent has replanned locally
+	if at := a.w.clock.Now(); at-a.directedAt >= director.SpillLifetime { // the agent has replanned locally
 		a.budgetedAt = at
 	}
 	if !a.inactive {

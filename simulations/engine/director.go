@@ -243,6 +243,7 @@ func (a *agent) applySpillRows(rows []regions.SpillRow) {
 		return
 	}
 	a.budgetedAt = a.w.clock.Now()
+	a.directedAt = a.budgetedAt
 	for _, row := range rows {
 		a.spill.Heard(a.w.clock.Time(), row)
 		a.region.scheduleCloses(&row)

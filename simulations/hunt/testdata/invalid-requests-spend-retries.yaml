@@ -96,4 +96,3 @@ timeline:
     region: r2
     share: 0.05
 want: []
-awaits: ""

@@ -118,4 +118,3 @@ load:
     streams: 1
 timeline: []
 want: []
-awaits: ""

@@ -84,4 +84,3 @@ load:
     streams: 1
 timeline: []
 want: []
-awaits: ""
