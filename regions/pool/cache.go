@@ -150,9 +150,15 @@ func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.D
 	if m == nil || m.prefillRate() == 0 {
 		return 0
 	}
+	// The rate says little about prompts far above the usual size, so a few huge ones must not send others away.
+	longest := 2 * int(m.promptBytes.Value())
 	least := 0
 	for _, s := range m.backends {
-		switch bytes := s.backlog(now) - cached; {
+		prompts := len(s.starting)
+		for i := range s.peerLoads {
+			prompts += s.peerLoads[i].starting
+		}
+		switch bytes := min(s.backlog(now), prompts*longest) - cached; {
 		case s.open() == 0:
 		case bytes <= 0:
 			return 0
