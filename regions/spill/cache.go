@@ -48,8 +48,9 @@ const minBacklog = 500 * time.Millisecond
 
 // Sooner returns the first target that is expected to deliver a first token within backlog, the time until a local pod
 // would begin to read the prompt. Long prompts saturate an engine while most of its slots are free.
+// A director must just have named the target, since trying one that is lost costs more than the backlog.
 func (s *Spiller) Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool) {
-	if backlog < minBacklog {
+	if backlog < minBacklog || !s.Offered(now, now.Add(-lostPause), req) {
 		return "", false
 	}
 	row, _ := s.Row(now, req.Model)

@@ -103,12 +103,14 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 	for name, c := range map[string]struct {
 		backlog, eu, ap time.Duration // eu and ap are the regions' times to first token
 		only            []regions.ID
+		age             time.Duration // of the director's row
 		want            regions.ID
 	}{
 		"a short backlog":          {backlog: 400 * time.Millisecond},
 		"a long backlog":           {backlog: time.Second, want: "eu"},
 		"the nearest is as busy":   {backlog: time.Second, eu: time.Second, want: "ap"},
 		"not worth the round trip": {backlog: time.Second, eu: time.Second, ap: 900 * time.Millisecond},
+		"the directors are silent": {backlog: time.Second, age: 4 * time.Second},
 		"bound to this region":     {backlog: time.Second, only: []regions.ID{"us"}},
 	} {
 		reports := known(map[regions.ID]int32{"ap": 140, "eu": 0})().Reports
@@ -116,7 +118,7 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 		reports[1].Status.Models[0].TTFT = regions.MicrosOf(c.eu)
 		s := cachingAgent()
 		s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
-		if got, _ := s.Sooner(epoch, regions.Request{Model: "llama", Only: c.only}, c.backlog); got != c.want {
+		if got, _ := s.Sooner(epoch.Add(c.age), regions.Request{Model: "llama", Only: c.only}, c.backlog); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

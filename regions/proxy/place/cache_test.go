@@ -48,6 +48,22 @@ func TestFollowCache(t *testing.T) {
 	}
 }
 
+func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
+	for want, room := range map[string][]regions.ID{"pod a": nil, "region eu": {"eu"}} {
+		peers := &warmElsewhere{elsewhere{room: room}}
+		places := &place.Places{Pool: podsOf(8, "a"), Spill: peers, Guests: new(place.Guests)}
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Streams: true, Replayable: true}}
+		for _, step := range []string{"probe", "continuation"} {
+			s.Begin(epoch)
+			if got := word(s.Try(epoch, admit.Line{}), s); got != want {
+				t.Errorf("the %s went to %s, want %s", step, got, want)
+			}
+			s.Probed()
+			peers.room = []regions.ID{"eu"}
+		}
+	}
+}
+
 func TestNewRequestKnowsThatItOvertakes(t *testing.T) {
 	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
 	lines := admit.NewLines(admit.DefaultOptions())

@@ -273,6 +273,7 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 // Renew resets the search, for the next request on a stream.
 func (s *Search) Renew() {
 	s.Probed()
+	s.comparedCaches = false
 	s.leaves, s.shunned = false, nil
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
 }
@@ -281,5 +282,6 @@ func (s *Search) Renew() {
 // its spillover attempts, but still avoids the same destinations.
 func (s *Search) Probed() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
-	s.failover, s.comparedCaches = failover{leaves: s.leaves}, false
+	s.failover = failover{leaves: s.leaves}
+	s.comparedCaches = s.found.Pod != nil // a local pod has just read the prompt
 }
