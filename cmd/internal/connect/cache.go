@@ -22,10 +22,7 @@ type fetcher[V any] func(context.Context) (V, time.Duration, error)
 // cache keeps the last good value per key, and refreshes it in the background when it is used after its
 // lifetime. Only a request for a key that has no value waits.
 type cache[K comparable, V any] struct {
-	spawn func(func(context.Context))
-	// maxAge, if set, is how long a value lasts if it is not refreshed. The value is then taken to be indispensable:
-	// each request that lacks it waits for a fetch.
-	maxAge  time.Duration
+	spawn   func(func(context.Context))
 	mu      sync.Mutex
 	entries *lru.Cache[K, *entry[V]]
 }
@@ -40,14 +37,17 @@ type entry[V any] struct {
 	fetching chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
-func newCache[K comparable, V any](spawn func(func(context.Context)), maxAge time.Duration) *cache[K, V] {
+func newCache[K comparable, V any](spawn func(func(context.Context))) *cache[K, V] {
 	entries, _ := lru.New[K, *entry[V]](maxCached) // fails only for a size below 1
-	return &cache[K, V]{spawn: spawn, maxAge: maxAge, entries: entries}
+	return &cache[K, V]{spawn: spawn, entries: entries}
 }
 
-// get returns the last good value, or else the error of the latest fetch. Without maxAge, once a fetch has timed out, get
-// does not wait for the next, so that a source that hangs delays no later request.
-func (c *cache[K, V]) get(ctx context.Context, key K, fetch fetcher[V]) (V, error) {
+// anyAge is the maxAge of a request that can do without a current value.
+const anyAge = 0
+
+// get returns the last good value if it is younger than maxAge, or else the error of the latest fetch. With anyAge, once a
+// fetch has timed out, get does not wait for the next, so that a source that hangs delays no later request.
+func (c *cache[K, V]) get(ctx context.Context, key K, maxAge time.Duration, fetch fetcher[V]) (V, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, ok := c.entries.Get(key)
@@ -55,7 +55,7 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fetch fetcher[V]) (V, erro
 		e = new(entry[V])
 		c.entries.Add(key, e)
 	}
-	if c.maxAge > 0 && time.Since(e.fetched) >= c.maxAge {
+	if maxAge != anyAge && time.Since(e.fetched) >= maxAge {
 		e.good = false
 		e.due = time.Time{}
 	}
@@ -63,7 +63,7 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fetch fetcher[V]) (V, erro
 		e.fetching = make(chan struct{})
 		c.spawn(func(ctx context.Context) { c.refresh(ctx, e, fetch) })
 	}
-	worthWaiting := c.maxAge > 0 || !link.TimedOut(e.err)
+	worthWaiting := maxAge != anyAge || !link.TimedOut(e.err)
 	if done := e.fetching; !e.good && done != nil && worthWaiting {
 		c.mu.Unlock()
 		select {

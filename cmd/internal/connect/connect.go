@@ -108,8 +108,8 @@ func New(o Options) *Proxy {
 	}
 	p := &Proxy{opts: o}
 	p.ctx, p.stop = context.WithCancel(context.Background())
-	p.routes = newCache[regions.ModelName, *route](p.spawn, 0)
-	p.terms = newCache[termsKey, terms](p.spawn, termsLifetime)
+	p.routes = newCache[regions.ModelName, *route](p.spawn)
+	p.terms = newCache[termsKey, terms](p.spawn)
 	p.directors = p.newClient(p.dialDirector)
 	to := proxy.Options{
 		Pool: pool.New(pool.DefaultOptions()), Limits: limits(), RegionTimeout: o.RegionTimeout,

@@ -77,7 +77,7 @@ func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName, wait time
 }
 
 func (p *Proxy) cachedRoute(ctx context.Context, model regions.ModelName) (*route, error) {
-	return p.routes.get(ctx, model, func(ctx context.Context) (*route, time.Duration, error) {
+	return p.routes.get(ctx, model, anyAge, func(ctx context.Context) (*route, time.Duration, error) {
 		r, lifetime, err := p.fetchRoute(ctx, model)
 		if err != nil {
 			err = fmt.Errorf("no route from %s: %w", p.opts.URL, err)

@@ -42,6 +42,8 @@ type terms struct {
 
 func (t terms) allows(id regions.ID) bool { return len(t.only) == 0 || slices.Contains(t.only, id) }
 
+func (t terms) admits(r *region) bool { return t.allows(r.id) && r.within(t.residency) }
+
 // termsKey is the hash of a credential and a model.
 type termsKey [sha256.Size]byte
 
@@ -68,11 +70,12 @@ func (t *trip) currentTerms(ctx context.Context) (terms, error) {
 	for _, name := range credentialHeaders {
 		identity = append(append(identity, name), t.credential[name]...)
 	}
-	found, err := t.proxy.terms.get(ctx, sha256.Sum256([]byte(strings.Join(identity, "\n"))), lookup.fetchTerms)
-	if !t.needsTerms() {
-		return found, nil
+	key := sha256.Sum256([]byte(strings.Join(identity, "\n")))
+	if t.needsTerms() {
+		return t.proxy.terms.get(ctx, key, termsLifetime, lookup.fetchTerms)
 	}
-	return found, err
+	found, _ := t.proxy.terms.get(ctx, key, anyAge, lookup.fetchTerms)
+	return found, nil
 }
 
 // errNoTerms means that a region is of a release that has no terms.
@@ -88,9 +91,11 @@ func (e keyError) write(w http.ResponseWriter, r *http.Request, f regions.Fronte
 	e.response.WriteFor(w, f, r)
 }
 
-// fetchTerms asks one region after another, because a key may be known only where it is served.
+// fetchTerms asks one region after another, because a key may be known only where it is served. Regions that have
+// no terms restrict nothing, unless a region with geographies has not responded: the key may be bound to that one.
 func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
 	var failures error
+	mayBeBound := false
 	for _, id := range t.Regions() {
 		found, err := t.askForTerms(ctx, id)
 		if err == nil {
@@ -98,8 +103,12 @@ func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
 		}
 		failures = errors.Join(failures, err)
 		t.hurried = true
+		_, refused := errors.AsType[keyError](err)
+		if !refused && !errors.Is(err, errNoTerms) && t.proxy.known.get(id).hasGeographies() {
+			mayBeBound = true
+		}
 	}
-	if errors.Is(failures, errNoTerms) {
+	if errors.Is(failures, errNoTerms) && !mayBeBound {
 		return terms{}, termsLifetime / 2, nil
 	}
 	return terms{}, 0, fmt.Errorf("no region says where this API key is served: %w", failures)
@@ -128,6 +137,8 @@ func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
 		return terms{}, errNoTerms
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden:
 		return terms{}, keyError{shape.Error{Status: w.status, Text: cmp.Or(response.Error, http.StatusText(w.status))}}
+	case ctx.Err() != nil:
+		return terms{}, fmt.Errorf("%s: %w", id, ctx.Err())
 	case w.status != http.StatusOK, err != nil:
 		return terms{}, fmt.Errorf("%s: %.300s", id, cmp.Or(response.Error, "no valid response"))
 	}
@@ -137,12 +148,11 @@ func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
 
 const errRebound = peek.BodyError("the regions of this stream's API key have changed; open a new stream")
 
-// checkUnchanged returns an error unless the key's restrictions are those with which the request began, or have ended.
+// checkUnchanged returns an error unless the key still allows each region that it allowed when the request began.
 func (t *trip) checkUnchanged(ctx context.Context) error {
 	current, err := t.currentTerms(ctx)
-	same := current.residency == t.terms.residency && slices.Equal(current.only, t.terms.only)
-	restricted := current.residency != "" || len(current.only) > 0
-	if err == nil && restricted && !same {
+	isLost := func(r *region) bool { return t.terms.admits(r) && r.within(t.bound) && !current.admits(r) }
+	if err == nil && slices.ContainsFunc(t.proxy.known.all(), isLost) {
 		return errRebound
 	}
 	return err

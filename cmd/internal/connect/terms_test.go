@@ -45,6 +45,7 @@ func TestNoPromptTravelsBeforeItsTermsAreKnown(t *testing.T) {
 		"the nearest region is wrong":     {respondWith(200, "<html>"), bound, 200},
 		"the nearest region hangs":        {hangs, bound, 200},
 		"no region has the key":           {unknown, unknown, 401},
+		"its own region does not tell":    {respondWith(404, ""), hangs, 503},
 		"no region tells":                 {hangs, respondWith(503, ""), 503},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -80,6 +81,35 @@ func TestChangedRestrictionIsFollowedAfterAPause(t *testing.T) {
 		g.post("any", "/v1/completions", privatePrompt)
 		if send("private"); us.got("private") || !eu.got("private") {
 			g.Errorf("a prompt went to the US: %v, and to Europe: %v", us.got("private"), eu.got("private"))
+		}
+	})
+}
+
+func TestWidenedRestrictionKeepsAStream(t *testing.T) {
+	withRig(t, func(g *rig) {
+		var geography atomic.Value
+		geography.Store("eu")
+		terms := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"geography":%q}`, geography.Load()) }
+		_, eu := g.twoGeographies(terms, terms)
+		send := g.openStream()
+		send("first")
+		geography.Store("eu,us")
+		<-time.After(termsLifetime)
+		if send("second"); !eu.got("second") {
+			g.Error("the stream was ended")
+		}
+	})
+}
+
+func TestRequestWithoutAKeyWaitsForTermsOnlyOnce(t *testing.T) {
+	withRig(t, func(g *rig) {
+		hangs := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+		g.twoGeographies(hangs, hangs)
+		g.header = http.Header{"Authorization": nil}
+		g.post("", "/v1/completions", privatePrompt)
+		<-time.After(termsLifetime)
+		if r := g.post("", "/v1/completions", privatePrompt); r.status != 200 || r.took > time.Second {
+			g.Errorf("got %d after %v", r.status, r.took)
 		}
 	})
 }
