@@ -27,6 +27,9 @@ const (
 
 	// maxAdapters bounds the distinct adapters of one request.
 	maxAdapters = 256
+
+	// byteOrderMark starts files from some Windows programs. Python's engines and llama-server skip it.
+	byteOrderMark = "\uFEFF"
 )
 
 const (
@@ -199,7 +202,11 @@ func (o *Object) step(c byte) error {
 		if c != o.expect[0] {
 			return errNoObject
 		}
-		if o.expect = o.expect[1:]; o.expect == "" {
+		switch o.expect = o.expect[1:]; {
+		case o.expect != "":
+		case o.depth == 0: // the byte order mark
+			o.state = stateStart
+		default:
 			o.endValue()
 		}
 		return nil
@@ -237,6 +244,8 @@ func (o *Object) structure(c byte) error {
 	switch {
 	case o.state == stateStart && c == '{':
 		return o.open(false)
+	case o.offset == 0 && c == byteOrderMark[0] && !o.Triton:
+		o.state, o.expect = stateLiteral, byteOrderMark[1:]
 	case (o.state == stateFirstKey || o.state == stateKey) && c == '"':
 		o.beginString(true)
 	case o.state == stateFirstKey && c == '}', o.state == stateFirstItem && c == ']',

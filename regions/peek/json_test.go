@@ -46,8 +46,10 @@ func TestObject(t *testing.T) {
 		{`{"a":` + strings.Repeat("[", 256) + strings.Repeat("]", 256) + `}`, "", false, "256 levels"},
 		{`["model"]`, "", false, "JSON object"},
 		{`"model"`, "", false, "JSON object"},
-		{"\xef\xbb\xbf{}", "", false, "JSON object"}, // a byte order mark, which Python would skip
-		{"{\x00\"", "", false, "JSON object"},        // UTF-16, which Python would guess
+		{"\uFEFF" + `{"model":"m"}`, "m", false, ""},
+		{"\uFEFF\uFEFF{}", "", false, "JSON object"},
+		{"\xef\xbb{}", "", false, "JSON object"},
+		{"{\x00\"", "", false, "JSON object"}, // UTF-16, which Python would guess
 		{`{"model":"a",}`, "a", false, "JSON object"},
 		{`{"model":"a"}{`, "a", false, "JSON object"},
 		{`{"a":NaN}`, "", false, "JSON object"},
@@ -186,7 +188,7 @@ func FuzzObject(f *testing.F) {
 			_, err = o.Write(rest[:n])
 			rest = rest[n:]
 		}
-		model, stream, ok := oracle(body)
+		model, stream, ok := oracle([]byte(strings.TrimPrefix(string(body), "\uFEFF")))
 		if ok && deep(body) {
 			return
 		}

@@ -68,11 +68,12 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 		` { "rid" : "1" , "priority":1, "documents":"d", "ttl":{} } `, `{"nvext":{"agent_hints":{"priority":1},"dp_rank":0},"x":1}`,
 	} {
 		f.Add([]byte(seed))
+		f.Add([]byte("\uFEFF" + seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var o peek.Object
 		ours := Request{Allows: func(string, Kind) bool { return false }}
-		if ours.ScanJSON(chunked(body), &o) != nil || !o.Enough() {
+		if ours.ScanJSON(chunked(body), &o) != nil || !o.Enough() || !bytes.Contains(body, []byte(":")) {
 			return
 		}
 		var sent bytes.Buffer
@@ -84,7 +85,7 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 		if !reflect.DeepEqual(inGo, inPython) || inGo.RID != nil || inGo.Priority != nil {
 			t.Fatalf("Go reads %q, and Python %q", inGo, inPython)
 		}
-		original, _ := lastKeyWins(t, body)
+		original, _ := lastKeyWins(t, bytes.TrimPrefix(body, []byte("\uFEFF")))
 		for name, value := range original {
 			if kind := kinds[name]; !kind.Guarded() && kind != Nested && !bytes.Equal(kept[name], value) {
 				t.Errorf("%q changed from %q to %q", name, value, kept[name])

@@ -56,6 +56,9 @@ func (in *object) scan(o *peek.Object) error {
 }
 
 func (in *object) member(m peek.Member) (err error) {
+	if isFirst := in.depth == 0 && !in.kept && !in.Drops(); isFirst && m.Start > 1 {
+		in.dropByteOrderMark()
+	}
 	var kind Kind
 	if in.Triton {
 		kind = tritonKind(m.Name)
@@ -108,6 +111,15 @@ func (in *object) drop(m peek.Member) {
 		cut.end++
 	}
 	in.dropped = append(in.dropped, cut)
+}
+
+// dropByteOrderMark leaves out a byte order mark, so that later readers of the body need not expect one.
+func (in *object) dropByteOrderMark() {
+	const mark = "\uFEFF"
+	var head strings.Builder
+	if at := (span{0, int64(len(mark))}); in.body.WriteRange(&head, at.start, at.end) == nil && head.String() == mark {
+		in.dropped = append(in.dropped, at)
+	}
 }
 
 // setScalar records a value of at most limit bytes. As in Triton, a list of one value stands for that value.
