@@ -98,6 +98,9 @@ func TestOpenStreamFollowsNewKeysAndGrants(t *testing.T) {
 	}
 	token, second := login.Token(map[string]any{"groups": "ml"}), streamRequest("llama", "second", "hi", 1)
 	checkSecondRequest(t, s.openGRPCStream(), grant(), second, "open a new stream")
+	withAdapter := streamRequest("llama", "second", "hi", 1)
+	withAdapter.Parameters = map[string]*pb.InferParameter{"lora_name": {ParameterChoice: &pb.InferParameter_StringParam{StringParam: "sql"}}}
+	checkSecondRequest(t, s.streamAs(token), grant("llama"), withAdapter, "PermissionDenied")
 	checkSecondRequest(t, s.streamAs(token), grant("llama"), second, "")
 	checkSecondRequest(t, s.streamAs(token), grant("other"), second, "has lost")
 }

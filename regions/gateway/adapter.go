@@ -37,20 +37,20 @@ func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
 	return o.Model == ""
 }
 
-// checkAdapters returns an error unless the key lists the adapters that a request for model selects, each by its own
+// checkAdapters returns an error unless the key lists the adapters that a request selects, each by its own
 // name or in SGLang's form MODEL:ADAPTER.
-func (g *Gateway) checkAdapters(key *keyring.Key, model regions.ModelName, f *fields.Request) *refusal {
+func (g *Gateway) checkAdapters(key *keyring.Key, to route, f *fields.Request) *refusal {
 	if f.Forbidden != "" {
 		return &refusal{
 			status: http.StatusForbidden, param: f.Forbidden,
 			text: fmt.Sprintf("the gateway cannot check this %q against the API key; remove it, or have the operator add it to agent.allow_controls", f.Forbidden),
 		}
 	}
-	if f.Incomplete && listsModels(key) && g.opts.Generates(model) {
+	if f.Incomplete && listsModels(key) && g.mayHaveAdapters(to) {
 		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
 	}
 	for _, name := range f.Adapters {
-		if adapter := regions.ModelName(name); !key.Allows(adapter) && !key.Allows(model+":"+adapter) {
+		if adapter := regions.ModelName(name); !key.Allows(adapter) && !key.Allows(to.model+":"+adapter) {
 			return &refusal{
 				status: http.StatusForbidden, param: "lora_path",
 				text: fmt.Sprintf("this API key may not use the adapter %q; add it to the key's models", clip(name)),
@@ -58,6 +58,11 @@ func (g *Gateway) checkAdapters(key *keyring.Key, model regions.ModelName, f *fi
 		}
 	}
 	return nil
+}
+
+// mayHaveAdapters reports whether a request to Triton is known to be for a text model.
+func (g *Gateway) mayHaveAdapters(to route) bool {
+	return to.name == routeGenerate || to.name == routeGenerateStream || g.opts.Generates(to.model)
 }
 
 // findAdapterTensors records the tensors that select an adapter in an HTTP infer request to a text model.

@@ -150,7 +150,7 @@ func (v *requestState) scanJSON(body *client.Body) error {
 	}
 	switch {
 	case o.Triton:
-		v.fields.Incomplete = !o.Enough()
+		v.fields.Incomplete = !o.Enough() && body.Length() > 0
 		return nil // the path names the model, and binary tensors may follow the object
 	case err != nil:
 		return err

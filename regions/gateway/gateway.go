@@ -394,11 +394,13 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 		return err
 	}
 	g.findAdapterTensors(v, r)
-	if no := g.checkAdapters(v.key, v.route.model, &v.fields); no != nil {
+	if no := g.checkAdapters(v.key, v.route, &v.fields); no != nil {
 		return no
 	}
 	if v.stream != nil {
-		r.Body = &authorizedStream{ReadCloser: r.Body, gateway: g, request: v, checked: d, key: v.key}
+		v.stream.rights = &authorizedStream{ReadCloser: r.Body, gateway: g, request: v, checked: d}
+		v.stream.rights.key.Store(v.key)
+		r.Body = v.stream.rights
 	}
 	if v.spilled.From != "" && v.spilled.Model != v.route.model {
 		return notStarted("the spillover token is for another model")

@@ -36,8 +36,9 @@ const (
 type limitedStream struct {
 	io.ReadCloser
 	gateway *Gateway // nil if the stream has no key to check
-	key     *keyring.Key
-	model   regions.ModelName
+	rights  *authorizedStream
+	keyID   string
+	route   route
 	// tracked reports that the proxy says when each request has finished. Otherwise the stream as a whole is one
 	// concurrent request.
 	tracked bool
@@ -57,8 +58,8 @@ type limitedStream struct {
 
 // enforce makes the stream check its requests, the first of which has been admitted with v.grant.
 func (s *limitedStream) enforce(ctx context.Context, g *Gateway, v *requestState) {
-	s.gateway, s.key, s.tracked = g, v.key, g.opts.Generates(v.route.model)
-	s.model = v.route.model
+	s.gateway, s.keyID, s.tracked = g, v.key.ID, g.opts.Generates(v.route.model)
+	s.route = v.route
 	s.grants.now, s.grants.closed = g.opts.Now, !s.tracked
 	ctx, s.stop = context.WithCancel(ctx)
 	s.done = ctx.Done()
@@ -132,6 +133,9 @@ func (s *limitedStream) nextMessage() error {
 	size, number := int64(binary.BigEndian.Uint32(prefix[1:])), s.messages
 	s.message = io.MultiReader(bytes.NewReader(prefix[:]), s.ReadCloser)
 	s.left, s.messages = messagePrefix+size, number+1
+	if err := s.rights.check(); err != nil {
+		return err
+	}
 	key := s.currentKey()
 	unrestricted := key.Rate == 0 && key.Limits == (quota.Limits{}) && !listsModels(key)
 	if number == 0 || unrestricted {
@@ -150,7 +154,7 @@ func (s *limitedStream) nextMessage() error {
 	}
 	f := s.gateway.policy.Load().fieldsFor(key, key.Class, regions.GRPC)
 	cancels := readCall(&f, head.Reader(), size)
-	if no := s.gateway.checkAdapters(key, s.model, &f); no != nil {
+	if no := s.gateway.checkAdapters(key, s.route, &f); no != nil {
 		return s.refuse(no)
 	}
 	if cancels {
@@ -186,11 +190,11 @@ func (s *limitedStream) refuse(no *refusal) error {
 // currentKey returns the stream's key with the limits that it has at present.
 func (s *limitedStream) currentKey() *keyring.Key {
 	if d := s.gateway.policy.Load(); d.keys != nil {
-		if key := d.keys.Named(s.key.ID); key != nil {
+		if key := d.keys.Named(s.keyID); key != nil {
 			return key
 		}
 	}
-	return s.key
+	return s.rights.key.Load()
 }
 
 // hold calls check until that admits the request. It returns io.EOF if the request would wait for too long.
@@ -232,7 +236,7 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 	if limits == (quota.Limits{}) {
 		return 0, nil
 	}
-	grant, d := g.opts.Ledger.AdmitSized(g.opts.Now(), s.key.ID, limits, size)
+	grant, d := g.opts.Ledger.AdmitSized(g.opts.Now(), s.keyID, limits, size)
 	if grant == nil {
 		return d.RetryAfter, overLimit(limits, d)
 	}
@@ -244,7 +248,7 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 func (s *limitedStream) settle(p meter.Progress) {
 	g := s.gateway
 	if tokens := s.grants.settle(p); tokens > 0 {
-		g.opts.Ledger.Charge(g.opts.Now(), s.key.ID, s.currentKey().Limits, tokens)
+		g.opts.Ledger.Charge(g.opts.Now(), s.keyID, s.currentKey().Limits, tokens)
 	}
 }
 

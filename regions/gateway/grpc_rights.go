@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/peek"
@@ -20,22 +21,23 @@ type authorizedStream struct {
 	io.ReadCloser
 	gateway *Gateway
 	request *requestState
-	checked *accessPolicy // the latest policy that allows the stream
-	key     *keyring.Key  // as of that policy
+	checked *accessPolicy               // the latest policy that allows the stream
+	key     atomic.Pointer[keyring.Key] // as of that policy
 }
 
 func (s *authorizedStream) Read(p []byte) (int, error) {
 	n, err := s.ReadCloser.Read(p)
 	if n > 0 {
-		if err := s.check(s.gateway.policy.Load()); err != nil {
+		if err := s.check(); err != nil {
 			return 0, err
 		}
 	}
 	return n, err
 }
 
-func (s *authorizedStream) check(d *accessPolicy) (err error) {
+func (s *authorizedStream) check() (err error) {
 	v, now := s.request, s.gateway.opts.Now()
+	d, key := s.gateway.policy.Load(), s.key.Load()
 	switch {
 	case d.keys == nil:
 		return nil
@@ -43,28 +45,29 @@ func (s *authorizedStream) check(d *accessPolicy) (err error) {
 		return errRevoked
 	case d == s.checked:
 	case v.tokens == [2]string{}:
-		s.key = d.named(v.key.ID, now).WithHash(v.key.Hash)
+		key = d.named(v.key.ID, now).WithHash(v.key.Hash)
 	default:
-		s.key, err = d.checkEither(context.Background(), v.tokens[0], v.tokens[1], now)
+		key, err = d.checkEither(context.Background(), v.tokens[0], v.tokens[1], now)
 	}
-	if err != nil || s.key == nil || s.key.Expired(now) {
+	if err != nil || key == nil || key.Expired(now) {
 		return errRevoked
 	}
-	if d != s.checked && !s.keepsRights(d) {
+	if d != s.checked && !s.keepsRights(d, key) {
 		return errNarrowed
 	}
 	s.checked = d
+	s.key.Store(key)
 	return nil
 }
 
 // keepsRights reports whether the key allows all that the stream may do. That includes moving to any region that
 // was allowed when it began.
-func (s *authorizedStream) keepsRights(d *accessPolicy) bool {
-	v, key := s.request, s.key
+func (s *authorizedStream) keepsRights(d *accessPolicy, key *keyring.Key) bool {
+	v := s.request
 	if key.Class < min(v.class, v.key.Class) || narrows(v.key.Regions, key.Regions) || narrows(v.key.Geographies, key.Geographies) {
 		return false
 	}
-	if s.gateway.checkAdapters(key, v.route.model, &v.fields) != nil {
+	if s.gateway.checkAdapters(key, v.route, &v.fields) != nil {
 		return false
 	}
 	if route := v.routing.route; route != nil { // the stream keeps its model if the route changes
