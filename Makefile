@@ -383,14 +383,14 @@ hunt: build ## fuzz drill scenarios in virtual time; FOR=1h ARGS="--seed 7 --wor
 # The linter is built from its pinned source once, minutes on a small machine.
 LINT := .tools/bin/golangci-lint
 $(LINT): .tools/go.mod .tools/go.sum
-	cd .tools && go build -o bin/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	cd .tools && go build -ldflags=-s -o bin/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
+# The linter includes all analyzers of go vet.
 .PHONY: lint
 lint: $(LINT) ## check format, modules, vet and style
 	@unformatted=$$(gofmt -l .); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi
 	go mod tidy -diff
-	go vet ./...
 	$(LINT) run ./...
 
 .PHONY: lint-scripts
@@ -407,10 +407,14 @@ APICHECK := .tools/bin/apicheck
 $(APICHECK): .tools/go.mod .tools/go.sum $(wildcard .tools/apicheck/*.go)
 	cd .tools && go build -o bin/apicheck ./apicheck
 
-.PHONY: compat
-compat: $(APICHECK) ## check compatibility with every release
-	go -C .tools test -count=1 ./apicheck
+# The part of make compat that make test does not include.
+.PHONY: compat-api
+compat-api: $(APICHECK)
+	go -C .tools test -count=1 -vet=off ./apicheck
 	$(APICHECK) -added cmd/internal/compat/added.txt cmd/internal/compat/testdata/*/api.gz
+
+.PHONY: compat
+compat: compat-api ## check compatibility with every release
 	go test -count=1 ./cmd/internal/compat
 	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/usagefile ./cmd/internal/autotls
 
@@ -421,4 +425,4 @@ tidy: ## format the code and tidy the modules
 	cd .tools && go mod tidy
 
 .PHONY: check
-check: lint compat test race ## run all checks of the Go code
+check: lint compat-api test race ## run all checks of the Go code
