@@ -531,3 +531,31 @@ func TestRecentRejections(t *testing.T) {
 		d.in.Wait()
 	})
 }
+
+func TestQueueThatStopsDrainingOverflows(t *testing.T) {
+	now, lines := time.Unix(0, 0), admit.NewLines(admit.DefaultOptions())
+	taken, overflow := true, false
+	try := func(_ time.Time, l admit.Line) admit.Verdict {
+		if overflow = l.Overflow; taken {
+			return admit.Wait
+		}
+		taken = true
+		return admit.Done
+	}
+	for range 101 {
+		if _, err := lines.Offer(now, regions.Request{Model: llama}, now, try, func(time.Time, error) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 100 {
+		now = now.Add(time.Millisecond)
+		taken = false
+		lines.Free(now, llama)
+	}
+	for _, want := range []bool{false, true} {
+		now = now.Add(300 * time.Millisecond)
+		if lines.Free(now, llama); overflow != want {
+			t.Errorf("overflow is %v after %v", overflow, now.Sub(time.Unix(0, 0)))
+		}
+	}
+}

@@ -20,7 +20,7 @@ type Options struct {
 	CurrentWaits func() map[regions.ModelName]time.Duration
 	// A queue starts to overflow (its requests should spill over) when its expected wait exceeds
 	// OverflowAbove, and stops when the wait drops below OverflowBelow. It also overflows while more
-	// than half full. A request whose timeout is below OverflowAbove always sees an overflow.
+	// than half full. A request always sees an overflow if its timeout is below OverflowAbove, or its wait so far is above.
 	OverflowAbove, OverflowBelow time.Duration
 	// Poll is the interval at which a queue is retried without a call to Free.
 	Poll time.Duration

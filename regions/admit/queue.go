@@ -106,7 +106,7 @@ func (l *queue) serve(now time.Time, o *Options) {
 		}
 		l.updateOverflow(now, o)
 		line := l.view(t.due.Sub(t.enqueued), o)
-		if t.needs.resorts && now.Sub(t.enqueued) > o.OverflowAbove {
+		if now.Sub(t.enqueued) > o.OverflowAbove {
 			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
 		}
 		switch t.try(now, line) {
