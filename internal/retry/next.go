@@ -155,13 +155,14 @@ func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 // afterDrop decides about a request whose connection broke although its destination passes a health check.
 func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
 	p.suspectPod(r)
-	allowed := p.charge(now, r.Cause.how())
+	how := r.Cause.how()
+	allowed := p.charge(now, how)
 	if allowed && r.Cause == Aborted {
 		p.doubting = true
 	}
-	if r.At == Region { // one of its gateways may have died
-		allowed = allowed || p.Futility.none(now, p.futilityKey(budget.Lost))
-		p.retriedAfter = budget.Lost
+	if r.At == Region || r.Cause == Aborted { // one of its gateways may have died, or its engine may be broken
+		allowed = allowed || p.Futility.none(now, p.futilityKey(how))
+		p.retriedAfter = how
 	}
 	return p.goOnIf(now, r, f, allowed)
 }
