@@ -52,7 +52,10 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("routes set other chat", exitUsage, "is an alias")
 	run("retire model llama", exitFailed, "strand the clients of the route chat")
 	run("keys create typos --region ue --geography eu --model chat,lama", exitOK,
-		`warning: no region has the model "lama"; did you mean llama? warning: the fleet has no region "ue" warning: no region has the geography "eu" created`)
+		`warning: no region has the model "lama"; did you mean llama? warning: there is no region "ue" warning: no region has the geography "eu" created`)
+	run("keys limit typos --region all --provider absent", exitOK, `no region has the provider "absent"`)
+	run("keys limit typos --provider none", exitOK, "applied in eu")
+	run("__complete keys revoke ty", exitOK, "typos :4")
 	run("routes list", exitOK, "chat llama=1 next=0 operator")
 	expect(token, "chat", http.StatusOK)
 	run("keys limit team --model all --tokens-per-day 5M", exitOK, "all all normal tokens_per_day=5000000 applied in eu")

@@ -24,6 +24,7 @@ func newCheck() *cobra.Command {
 func newCheckConfig() *cobra.Command {
 	src := config.Source{Environ: os.Environ()}
 	var prints bool
+	var backends []string
 	cmd := &cobra.Command{
 		Use:   "config FILE",
 		Short: "Validate a configuration file",
@@ -39,6 +40,9 @@ such as a CNAME without its final dot or a certificate that expires soon.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := checkResult{File: args[0]}
 			src.Warn = func(p config.Problem) { v.Warnings = append(v.Warnings, p) }
+			if len(backends) > 0 {
+				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))
+			}
 			cfg, err := config.Load(v.File, src)
 			if err != nil {
 				return v.reportErrors(cmd, err)
@@ -52,6 +56,7 @@ such as a CNAME without its final dot or a certificate that expires soon.`,
 	}
 	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
 	cmd.Flags().StringArrayVar(&src.Models, "model", nil, "warn if a static record hides this `model`, in addition to those in the state file; can be repeated")
+	cmd.Flags().StringArrayVar(&backends, "backend", nil, "a `URL` that rhumb serve gets with this flag; can be repeated")
 	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
 	return cmd

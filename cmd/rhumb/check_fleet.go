@@ -22,19 +22,19 @@ import (
 )
 
 func newCheckFleet() *cobra.Command {
-	var keyFile string
+	var dir, keyFile string
 	var wait time.Duration
 	c := fleetCheck{options: smoketest.Options{Scheme: "https"}}
 	cmd := &cobra.Command{
 		Use: "fleet [DIRECTORY]", Args: cobra.MaximumNArgs(1),
 		Short: "Test every director, region and model of a fleet from rhumb init",
 		Long: `Request one token from each model in each region that rhumb init has recorded in
-DIRECTORY (default: fleet), once with each director as the name server. This
+--dir or DIRECTORY, once with each director as the name server. This
 tests that the region has joined the director, and its address, TLS certificate
 and API keys. Directors are queried directly, so the zone need not be delegated
 yet. Exits with 1 if any request fails, or is answered by another region.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.load(append(args, defaultFleetDir)[0], keyFile); err != nil {
+			if err := c.load(fleetDir(append(args, dir)[0]), keyFile); err != nil {
 				return badInput{err}
 			}
 			all := c.runUntil(cmd.Context(), time.Now().Add(wait))
@@ -45,9 +45,10 @@ yet. Exits with 1 if any request fails, or is answered by another region.`,
 			return fmt.Errorf("%d of %d failed", failed, total)
 		},
 	}
+	cmd.Flags().StringVar(&dir, "dir", "", fleetDirHelp)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "repeat the check for up to this `duration` until it passes")
 	cmd.Flags().StringArrayVar(&c.models, "model", nil, "a `model` to test, if rhumb init has recorded none; can be repeated")
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with an API key (default: keys/api.token in DIRECTORY)")
+	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with an API key (default: keys/api.token in --dir)")
 	cmd.Flags().Uint16Var(&c.options.Port, "port", 443, "`port` of the gateways")
 	cmd.Flags().Uint16Var(&c.dnsPort, "dns-port", 53, "DNS `port` of the directors")
 	return cmd
@@ -64,7 +65,7 @@ type fleetCheck struct {
 // load reads the fleet's description, an API key and the private CA, if there is one.
 func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	if c.spec, err = scaffold.Load(dir); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s has no %s; give the directory that rhumb init wrote", dir, scaffold.StateFile)
+		return fmt.Errorf("%s has no %s; give the directory that rhumb init wrote with --dir", dir, scaffold.StateFile)
 	} else if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
 
@@ -93,4 +95,31 @@ func isListening(ctx context.Context, address string) bool {
 		_ = conn.Close()
 	}
 	return err == nil
+}
+
+const (
+	defaultFleetDir = "fleet"
+	fleetDirHelp    = "the fleet's `directory` (default: ./fleet, or else where rhumb init last wrote)"
+)
+
+func isFleetDir(dir string) bool { return !isAbsent(filepath.Join(dir, scaffold.StateFile)) }
+
+// fleetDir returns the directory of rhumb init, given the value of --dir.
+func fleetDir(given string) string {
+	if given == "" && isAbsent(defaultFleetDir) {
+		stored, _, _ := home.FindContext() // without one, dir is the working directory
+		if dir := filepath.Dir(filepath.Dir(stored.Fleet)); isFleetDir(dir) {
+			return dir
+		}
+	}
+	return cmp.Or(given, defaultFleetDir)
+}
+
+// certificatesDir is like fleetDir for the directory that holds fleet.pem, which need not come from rhumb init.
+func certificatesDir(given string) string {
+	keys := filepath.Join(fleetDir(given), scaffold.KeysDir)
+	if isAbsent(filepath.Join(given, "fleet.pem")) && !isAbsent(keys) {
+		return keys
+	}
+	return cmp.Or(given, ".")
 }

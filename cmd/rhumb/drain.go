@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func newDrain() *cobra.Command {
@@ -19,7 +22,7 @@ func newDrain() *cobra.Command {
 	cmd, op := newOverrideCommand("drain REGION", "Stop routing new clients to a region",
 		`Stop routing new clients to a region. Running requests finish, and clients with
 cached DNS answers are still served. --over reduces traffic gradually. --wait
-blocks until the region is idle, or fails after --timeout; the region stays
+blocks until the region is idle, or fails after its time; the region stays
 drained either way.
 
 --by moves the streams that are still running to other regions, so that the pods
@@ -30,26 +33,68 @@ Moved streams still pass through this region's agents.`, cobra.ExactArgs(1), fun
 	op.addCreateFlags(cmd)
 	cmd.Flags().DurationVar(&over, "over", 0, "reduce traffic to zero over this `duration`, such as 10m")
 	cmd.Flags().DurationVar(&by, "by", 0, "move running streams to other regions within this `duration`, such as 2m")
-	wait := cmd.Flags().Bool("wait", false, "wait until the region is idle")
-	timeout := cmd.Flags().Duration("timeout", 10*time.Minute, "maximum `time` for --wait")
+	var wait drainWait
+	wait.add(cmd)
 	submit := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		args = wait.takeLimit(args)
 		if by > op.expiry {
-			return badInput{fmt.Errorf("rhumb drain: --by %v comes after the drain expires; raise --for", by)}
+			return badInput{fmt.Errorf("rhumb drain: --by %v comes after the drain expires; raise --expires", by)}
 		}
-		if err := submit(cmd, args); err != nil || !*wait && by == 0 {
+		if err := submit(cmd, args); err != nil || !wait.enabled && by == 0 {
 			return err
 		}
-		if by > 0 && !cmd.Flags().Changed("timeout") {
-			*timeout = by + drainReportDelay
+		limit := 10 * time.Minute
+		if wait.limit != nil {
+			limit = *wait.limit
+		} else if by > 0 {
+			limit = by + drainReportDelay
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), *timeout)
+		ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 		defer cancel()
 		return withClient(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			return awaitEmpty(ctx, cmd, c, args[0], by > 0)
 		})(cmd, args)
 	}
 	return cmd
+}
+
+// drainWait is the flag --wait of rhumb drain. It takes a duration as in other commands, but was released as a switch.
+type drainWait struct {
+	enabled bool
+	limit   *time.Duration // nil for the default
+	nextArg int            // index of the argument that follows the flag
+}
+
+func (w *drainWait) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.Func("timeout", formerHelp+"wait", w.setLimit)
+	flags.BoolFunc("wait", "wait until the region is idle, for 10m or the duration that follows", func(text string) (err error) {
+		w.nextArg = flags.NArg()
+		if w.enabled, err = strconv.ParseBool(text); err == nil {
+			return nil
+		}
+		w.enabled = true
+		return w.setLimit(text)
+	})
+	cmd.Args = func(cmd *cobra.Command, args []string) error { return cobra.ExactArgs(1)(cmd, w.takeLimit(args)) }
+}
+
+func (w *drainWait) setLimit(text string) error {
+	limit, ok := userfile.ParseDuration(text)
+	if !ok {
+		return errNoDuration
+	}
+	w.limit = &limit
+	return nil
+}
+
+// takeLimit reads the duration of "--wait 5m", which pflag leaves among the arguments, and returns the others.
+func (w *drainWait) takeLimit(args []string) []string {
+	if w.enabled && len(args) == 2 && w.nextArg < len(args) && w.setLimit(args[w.nextArg]) == nil {
+		return slices.Concat(args[:w.nextArg], args[w.nextArg+1:])
+	}
+	return args
 }
 
 func newUndrain() *cobra.Command {

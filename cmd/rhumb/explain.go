@@ -48,7 +48,11 @@ command's output. Both require director.journal.`,
 			q.Set("host", host)
 		}
 		if at != "" {
-			q.Set("at", at)
+			t, err := pastTime(cmd.Flag("at"), time.Now())
+			if err != nil {
+				return err
+			}
+			q.Set("at", t.Format(time.RFC3339Nano))
 		}
 		if resolver {
 			q.Set("resolver", "true")
@@ -61,7 +65,7 @@ command's output. Both require director.journal.`,
 	cmd.Flags().StringVar(&host, "host", "", "host `name` in the zone that the client looks up, such as chat")
 	cmd.Flags().BoolVar(&resolver, "as-resolver", false, "treat CLIENT as a resolver without EDNS Client Subnet")
 	cmd.Flags().BoolVar(&resolver, "resolver", false, "the same as --as-resolver")
-	cmd.Flags().StringVar(&at, "at", "", "`time` in the past, like 2026-01-02T15:04:05Z")
+	cmd.Flags().StringVar(&at, "at", "", "`time` in the past: "+pastSyntax)
 	cmd.Flags().StringVar(&replay, "replay", "", "recompute the decision with this `ID`")
 	return cmd
 }

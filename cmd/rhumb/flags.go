@@ -2,12 +2,15 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -17,7 +20,7 @@ const (
 	commaList  = "repeat or separate with commas"
 )
 
-// unifyFlags makes the flags of cmd and its subcommands read numbers and durations as the configuration file does, and
+// unifyFlags makes the flags of cmd read numbers and durations as the configuration file does, and
 // lists with commas.
 func unifyFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
@@ -27,16 +30,13 @@ func unifyFlags(cmd *cobra.Command) {
 			case kind == "int", kind == "int64", kind == "uint16":
 				f.Value = amountValue{f.Value}
 			case kind == "duration":
-				f.Value = durationValue{f.Value}
+				f.Value = durationValue{f.Value, f.Name == "expires"}
 				f.DefValue = strings.TrimPrefix(f.DefValue, "0s") // hidden, as for a list
 			case kind == "stringArray" && strings.Contains(f.Usage, repeatable) && !strings.ContainsAny(syntax, ",="):
 				f.Value, f.Usage = listValue{f.Value}, strings.Replace(f.Usage, repeatable, commaList, 1)
 				f.DefValue = strings.TrimPrefix(f.DefValue, "[]") // pflag hides an empty default only for its own types
 			}
 		})
-	}
-	for _, sub := range cmd.Commands() {
-		unifyFlags(sub)
 	}
 }
 
@@ -57,14 +57,22 @@ func (v amountValue) Set(text string) error {
 	return nil
 }
 
+var errNoDuration = errors.New("want a duration, like 30s, 12h or 7d")
+
 // durationValue is a duration flag that also accepts days and weeks.
-type durationValue struct{ pflag.Value }
+type durationValue struct {
+	pflag.Value
+	isLifetime bool // it also accepts the date on which it ends
+}
 
 // Set implements [pflag.Value].
 func (v durationValue) Set(text string) error {
+	if end, ok := keysfile.ParseExpiry(text); ok && v.isLifetime {
+		return v.Value.Set(time.Until(end).String())
+	}
 	d, ok := userfile.ParseDuration(text)
 	if !ok {
-		return errors.New("want a duration, like 30s, 12h or 7d")
+		return errNoDuration
 	}
 	return v.Value.Set(d.String())
 }
@@ -87,3 +95,32 @@ func (v listValue) Set(text string) error {
 
 // String implements [pflag.Value]. It returns "" for an empty list.
 func (v listValue) String() string { return strings.TrimPrefix(v.Value.String(), "[]") }
+
+// formerHelp begins the help of a flag that is kept for compatibility.
+const formerHelp = "former way to set the `value` of --"
+
+// keepFormer adds a flag of an earlier release, which sets its successor. unit is that of its value, if that is a number.
+func keepFormer(flags *pflag.FlagSet, former, successor, unit string) {
+	flags.Func(former, formerHelp+successor, func(text string) error {
+		if n, ok := userfile.ParseInt(text); ok && unit != "" {
+			text = strconv.FormatInt(n, 10) + unit
+		}
+		return flags.Set(successor, text)
+	})
+}
+
+// pastSyntax describes the values that pastTime accepts.
+const pastSyntax = "an age like 30m or 7d, a date like 2026-12-01, or an RFC 3339 time"
+
+// pastTime returns the time that a string flag names. A date stands for the start of that day in UTC.
+func pastTime(f *pflag.Flag, now time.Time) (time.Time, error) {
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if t, err := time.Parse(layout, f.Value.String()); err == nil {
+			return t.UTC(), nil
+		}
+	}
+	if age, ok := userfile.ParseDuration(f.Value.String()); ok && age >= 0 {
+		return now.Add(-age).UTC(), nil
+	}
+	return time.Time{}, badInput{fmt.Errorf("--%s %s: write %s", f.Name, f.Value, pastSyntax)}
+}

@@ -15,9 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 )
 
-// defaultFleetDir is the directory that rhumb init writes, and that commands which need its files read.
-const defaultFleetDir = "fleet"
-
 type initFlags struct {
 	change                scaffold.Change
 	dir                   string
@@ -57,7 +54,8 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	flags, change := cmd.Flags(), &f.change
-	flags.StringVar(&f.dir, "out", defaultFleetDir, "output `directory`")
+	flags.StringVar(&f.dir, "dir", defaultFleetDir, "the fleet's `directory`")
+	keepFormer(flags, "out", "dir", "")
 	flags.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
 	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
 	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, profile and host; optional on machines; can be repeated")
@@ -85,8 +83,8 @@ func (f *initFlags) complete(cmd *cobra.Command) error {
 		f.change.Usage = &f.usage
 	}
 	switch {
-	case !f.invite && slices.ContainsFunc([]string{"listen", "advertise", "valid"}, cmd.Flags().Changed):
-		return errors.New("--listen, --advertise and --valid need --invite")
+	case !f.invite && slices.ContainsFunc([]string{"listen", "advertise", "expires"}, cmd.Flags().Changed):
+		return errors.New("--listen, --advertise and --expires need --invite")
 	case !f.invite:
 		return nil
 	case f.change.Deploy != "" && f.change.Deploy != scaffold.DeployJoin:
@@ -134,7 +132,7 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	byDefault := isNew && f.change.Deploy == scaffold.DeployJoin && !cmd.Flags().Changed("from-serve")
 	switch {
 	case f.fromServe && !isNew:
-		return "", fmt.Errorf("--from-serve: %s already has a fleet; choose a new directory with --out", f.dir)
+		return "", fmt.Errorf("--from-serve: %s already has a fleet; choose a new directory with --dir", f.dir)
 	case f.fromServe && !found:
 		return "", fmt.Errorf("--from-serve: found no keys or routes; run this with sudo, or with the gateway's $%s", home.Variable)
 	case byDefault && !found && isListening(cmd.Context(), defaultServeAdmin):

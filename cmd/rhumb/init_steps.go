@@ -104,7 +104,7 @@ func (r initResult) helmSteps(b *strings.Builder) {
 
 // testSteps lists the checks. tunnel is the command that brings a director's admin API to this machine.
 func (r initResult) testSteps(b *strings.Builder, tunnel string) {
-	check := "rhumb check fleet " + r.path("") + " --wait 5m"
+	check := "rhumb check fleet --dir " + r.path("") + " --wait 5m"
 	if len(r.Spec.Models) == 0 {
 		check += " --model MODEL"
 	}

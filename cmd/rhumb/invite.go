@@ -38,7 +38,8 @@ type inviteFlags struct {
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.listen, "listen", ":7948", "`address` on which to wait for the invited machines")
 	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: an address of this machine)")
-	flags.DurationVar(&f.valid, "valid", 30*time.Minute, "`time` for which invitations are valid, at most 24h")
+	flags.DurationVar(&f.valid, "expires", 30*time.Minute, "`lifetime` of the invitations, at most 24h")
+	keepFormer(flags, "valid", "expires", "")
 }
 
 func newInvite() *cobra.Command {
@@ -55,17 +56,17 @@ An invitation works once, only for its own name and addresses, and not after
 rhumb retire. Invite a machine again to renew its certificates, or to give it new
 settings and API keys. The operator's certificate in keys/ is renewed too, if it has
 less than half a year left.`,
-		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --valid 5m",
-		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, dir, names) },
+		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --expires 5m",
+		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, fleetDir(dir), names) },
 	}
-	cmd.Flags().StringVar(&dir, "dir", defaultFleetDir, "`directory` that rhumb init wrote")
+	cmd.Flags().StringVar(&dir, "dir", "", fleetDirHelp)
 	f.add(cmd.Flags())
 	return cmd
 }
 
 func (f *inviteFlags) check() error {
 	if f.valid <= 0 || f.valid > maxInvitation {
-		return fmt.Errorf("--valid %v: write a time of at most 24h, such as 30m", f.valid)
+		return fmt.Errorf("--expires %v: write a time of at most 24h, such as 30m", f.valid)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -22,13 +24,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// lifetime validates --days and converts it to a duration.
-func lifetime(days int) (time.Duration, error) {
-	const day, most = 24 * time.Hour, 36500 // a century
-	if days < 1 || days > most {
-		return 0, fmt.Errorf("--days %d: must be 1 to %d", days, most)
+const day = 24 * time.Hour
+
+// addLifetime adds the flags for the lifetime of a certificate.
+func addLifetime(flags *pflag.FlagSet, life *time.Duration, usual time.Duration) {
+	flags.DurationVar(life, "expires", usual, "`lifetime` of the certificate; none outlasts the fleet's CA")
+	flags.Lookup("expires").DefValue = fmt.Sprintf("%dd", usual/day)
+	keepFormer(flags, "days", "expires", "d")
+}
+
+func checkLifetime(life time.Duration) error {
+	if life < day || life > 36500*day {
+		return fmt.Errorf("--expires %v: must be 1 to 36500 days", life)
 	}
-	return time.Duration(days) * day, nil
+	return nil
 }
 
 func newKeygen() *cobra.Command {
@@ -38,16 +47,12 @@ func newKeygen() *cobra.Command {
 }
 
 // memberRequest builds a certificate request from the flags.
-func memberRequest(role fleet.Role, name string, endpoints []string, slots, days int) (fleet.Request, error) {
+func memberRequest(role fleet.Role, name string, endpoints []string, slots int, life time.Duration) (fleet.Request, error) {
 	if role == fleet.RoleRegion && len(endpoints) == 0 {
 		return fleet.Request{}, errors.New("a region certificate must allow at least one endpoint; add --endpoint https://HOST")
 	}
 	grant, err := parseGrant(endpoints, slots)
-	if err != nil {
-		return fleet.Request{}, err
-	}
-	life, err := lifetime(days)
-	return fleet.Request{Role: role, Name: name, Grant: grant, Lifetime: life}, err
+	return fleet.Request{Role: role, Name: name, Grant: grant, Lifetime: life}, cmp.Or(err, checkLifetime(life))
 }
 
 // keyFiles describes a generated certificate and key.
@@ -86,7 +91,7 @@ func makeKeyDir(dir string) error {
 
 func keygenFleet() *cobra.Command {
 	var name, dir string
-	var days int
+	var life time.Duration
 	cmd := &cobra.Command{
 		Use:   "fleet",
 		Short: "Generate the fleet's CA certificate and key",
@@ -95,8 +100,7 @@ and fleet.key, which signs member certificates. Keep the key offline: anyone who
 has it can impersonate any region.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			life, err := lifetime(days)
-			if err != nil {
+			if err := checkLifetime(life); err != nil {
 				return badInput{err}
 			}
 			authority, err := fleet.NewAuthority(name, time.Now(), life)
@@ -112,7 +116,7 @@ has it can impersonate any region.`,
 	}
 	cmd.Flags().StringVar(&name, "name", "rhumb", "display `name` of the fleet")
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
-	cmd.Flags().IntVar(&days, "days", 3650, "validity in `days`; member certificates expire with the CA")
+	addLifetime(cmd.Flags(), &life, 3650*day)
 	return cmd
 }
 
@@ -130,14 +134,15 @@ func keygenMember(role fleet.Role) *cobra.Command {
 		ca                     caFlags
 		dir                    string
 		endpoints, geographies []string
-		slots, days            int
+		slots                  int
+		life                   time.Duration
 	)
 	cmd := &cobra.Command{
 		Use:   string(role) + " NAME",
 		Short: fmt.Sprintf("Generate a key and a fleet-signed certificate for one %s", role),
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			request, err := memberRequest(role, args[0], endpoints, slots, days)
+			request, err := memberRequest(role, args[0], endpoints, slots, life)
 			if err != nil {
 				return badInput{err}
 			}
@@ -159,7 +164,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 	}
 	ca.add(cmd.Flags())
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
-	cmd.Flags().IntVar(&days, "days", 365, "validity in `days`")
+	addLifetime(cmd.Flags(), &life, memberLifetime)
 	if role == fleet.RoleRegion {
 		cmd.Long = `Generate a key and a fleet-signed certificate for one region. The certificate
 limits the addresses that directors serve for the region:

@@ -76,7 +76,7 @@ func TestKeygen(t *testing.T) {
 		{"keygen revoke " + key + " --fleet " + ca + " --fleet-key " + key + " --list " + list, "not a certificate of this fleet"},
 		{"keygen revoke " + ca + " --fleet " + ca + " --fleet-key " + key + " --list " + shared, "parse revocation list"},
 		{"keygen fleet --out " + dir, "file exists"},
-		{"keygen fleet --days 0 --out " + t.TempDir(), "--days 0: must be 1"},
+		{"keygen fleet --days 0 --out " + t.TempDir(), "--expires 0s: must be 1"},
 		{"keygen region us --fleet " + dir + "/none --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "rhumb keygen fleet"},
 		{"keygen region us --fleet " + ca + " --fleet-key " + key + " --out " + dir, "endpoint"},
 		{"keygen region US --fleet " + ca + " --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "label"},

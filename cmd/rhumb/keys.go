@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -143,9 +142,9 @@ func describeKey(k *keyring.Key, now time.Time) keyInfo {
 	return info
 }
 
-// allowedRegions describes the regions and providers that may serve the key.
+// allowedRegions describes the regions that may serve the key.
 func (k *keyInfo) allowedRegions() string {
-	text := strings.Join(append([]string{joinOr(k.Regions, "all")}, k.Providers...), "+")
+	text := joinOr(k.Regions, "all")
 	if len(k.Geographies) > 0 {
 		text += " in " + strings.Join(k.Geographies, ",")
 	}
@@ -160,32 +159,31 @@ func (all keyList) String() string {
 	if len(all) == 0 {
 		return "there are no keys"
 	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	endRow := func(source string) {
-		if all[0].Source != "" {
-			fmt.Fprint(w, "\t"+source)
-		}
-		fmt.Fprintln(w)
+	header := "ID\tSTATE\tEXPIRES\tMODELS\tREGIONS\tPRIORITY\tLIMITS"
+	hasProviders := slices.ContainsFunc(all, func(k keyInfo) bool { return len(k.Providers) > 0 })
+	if hasProviders {
+		header += "\tPROVIDERS"
 	}
-	fmt.Fprint(w, "ID\tSTATE\tEXPIRES\tMODELS\tREGIONS\tPRIORITY\tLIMITS")
-	endRow("SOURCE")
-	for _, k := range all {
-		if k.Priority == "" { // the key has no readable settings
-			fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-", k.ID, k.State)
-			endRow(k.Source)
-			continue
-		}
+	if all[0].Source != "" {
+		header += "\tSOURCE"
+	}
+	return textTable(header, all, func(k keyInfo) []any {
 		var limits []string
 		for _, name := range slices.Sorted(maps.Keys(k.Limits)) {
 			limits = append(limits, name+"="+strconv.FormatFloat(k.Limits[name], 'f', -1, 64))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", k.ID, k.State, formatExpiry(k.Expires),
-			joinOr(k.Models, "all"), k.allowedRegions(), k.Priority, joinOr(limits, "none"))
-		endRow(k.Source)
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimRight(b.String(), "\n")
+		cells := []any{k.ID, k.State, formatExpiry(k.Expires), joinOr(k.Models, "all"), k.allowedRegions(), k.Priority, joinOr(limits, "none")}
+		if k.Priority == "" { // the key has no readable settings
+			cells = []any{k.ID, k.State, "", "", "", "", ""}
+		}
+		if hasProviders {
+			cells = append(cells, joinOr(k.Providers, "none"))
+		}
+		if k.Source != "" {
+			cells = append(cells, k.Source)
+		}
+		return cells
+	})
 }
 
 // joinOr joins names with commas, or returns empty if there are none. It quotes a name that has

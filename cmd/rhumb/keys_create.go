@@ -98,6 +98,7 @@ func createFileKey(f keysFile, k keyring.Key) error {
 	if err != nil {
 		return badInput{err}
 	}
+	warnOfUnmatched(f.cmd, routesInFile(f), &k)
 	return f.reportToken(key, fmt.Sprintf("added %s to %s", key.ID, f.name()))
 }
 

@@ -50,7 +50,7 @@ func createFleetKey(c *changer, k keyring.Key) error {
 	if err != nil {
 		return err
 	}
-	c.warnOfUnmatched(&k)
+	warnOfUnmatched(c.cmd, c, &k)
 	return c.reportToken(apiKey{ID: k.ID, Token: token, Delivery: d}, "created "+k.ID)
 }
 
@@ -70,7 +70,7 @@ func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, resu
 	if err != nil {
 		return err
 	}
-	c.warnOfUnmatched(&k)
+	warnOfUnmatched(c.cmd, c, &k)
 	return errors.Join(show(c.cmd, keyChange{ID: id, Expires: k.Expires, Delivery: d, result: result(&k)}), d.err())
 }
 

@@ -25,15 +25,16 @@ providers.`,
 		RunE: t.either(func(c *changer, args []string) error {
 			return updateFleetKey(c, args[0], func(k *keyring.Key) error { return f.update(c.cmd.Flags(), k) }, limited)
 		}, func(file keysFile, args []string) error {
-			out := keyChange{ID: args[0]}
+			var updated keyring.Key
 			if err := keysfile.Update(file.Keys, args[0], func(k *keyring.Key) error {
 				err := f.update(file.cmd.Flags(), k)
-				out.Expires, out.result = k.Expires, limited(k)
+				updated = *k
 				return err
 			}); err != nil {
 				return badInput{err}
 			}
-			return file.report(out)
+			warnOfUnmatched(file.cmd, routesInFile(file), &updated)
+			return file.report(keyChange{ID: args[0], Expires: updated.Expires, result: limited(&updated)})
 		}),
 	}
 	f.add(cmd.Flags())

@@ -11,43 +11,33 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 func newKeysRotate(t *keyTarget) *cobra.Command {
-	var grace string
-	graceEnd := func() (time.Time, error) {
-		d, ok := userfile.ParseDuration(grace)
-		switch {
-		case !ok || d < 0:
-			return time.Time{}, badInput{fmt.Errorf("--grace %s: write a duration like 1h or 7d", grace)}
-		case d == 0:
-			return time.Time{}, nil
-		default:
-			return time.Now().Add(d).UTC().Truncate(time.Second), nil
-		}
-	}
+	var grace time.Duration
+	var until time.Time
 	cmd := &cobra.Command{
 		Use: "rotate ID", Short: "Give an API key a new token", Args: cobra.ExactArgs(1),
 		Long: `Give an API key a new token, and print it once. The key keeps its settings, counts,
 usage and stored responses. The previous token works until --grace has passed, and
 any earlier one ends at once.`,
 		Example: "  rhumb keys rotate alice --grace 7d",
-		RunE: t.either(func(c *changer, args []string) error {
-			until, err := graceEnd()
-			if err != nil {
-				return err
+		PreRunE: func(*cobra.Command, []string) error {
+			if grace < 0 {
+				return badInput{fmt.Errorf("--grace %v: write a duration like 1h or 7d", grace)}
 			}
+			if grace > 0 {
+				until = time.Now().Add(grace).UTC().Truncate(time.Second)
+			}
+			return nil
+		},
+		RunE: t.either(func(c *changer, args []string) error {
 			return rotateFleetKey(c, args[0], until)
 		}, func(f keysFile, args []string) error {
-			until, err := graceEnd()
-			if err != nil {
-				return err
-			}
 			return rotateFileKey(f, args[0], until)
 		}),
 	}
-	cmd.Flags().StringVar(&grace, "grace", "0s", "`duration` for which the previous token still works")
+	cmd.Flags().DurationVar(&grace, "grace", 0, "`duration` for which the previous token still works")
 	return cmd
 }
 

@@ -1,30 +1,39 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// warnOfUnmatched warns of each restriction of a key that names something that the fleet does not have. That is no
-// error, because the key may be made first. Only a director knows the regions, so an agent's admin API gives no warning.
-func (c *changer) warnOfUnmatched(k *keyring.Key) {
-	if len(k.Models)+len(k.Regions)+len(k.Geographies) == 0 {
+// warnOfUnmatched warns of each name in a key that the fleet or gateway does not have. That is no error, because the key
+// may be made first. It is silent if the names are unknown, as for a stopped gateway or one agent of a fleet.
+func warnOfUnmatched(cmd *cobra.Command, store routeStore, k *keyring.Key) {
+	if len(k.Models)+len(k.Regions)+len(k.Geographies)+len(k.Providers) == 0 {
 		return
 	}
-	all, err := c.client.Regions(c.cmd.Context())
+	ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
+	defer cancel()
+	var all []adminapi.Region
+	if store.fetch(ctx, regionsPath, &all) != nil {
+		return
+	}
+	routes, err := store.routes()
 	if err != nil {
 		return
 	}
-	routes, _, err := c.list(gossip.RouteChange)
-	if err != nil {
-		return
-	}
-	var ids, geographies []string
+	maps.DeleteFunc(routes, func(_ string, current []gossip.Change) bool { return current[0].Remove })
+	var ids, geographies, providers []string
 	models := slices.Sorted(maps.Keys(routes)) // statuses may not have a new alias yet
 	for _, r := range all {
 		ids = append(ids, r.ID)
@@ -33,10 +42,19 @@ func (c *changer) warnOfUnmatched(k *keyring.Key) {
 			models = append(models, m.Name)
 		}
 	}
-	c.cmd.PrintErr(terminalWarnings(slices.Concat(
+	var list backends.List
+	if len(k.Providers) == 0 || store.fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0 {
+		providers = slices.Clone(k.Providers) // an agent that did not answer may have them
+	}
+	for _, b := range list.Providers() {
+		providers = append(providers, b.Provider)
+		models = append(models, b.Model)
+	}
+	cmd.PrintErr(terminalWarnings(slices.Concat(
 		unmatched("no region has the model", k.Models, models),
-		unmatched("the fleet has no region", k.Regions, ids),
+		unmatched("there is no region", k.Regions, ids),
 		unmatched("no region has the geography", k.Geographies, geographies),
+		unmatched("no region has the provider", k.Providers, providers),
 	)))
 }
 

@@ -92,13 +92,15 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newRoutes(), newChanges(), newBackup(), newRestore())
 	groupCommands(root)
 	addExamples(root)
-	unifyFlags(root)
-	wrapArgErrors(root)
+	for _, cmd := range withDescendants(root) {
+		unifyFlags(cmd)
+		wrapArgErrors(cmd)
+		addCompletion(cmd)
+	}
 	return root
 }
 
-// wrapArgErrors makes cmd and its subcommands show their usage line when the argument count is
-// wrong.
+// wrapArgErrors makes cmd show its usage line when the argument count is wrong.
 func wrapArgErrors(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -109,9 +111,14 @@ func wrapArgErrors(cmd *cobra.Command) {
 			return fmt.Errorf("want %s, got %s", strings.TrimSuffix(cmd.UseLine(), " [flags]"), got)
 		}
 	}
+}
+
+func withDescendants(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
 	for _, sub := range cmd.Commands() {
-		wrapArgErrors(sub)
+		all = append(all, withDescendants(sub)...)
 	}
+	return all
 }
 
 // newGroup returns a parent command. Running it without a subcommand is a usage error.

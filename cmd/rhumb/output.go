@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"reflect"
 	"strings"
 	"time"
 
@@ -34,6 +35,9 @@ func wantsJSON(cmd *cobra.Command) bool { return cmd.Flag("output").Value.String
 // show prints v as text or JSON, according to --output.
 func show(cmd *cobra.Command, v fmt.Stringer) error {
 	if wantsJSON(cmd) {
+		if list := reflect.ValueOf(v); list.Kind() == reflect.Slice && list.IsNil() {
+			v = lines{} // [] instead of null
+		}
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(v)
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), v)

@@ -57,6 +57,8 @@ func TestReference(t *testing.T) {
 const cliIntro = "# Command line\n\n" +
 	"`rhumb COMMAND --help` describes each command in full, including `demo`, `drill`, `pod` and `wan`, which are for testing.\n" +
 	"Exit codes: 0 success, 1 failure, 2 invalid usage or input.\n\n" +
+	"Durations take days, like `7d`, and `--expires` also takes a date. `rhumb completion SHELL` prints a script that completes\n" +
+	"commands, regions, models and keys.\n\n" +
 	"## Common flags\n\n" +
 	"Every command takes `--output`. Commands that sign a change take `--as` and `--fleet`, and those that call a daemon take\n" +
 	"the rest.\n"
@@ -94,6 +96,9 @@ func writeCommand(w io.Writer, top *cobra.Command, common []string) {
 			subcommands = append(subcommands, tableRow(codeSpan(name+strings.TrimPrefix(cmd.Use, cmd.Name())), cmd.Short))
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if strings.HasPrefix(f.Usage, formerHelp) {
+				return
+			}
 			row := flagRow(f)
 			if takenBy[row] == nil && !slices.Contains(common, row) {
 				flags = append(flags, row)
@@ -116,14 +121,6 @@ func writeCommand(w io.Writer, top *cobra.Command, common []string) {
 	writeTable(w, flags, "Taken by", "Flag", "Default", "Description")
 }
 
-func withDescendants(cmd *cobra.Command) []*cobra.Command {
-	all := []*cobra.Command{cmd}
-	for _, sub := range cmd.Commands() {
-		all = append(all, withDescendants(sub)...)
-	}
-	return all
-}
-
 func flagRow(f *pflag.Flag) string {
 	value, help := pflag.UnquoteUsage(f)
 	name := strings.TrimSpace("--" + f.Name + " " + value)
@@ -140,7 +137,7 @@ func flagRow(f *pflag.Flag) string {
 const configIntro = "# Configuration\n\n" +
 	"In increasing precedence, a value comes from its default, the YAML file, the environment (`RHUMB_ZONE_TTL=30s`) and\n" +
 	"`--set zone.ttl=30s`. Outside the file, separate list items with commas; lists of mappings need the file. Unknown keys\n" +
-	"and misspelled variables are errors. Durations and sizes need a unit (`20s`, `64KiB`). Relative paths start at the\n" +
+	"and misspelled variables are errors. Durations and sizes need a unit (`20s`, `1d`, `64KiB`). Relative paths start at the\n" +
 	"file's directory. Validate with `rhumb check config FILE`; see [deploy](../../deploy) for examples.\n\n" +
 	"Daemons poll their files every second and reload on SIGHUP. Settings marked *live*, and the files they name, are\n" +
 	"applied together. If any other setting changed, the whole reload is rejected until a restart.\n"

@@ -24,13 +24,12 @@ import (
 
 const certificatesPath = "/api/v1/certificates"
 
-// defaultRenewalDays is the validity of a renewed certificate.
-const defaultRenewalDays = 365
+// memberLifetime is the default lifetime of a member's certificate.
+const memberLifetime = 365 * day
 
 type renewFlags struct {
 	dir, caKey, apply string
-	days              int
-	wait              time.Duration
+	life, wait        time.Duration
 }
 
 func newRenew() *cobra.Command {
@@ -42,18 +41,19 @@ func newRenew() *cobra.Command {
 of the named ones, with a new key and certificate that allow the same endpoints.
 Expired certificates are renewed too; those on the list revoked.pem are not. The
 old certificates stay valid, and are kept in the subdirectory "replaced" in case
-you need to revoke one.
+you need to revoke one. Without rhumb init, --dir or the working directory must
+hold fleet.pem and the members' files.
 
 Daemons load the new files without a restart. --apply runs your command that
 delivers them, and --wait then checks with a director that every member has
 switched.`,
-		Example: "  rhumb renew --dir keys --apply ./update-secrets --wait 5m",
+		Example: "  rhumb renew --apply ./update-secrets --wait 5m",
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.RunE = withClient(daemon, f.run)
-	cmd.Flags().StringVar(&f.dir, "dir", ".", "`directory` with fleet.pem and the members' files")
-	cmd.Flags().StringVar(&f.caKey, "fleet-key", "", "the fleet's key `file` (default: fleet.key in --dir)")
-	cmd.Flags().IntVar(&f.days, "days", defaultRenewalDays, "validity in `days`, at most until the CA expires")
+	cmd.Flags().StringVar(&f.dir, "dir", "", fleetDirHelp)
+	cmd.Flags().StringVar(&f.caKey, "fleet-key", "", "the fleet's key `file` (default: fleet.key beside fleet.pem)")
+	addLifetime(cmd.Flags(), &f.life, memberLifetime)
 	cmd.Flags().StringVar(&f.apply, "apply", "", "shell `command` that copies the new files to the members")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum `time` to wait until every member uses its new certificate; 0 does not check")
 	return cmd
@@ -88,6 +88,7 @@ func (all renewals) String() string {
 }
 
 func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) error {
+	f.dir = certificatesDir(f.dir)
 	all, err := f.issue(cmd, names, time.Now())
 	if err != nil {
 		return badInput{err}
@@ -122,8 +123,7 @@ func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []stri
 // issue returns a new certificate for each of the named members, or for all in the directory. It writes
 // nothing, so that a bad file or name leaves the directory unchanged.
 func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (renewals, error) {
-	life, err := lifetime(f.days)
-	if err != nil {
+	if err := checkLifetime(f.life); err != nil {
 		return nil, err
 	}
 	authority, roots, err := f.loadCA()
@@ -145,7 +145,7 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 		if r.oldPEM, err = userfile.ReadPEM(r.Cert); err != nil {
 			return nil, err
 		}
-		r.identity, r.previous, err = authority.Renew(r.oldPEM, roots, life, now)
+		r.identity, r.previous, err = authority.Renew(r.oldPEM, roots, f.life, now)
 		if errors.Is(err, fleet.ErrRefused) && !named { // a revoked member, or a TLS certificate in the same directory
 			fmt.Fprintf(cmd.ErrOrStderr(), "skipping %s: %v\n", r.Cert, err)
 			continue
@@ -162,7 +162,7 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 	if len(all) == 0 {
 		return nil, fmt.Errorf("--dir %s has no pair of files NAME.pem and NAME.key that belongs to a member of this fleet", f.dir)
 	}
-	if authority.NotAfter().Before(now.Add(life)) {
+	if authority.NotAfter().Before(now.Add(f.life)) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the certificates expire with the fleet's CA on %s; see docs/certificates.md to replace it\n", authority.NotAfter().Format(time.DateOnly))
 	}
 	return all, nil

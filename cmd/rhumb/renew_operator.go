@@ -55,12 +55,12 @@ func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
 // renewOperator renews the operator's certificate of rhumb init if less than half a year is left, so that a yearly
 // invitation of the machines keeps it valid. It skips one whose key is kept elsewhere.
 func renewOperator(cmd *cobra.Command, keys string, now time.Time) error {
-	const name, halfYear = "operator", defaultRenewalDays * 24 * time.Hour / 2
+	const name, halfYear = "operator", memberLifetime / 2
 	cert, err := readCertificate(filepath.Join(keys, name+".pem"))
 	if err != nil || isAbsent(filepath.Join(keys, name+".key")) || cert.NotAfter.Sub(now) > halfYear {
 		return nil //nolint:nilerr // the operator may have taken the files away
 	}
-	all, err := (&renewFlags{dir: keys, days: defaultRenewalDays}).issue(cmd, []string{name}, now)
+	all, err := (&renewFlags{dir: keys, life: memberLifetime}).issue(cmd, []string{name}, now)
 	if err != nil {
 		return err
 	}

@@ -62,11 +62,10 @@ none has the ID.`,
 
 // filterFlags are the flags that set the parameters of a [usage.Filter].
 var filterFlags = map[string]struct{ value, help string }{
-	"region":  {"", "include only the region with this `name`"},
-	"model":   {"", "include only the model with this `name`"},
-	"key":     {"", "include only the key with this `ID`"},
-	"limit":   {"20", "list at most this `number` of rows, up to 500"},
-	"minutes": {"15", "cover this `number` of minutes, up to 60"},
+	"region": {"", "include only the region with this `name`"},
+	"model":  {"", "include only the model with this `name`"},
+	"key":    {"", "include only the key with this `ID`"},
+	"limit":  {"20", "list at most this `number` of rows, up to 500"},
 }
 
 func addFilterFlags(cmd *cobra.Command, names ...string) {

@@ -244,5 +244,5 @@ func (f *restoreFlags) prepareDeployment(keys string, changes []gossip.Change) e
 		return badInput{err}
 	}
 	return fmt.Errorf("the keys and routes are not restored yet, because no member answers at %s; "+
-		"deploy the fleet as rhumb init --out %s says, and run this command again", f.daemon.Address, shellWord(f.dir))
+		"deploy the fleet as rhumb init --dir %s says, and run this command again", f.daemon.Address, shellWord(f.dir))
 }

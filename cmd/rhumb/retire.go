@@ -48,7 +48,7 @@ func (r *retirement) command(kind, short, long string, retire func(name string) 
 	cmd := &cobra.Command{Use: kind + " NAME", Short: short, Long: long, Args: cobra.ExactArgs(1)}
 	r.daemon, r.expiry = addAdminFlags(cmd), override.Longest
 	r.addIdentityFlags(cmd)
-	cmd.Flags().StringVar(&r.dir, "dir", "", "`directory` of rhumb init (default: the one that holds --fleet, or fleet)")
+	cmd.Flags().StringVar(&r.dir, "dir", "", "the fleet's `directory` (default: the one that holds --fleet, or else as for rhumb invite)")
 	cmd.Flags().StringVar(&r.reason, "reason", "retired", "`text` for other operators")
 	cmd.Flags().BoolVar(&r.force, "force", false, "retire it even if clients would be stranded")
 	cmd.RunE = withClient(r.daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
@@ -85,12 +85,12 @@ func (r *retirement) refresh() error {
 func (r *retirement) findDir() error {
 	given := r.dir != ""
 	if !given {
-		r.dir = defaultFleetDir
+		r.dir = fleetDir("")
 		if keys := cmp.Or(r.fleet, r.as); keys != "" {
 			r.dir = filepath.Join(filepath.Dir(keys), "..")
 		}
 	}
-	if isAbsent(filepath.Join(r.dir, scaffold.StateFile)) && !given {
+	if !isFleetDir(r.dir) && !given {
 		r.dir = ""
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -142,7 +143,8 @@ func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, fo
 	if force {
 		return nil
 	}
-	all, err := store.regions(ctx)
+	var all []adminapi.Region
+	err = store.fetch(ctx, regionsPath, &all)
 	if errors.Is(err, errNoGateway) {
 		return nil
 	}

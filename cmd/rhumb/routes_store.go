@@ -11,15 +11,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
-	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
 // routeStore is where rhumb routes keeps routes: in the fleet, or in a gateway's file.
 type routeStore interface {
 	routes() (records, error)
-	// regions returns the regions whose pods a route may lead to, or errNoGateway.
-	regions(ctx context.Context) ([]adminapi.Region, error)
+	// fetch reads a path of the admin API, or returns errNoGateway.
+	fetch(ctx context.Context, path string, out any) error
 	// changeRoute is like changer.change, and prints the text that result returns.
 	changeRoute(name string, decide func(current *gossip.Change) (record any, err error), result func() string) error
 }
@@ -48,8 +47,8 @@ func (c *changer) routes() (records, error) {
 	return all, err
 }
 
-func (c *changer) regions(ctx context.Context) ([]adminapi.Region, error) {
-	return c.client.Regions(ctx)
+func (c *changer) fetch(ctx context.Context, path string, out any) error {
+	return c.client.Get(ctx, path, out)
 }
 
 func (c *changer) changeRoute(name string, decide func(*gossip.Change) (any, error), result func() string) error {
@@ -75,15 +74,15 @@ func (f routesInFile) routes() (records, error) {
 	return all, err
 }
 
-func (f routesInFile) regions(ctx context.Context) ([]adminapi.Region, error) {
+func (f routesInFile) fetch(ctx context.Context, path string, out any) error {
 	if f.Admin == "" {
-		return nil, errNoGateway
+		return errNoGateway
 	}
 	c, err := f.client()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return c.Regions(ctx)
+	return c.Get(ctx, path, out)
 }
 
 func (f routesInFile) changeRoute(name string, decide func(*gossip.Change) (any, error), result func() string) error {

@@ -21,6 +21,7 @@ import (
 )
 
 const (
+	regionsPath  = "/api/v1/regions"
 	overviewPath = "/api/v1/overview"
 	membersPath  = "/api/v1/members"
 )

@@ -2,7 +2,9 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,7 +18,7 @@ func newStatusLatency(daemon *adminclient.Options) *cobra.Command {
 		Use: "latency", Short: "Show percentiles of the time to first token and of the duration",
 		Long: `Show the recent requests of each model, by the region that accepted the client.
 TTFT covers streams and includes the queue. TOOK covers all served requests.`,
-		Example: "  rhumb status latency --minutes 5",
+		Example: "  rhumb status latency --since 5m",
 	})
 }
 
@@ -31,11 +33,26 @@ failed attempts after which a request went on. Pass an EXAMPLE to rhumb requests
 
 // withActivity makes cmd print the recent activity in the given format.
 func withActivity(daemon *adminclient.Options, format func(usage.Activity) fmt.Stringer, cmd *cobra.Command) *cobra.Command {
-	addFilterFlags(cmd, "region", "model", "minutes")
+	addFilterFlags(cmd, "region", "model")
+	cmd.Flags().String("since", "15m", "`start` of the period, within the last hour: "+pastSyntax)
+	keepFormer(cmd.Flags(), "minutes", "since", "m")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		const keptMinutes = 60
+		now := time.Now()
+		since, err := pastTime(cmd.Flag("since"), now)
+		if err != nil {
+			return err
+		}
+		minutes := int(math.Ceil(now.Sub(since).Minutes()))
+		if minutes < 1 {
+			return badInput{fmt.Errorf("--since %s: that is not in the past", cmd.Flag("since").Value)}
+		}
+		if minutes > keptMinutes {
+			cmd.PrintErrln("warning: this covers only the last hour, which is all that agents keep")
+		}
 		var a usage.Activity
-		if err := getFiltered(cmd, c, "/api/v1/activity", url.Values{}, &a); err != nil {
+		if err := getFiltered(cmd, c, "/api/v1/activity", url.Values{"minutes": {strconv.Itoa(min(minutes, keptMinutes))}}, &a); err != nil {
 			return err
 		}
 		cmd.PrintErr(terminalWarnings(a.Warnings))

@@ -32,20 +32,28 @@ func newUsage() *cobra.Command {
 		Long: "Show the tokens used per key and model. A director reports the whole fleet, and an agent reports its own clients.\n" +
 			"With FILE arguments, the command sums those usage files instead, for all days unless --since or --until is given.\n" +
 			"Days are in UTC. Besides text and json, --output accepts csv.\n\n" + targetHelp,
-		Example:     "  rhumb usage\n  rhumb usage --since 2026-12-01 --by day,key -o csv\n  rhumb usage /var/lib/rhumb/usage*.jsonl",
+		Example:     "  rhumb usage\n  rhumb usage --since 7d --by day,key -o csv\n  rhumb usage /var/lib/rhumb/usage*.jsonl",
 		Annotations: map[string]string{writesCSV: "true"},
 	}
 	admin := addAdminFlags(cmd)
-	cmd.Flags().String("since", "", "first `day` to include, like 2026-12-01 (default: the same as --until)")
+	cmd.Flags().String("since", "", "first `day` to include: "+pastSyntax+" (default: the same as --until)")
 	cmd.Flags().String("until", "", "last `day` to include (default: today)")
 	cmd.Flags().String("by", "key,model", "`columns` to group by: any of day, key, model and region")
-	cmd.Flags().String("key", "", "include only the key with this `ID`")
-	cmd.Flags().String("model", "", "include only the model with this `name`")
+	addFilterFlags(cmd, "key", "model")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		params := url.Values{}
 		for _, name := range []string{"since", "until", "by", "key", "model"} {
 			if value := cmd.Flag(name).Value.String(); value != "" {
 				params.Set(name, value)
+			}
+		}
+		for _, name := range []string{"since", "until"} {
+			if params.Has(name) {
+				t, err := pastTime(cmd.Flag(name), time.Now())
+				if err != nil {
+					return err
+				}
+				params.Set(name, t.Format(time.DateOnly))
 			}
 		}
 		if len(files) > 0 && !params.Has("since") {

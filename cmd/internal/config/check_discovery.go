@@ -23,7 +23,7 @@ var sourceKeys = map[string][]string{
 }
 
 func (c *checker) discovery(a *Agent) {
-	c.nonEmpty("agent.discovery", len(a.Discovery)+len(a.Backends), "add a source of pods: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
+	c.nonEmpty("agent.discovery", len(a.Discovery)+len(a.Backends), "pass --backend if the file is for rhumb serve, or add a source of pods: - {type: static, pods: [{name: pod-1, http: 10.0.0.1:8000}]}")
 	if _, err := BackendSources(a.Backends); err != nil {
 		c.failWith("agent.backends", err, "correct that URL")
 	}
