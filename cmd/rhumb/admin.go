@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -64,6 +65,17 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 	}
 }
 
+// showFrom returns a RunE that prints the response at a path of the admin API.
+func showFrom[T fmt.Stringer](o *adminclient.Options, path string) func(*cobra.Command, []string) error {
+	return withClient(o, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
+		var out T
+		if err := c.Get(cmd.Context(), path, &out); err != nil {
+			return err
+		}
+		return show(cmd, out)
+	})
+}
+
 // retryConflicts calls try until it stops failing with a retryable error or wait elapses.
 func retryConflicts(ctx context.Context, wait time.Duration, try func() error) error {
 	const pause = 500 * time.Millisecond
@@ -73,10 +85,8 @@ func retryConflicts(ctx context.Context, wait time.Duration, try func() error) e
 		if !adminclient.IsRetryable(err) || time.Now().Add(pause).After(end) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }

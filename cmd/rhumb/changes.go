@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -227,11 +228,9 @@ func (c *changer) await(accepted operator.Coverage) *delivery {
 	defer cancel()
 	d := newDelivery(accepted)
 	for len(d.pending()) > 0 {
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, poll) {
 			d.overdue = c.wait > 0
 			return d
-		case <-time.After(poll):
 		}
 		var latest operator.Coverage
 		if c.client.Get(ctx, coveragePath, &latest) == nil {

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 )
@@ -154,10 +152,7 @@ func (all agentDeliveries) String() string {
 	if len(all) == 0 {
 		return "no agent has reported yet"
 	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "AGENT\tCHANGES\tKEYS\tROUTES\tNOTES")
-	for _, a := range all {
+	return textTable("AGENT\tCHANGES\tKEYS\tROUTES\tNOTES", all, func(a agentDelivery) []any {
 		var notes []string
 		for note, applies := range map[string]bool{
 			"silent": !a.Live, "requires no key": a.Open, "not saved": a.Unsaved, fmt.Sprintf("%d unreadable", a.Unusable): a.Unusable > 0,
@@ -167,8 +162,6 @@ func (all agentDeliveries) String() string {
 			}
 		}
 		slices.Sort(notes)
-		fmt.Fprintf(w, "%s\t%s\t%.8s\t%.8s\t%s\n", a.Agent, a.State, cmp.Or(a.Keys, "-"), cmp.Or(a.Routes, "-"), cmp.Or(strings.Join(notes, ", "), "-"))
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimRight(b.String(), "\n")
+		return []any{a.Agent, a.State, fmt.Sprintf("%.8s", a.Keys), fmt.Sprintf("%.8s", a.Routes), strings.Join(notes, ", ")}
+	})
 }

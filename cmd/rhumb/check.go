@@ -75,9 +75,7 @@ type checkResult struct {
 // String formats the result for a valid file, with any warnings first.
 func (v checkResult) String() string {
 	var b strings.Builder
-	for _, p := range v.Warnings {
-		fmt.Fprintf(&b, "warning: %v\n", p)
-	}
+	b.WriteString(formatWarnings(mapSlice(v.Warnings, config.Problem.String)))
 	if v.Settings != nil {
 		b.WriteString(v.Settings.String() + "# ")
 	}
@@ -88,9 +86,7 @@ func (v checkResult) String() string {
 // reportErrors prints the warnings and, with -o json, the problems. It returns err as a usage
 // error, so the problems always appear on stderr too.
 func (v checkResult) reportErrors(cmd *cobra.Command, err error) error {
-	for _, p := range v.Warnings {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", p)
-	}
+	cmd.PrintErr(formatWarnings(mapSlice(v.Warnings, config.Problem.String)))
 	var problems config.Problems
 	if errors.As(err, &problems) && wantsJSON(cmd) {
 		v.Problems = problems

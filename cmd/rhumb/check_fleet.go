@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,8 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/cmd/internal/smoketest"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -82,22 +82,10 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	if c.options.Key, err = userfile.ReadLine(cmp.Or(keyFile, filepath.Join(dir, scaffold.TokenFile))); err != nil {
 		return fmt.Errorf("read an API key (--key-file): %w", err)
 	}
-	caFile := filepath.Join(dir, scaffold.CAFile)
-	ca, err := userfile.ReadPEM(caFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
+	if caFile := filepath.Join(dir, scaffold.CAFile); !isAbsent(caFile) {
+		c.options.Roots, err = config.TrustAlso(caFile)
 	}
-	roots, err := x509.SystemCertPool()
-	if err != nil {
-		return err
-	}
-	if !roots.AppendCertsFromPEM(ca) {
-		return fmt.Errorf("%s contains no certificate", caFile)
-	}
-	c.options.Roots = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
-	return nil
+	return err
 }
 
 // runUntil repeats the check until it passes or the deadline is reached, and returns the last results.
@@ -105,13 +93,8 @@ func (c *fleetCheck) runUntil(ctx context.Context, deadline time.Time) fleetResu
 	const pause = 2 * time.Second
 	for {
 		all := c.run(ctx)
-		if failed, _ := all.count(); failed == 0 || time.Now().Add(pause).After(deadline) {
+		if failed, _ := all.count(); failed == 0 || time.Now().Add(pause).After(deadline) || !wakeup.Sleep(ctx, pause) {
 			return all
-		}
-		select {
-		case <-ctx.Done():
-			return all
-		case <-time.After(pause):
 		}
 	}
 }

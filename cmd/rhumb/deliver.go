@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // deliveryPoll is how often a director is asked whether changed key files have reached the members.
@@ -36,15 +39,10 @@ func awaitMembers(cmd *cobra.Command, wait time.Duration, goal string, lagging f
 			return nil
 		}
 		if time.Now().After(end) {
-			if err != nil {
-				return err
-			}
-			return fmt.Errorf("after %v, these members have not %s: %s", wait, goal, strings.Join(members, ", "))
+			return cmp.Or(err, fmt.Errorf("after %v, these members have not %s: %s", wait, goal, strings.Join(members, ", ")))
 		}
-		select {
-		case <-cmd.Context().Done():
+		if !wakeup.Sleep(cmd.Context(), deliveryPoll) {
 			return cmd.Context().Err()
-		case <-time.After(deliveryPoll):
 		}
 	}
 }

@@ -129,6 +129,7 @@ func demoLog(to io.Writer, level string) (*slog.Logger, error) {
 func demoActions(at *layout.Layout) []*cobra.Command {
 	crash := demoAction(at, "crash", "Crash a pod of a region (by default the first)")
 	crash.Use, crash.Args = "crash REGION [POD]", cobra.RangeArgs(1, 2)
+	crash.Example += " 1"
 	return []*cobra.Command{
 		crash,
 		demoAction(at, "lose", "Kill a region's agent and pods without warning, and wait for the failover"),
@@ -143,7 +144,7 @@ func demoActions(at *layout.Layout) []*cobra.Command {
 
 func demoAction(at *layout.Layout, do, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: do + " REGION", Short: short, Args: cobra.ExactArgs(1),
+		Use: do + " REGION", Short: short, Example: "  rhumb demo " + do + " eu-west", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := world.Order{Do: do, Region: args[0]}
 			if len(args) == 2 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -132,8 +133,6 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 	}
 	expired := time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
 	progress := newBar(cmd.ErrOrStderr())
-	tick := time.NewTicker(drainPollInterval)
-	defer tick.Stop()
 	var pollErr error // error of the last completed poll
 	left, relayed, ends := 0, 0, ""
 	defer func() {
@@ -141,7 +140,7 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 			fmt.Fprintf(cmd.ErrOrStderr(), "%d requests run in other regions and still pass through the agents of %s.\n", relayed, region)
 		}
 	}()
-	for {
+	for range wakeup.Every(ctx, drainPollInterval) {
 		var active override.Standing
 		status, err := fetchRegion(ctx, c, region)
 		if err == nil {
@@ -166,22 +165,18 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 			more = ", new ones may arrive until " + expired.Format(time.TimeOnly)
 		}
 		progress.setLine(fmt.Sprintf("%s: %d requests left%s%s", region, left, more, ends))
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			if pollErr != nil {
-				return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, pollErr)
-			}
-			if moves && left == 0 {
-				return nil // requests that still arrive go to other regions
-			}
-			if moves {
-				return fmt.Errorf("%s is drained, but %d requests could not move and still run there%s; %w", region, left, ends, errStranded)
-			}
-			if left == 0 {
-				return fmt.Errorf("%s is drained and idle, but clients with cached DNS answers may arrive until %s", region, expired.Format(time.TimeOnly))
-			}
-			return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
-		}
 	}
+	if pollErr != nil {
+		return fmt.Errorf("%s is drained, but its remaining load is unknown: %w", region, pollErr)
+	}
+	if moves && left == 0 {
+		return nil // requests that still arrive go to other regions
+	}
+	if moves {
+		return fmt.Errorf("%s is drained, but %d requests could not move and still run there%s; %w", region, left, ends, errStranded)
+	}
+	if left == 0 {
+		return fmt.Errorf("%s is drained and idle, but clients with cached DNS answers may arrive until %s", region, expired.Format(time.TimeOnly))
+	}
+	return fmt.Errorf("%s is drained, but not empty: %d requests left%s; rhumb status shows when they are done", region, left, ends)
 }

@@ -124,13 +124,7 @@ violated.`,
 			}
 			o.Except = append(o.Except, hunt.Invariant(name))
 		}
-		if len(*again) > 0 {
-			return fuzzAgain(cmd, *again)
-		}
-		bar := newBar(cmd.ErrOrStderr())
-		o.Progress = func(r hunt.Report) { bar.setLine(r.Line()) }
-		report, err := hunt.Run(cmd.Context(), o)
-		bar.clear()
+		report, err := fuzzDrills(cmd, o, *again)
 		if err != nil {
 			return err
 		}
@@ -142,20 +136,19 @@ violated.`,
 	return cmd
 }
 
-// fuzzAgain checks the invariants on existing drill files.
-func fuzzAgain(cmd *cobra.Command, files []string) error {
-	drills, err := loadDrills(cmd, files)
+// fuzzDrills checks the invariants on the given drill files or, without any, on generated drills.
+func fuzzDrills(cmd *cobra.Command, o hunt.Options, files []string) (report hunt.Report, err error) {
+	all, err := loadDrills(cmd, files)
 	if err != nil {
-		return err
+		return report, err
 	}
-	report, err := hunt.Again(cmd.Context(), drills)
-	if err != nil {
-		return err
+	if len(all) > 0 {
+		return hunt.Again(cmd.Context(), all)
 	}
-	if err := show(cmd, report); err != nil || len(report.Failed) == 0 {
-		return err
-	}
-	return errors.New("found invariant violations")
+	bar := newBar(cmd.ErrOrStderr())
+	defer bar.clear()
+	o.Progress = func(r hunt.Report) { bar.setLine(r.Line()) }
+	return hunt.Run(cmd.Context(), o)
 }
 
 func newDrillFailover() *cobra.Command {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,13 +81,7 @@ const keysPath = "/api/v1/gossip/keys"
 
 func newGossipKey(daemon *adminclient.Options) *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "List the gossip keys, and which members hold them", Args: cobra.NoArgs,
-		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-			var keys gossipKeys
-			if err := c.Get(cmd.Context(), keysPath, &keys); err != nil {
-				return err
-			}
-			return show(cmd, keys)
-		})}
+		RunE: showFrom[gossipKeys](daemon, keysPath)}
 	add := &cobra.Command{Use: "add [FILE]", Short: "Install a new gossip key on all members, for decryption only", Args: cobra.MaximumNArgs(1),
 		Long: `Install a new gossip key on all members, for decryption only. The director
 generates the key unless FILE (from rhumb keygen gossip) is given; use FILE when
@@ -149,16 +142,7 @@ type gossipKeys []operator.Key
 
 // String formats the keys as a table.
 func (k gossipKeys) String() string {
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "KEY\tPRIMARY ON\tINSTALLED ON\tMISSING ON")
-	for _, x := range k {
-		fmt.Fprintf(w, "%s\t%d of %d\t%d of %d\t%s\n", x.ID, x.Sends, x.Members, x.Members-len(x.Lacks), x.Members, strings.Join(x.Lacks, ", "))
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	lines := strings.Split(b.String(), "\n")
-	for i := range lines {
-		lines[i] = strings.TrimRight(lines[i], " ")
-	}
-	return strings.TrimSpace(strings.Join(lines, "\n"))
+	return textTable("KEY\tPRIMARY ON\tINSTALLED ON\tMISSING ON", k, func(x operator.Key) []any {
+		return []any{x.ID, fmt.Sprintf("%d of %d", x.Sends, x.Members), fmt.Sprintf("%d of %d", x.Members-len(x.Lacks), x.Members), strings.Join(x.Lacks, ", ")}
+	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,7 +19,8 @@ var helpGroups = []struct{ title, commands string }{
 	{"Other Available Commands:", "version"},
 }
 
-// examples holds the examples of the commands that do not set their own. A parent without one shows its subcommands' first.
+// examples holds the examples of the commands that do not set their own. A parent without one shows its subcommands' first,
+// and any other command its name.
 var examples = map[string][]string{
 	"":                 {"serve --backend http://localhost:8080", "keys create alice --tokens-per-day 5M", "demo"},
 	"agent":            {"agent -c agent.yaml --set log.level=debug"},
@@ -29,33 +31,22 @@ var examples = map[string][]string{
 	"check fleet":      {"check fleet --wait 5m"},
 	"check regions":    {"check regions inference.example.com --key-file api.token"},
 	"demo":             {"demo", "demo --check"},
-	"demo crash":       {"demo crash eu-west 1"},
-	"demo darken":      {"demo darken eu-west"},
-	"demo drain":       {"demo drain eu-west"},
-	"demo heal":        {"demo heal eu-west"},
-	"demo lose":        {"demo lose eu-west"},
-	"demo mute":        {"demo mute eu-west"},
-	"demo undrain":     {"demo undrain eu-west"},
 	"demo weather":     {"demo weather --delay 200ms --loss 5"},
 	"drill check":      {"drill check outage.yaml"},
 	"drill failover":   {"drill failover --runs 5"},
-	"drill list":       {"drill list"},
-	"drill policies":   {"drill policies"},
 	"drill run":        {"drill run region-loss", "drill run flash-crowd --compare all --html report.html"},
 	"drill show":       {"drill show region-loss > outage.yaml"},
 
-	"explain":   {"explain 81.2.69.1 llama"},
-	"drain":     {"drain eu-west --over 10m --wait 30m --reason upgrade --as alice"},
-	"undrain":   {"undrain eu-west --as alice"},
-	"weight":    {"weight eu-west 50 --expires 2h --reason canary --as alice"},
-	"pin":       {"pin 203.0.113.0/24 eu-west --reason debugging --as alice"},
-	"unpin":     {"unpin 203.0.113.0/24 --as alice"},
-	"freeze":    {"freeze --expires 1h --reason incident --as alice"},
-	"unfreeze":  {"unfreeze --as alice"},
-	"overrides": {"overrides"},
+	"explain":  {"explain 81.2.69.1 llama"},
+	"drain":    {"drain eu-west --over 10m --wait 30m --reason upgrade --as alice"},
+	"undrain":  {"undrain eu-west --as alice"},
+	"weight":   {"weight eu-west 50 --expires 2h --reason canary --as alice"},
+	"pin":      {"pin 203.0.113.0/24 eu-west --reason debugging --as alice"},
+	"unpin":    {"unpin 203.0.113.0/24 --as alice"},
+	"freeze":   {"freeze --expires 1h --reason incident --as alice"},
+	"unfreeze": {"unfreeze --as alice"},
 
 	"gossip key add":    {"gossip key add new.key"},
-	"gossip key list":   {"gossip key list"},
 	"gossip key remove": {"gossip key remove KEY"},
 	"gossip key use":    {"gossip key use KEY"},
 	"gossip revoke":     {"gossip revoke revoked.pem"},
@@ -71,21 +62,16 @@ var examples = map[string][]string{
 	"keygen revoke":     {"keygen revoke eu-west", "keygen revoke alice.pem"},
 	"keys create":       {"keys create alice --tokens-per-day 5M", "keys create ci --model llama,mistral --expires 90d"},
 	"keys expire":       {"keys expire alice 30d"},
-	"keys list":         {"keys list"},
 	"keys revoke":       {"keys revoke alice"},
 
 	"pod": {"pod --model llama,mistral --openai 127.0.0.1:9000"},
 
-	"status":           {"status", "status --watch"},
-	"status distances": {"status distances"},
-	"status members":   {"status members"},
-	"version":          {"version -o json"},
-	"wan cut":          {"wan cut us-east eu-west"},
-	"wan exec":         {"wan exec us-east -- ip address"},
-	"wan heal":         {"wan heal"},
-	"wan list":         {"wan list"},
-	"wan shape":        {"wan shape us-east eu-west --delay 80ms --loss 1%"},
-	"wan up":           {"wan up wan.yaml"},
+	"status":    {"status", "status --watch"},
+	"version":   {"version -o json"},
+	"wan cut":   {"wan cut us-east eu-west"},
+	"wan exec":  {"wan exec us-east -- ip address"},
+	"wan shape": {"wan shape us-east eu-west --delay 80ms --loss 1%"},
+	"wan up":    {"wan up wan.yaml"},
 }
 
 // groupCommands puts the subcommands of root into helpGroups.
@@ -117,7 +103,5 @@ func addExamples(cmd *cobra.Command) {
 	if own := examples[strings.TrimSpace(strings.TrimPrefix(cmd.CommandPath(), "rhumb"))]; own != nil {
 		shown = mapSlice(own, func(line string) string { return "  rhumb " + line })
 	}
-	if cmd.Example == "" {
-		cmd.Example = strings.Join(shown, "\n")
-	}
+	cmd.Example = cmp.Or(cmd.Example, strings.Join(shown, "\n"), "  "+cmd.CommandPath())
 }

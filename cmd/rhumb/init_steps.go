@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -92,10 +93,7 @@ func (r initResult) helmSteps(b *strings.Builder) {
 			name, r.Spec.Namespace, r.path(name+"/values.yaml"), r.path(name+"/secrets.yaml"))
 	}
 	d := r.Spec.Directors[0]
-	cluster := d.Region
-	if cluster == "" {
-		cluster = d.Name
-	}
+	cluster := cmp.Or(d.Region, d.Name)
 	r.testSteps(b, fmt.Sprintf("kubectl --context %s -n %s port-forward service/rhumb-%s-admin 8088 &", cluster, r.Spec.Namespace, d.Name))
 	if r.Spec.Deploy == "" {
 		b.WriteString("For machines without Kubernetes, add --deploy join or --deploy copy.\n")

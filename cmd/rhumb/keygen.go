@@ -230,21 +230,24 @@ func parseAddresses(list string) (addrs []netip.Addr, blocks []netip.Prefix, err
 }
 
 func keygenGossip() *cobra.Command {
-	var file string
-	cmd := &cobra.Command{
+	return keygenSecret("gossip.key", gossip.KeySize, func(file string) fmt.Stringer { return gossipKey{file} }, &cobra.Command{
 		Use:   "gossip",
 		Short: "Generate the shared gossip encryption key",
 		Long: `Generate the gossip encryption key that all members share (gossip.key_file): 32
 random bytes as one line of base64.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := saveSecret(file, gossip.KeySize); err != nil {
-				return err
-			}
-			return show(cmd, gossipKey{file})
-		},
+	})
+}
+
+// keygenSecret makes cmd write a secret of size bytes, by default to file, and print its description.
+func keygenSecret(file string, size int, describe func(file string) fmt.Stringer, cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().StringVar(&file, "out", file, "`file` to write")
+	cmd.Args = cobra.NoArgs
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := saveSecret(file, size); err != nil {
+			return err
+		}
+		return show(cmd, describe(file))
 	}
-	cmd.Flags().StringVar(&file, "out", "gossip.key", "`file` to write")
 	return cmd
 }
 
@@ -272,22 +275,12 @@ func saveSecret(file string, size int) error {
 }
 
 func keygenPepper() *cobra.Command {
-	var file string
-	cmd := &cobra.Command{
+	return keygenSecret("pepper", keyring.HashSize, func(file string) fmt.Stringer { return pepper{file} }, &cobra.Command{
 		Use:   "pepper",
 		Short: "Generate the secret used to hash API keys",
 		Long: `Generate the secret used to hash API keys (agent.auth.pepper_file): 32 random
 bytes as one line of base64. Changing the pepper invalidates every key.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := saveSecret(file, keyring.HashSize); err != nil {
-				return err
-			}
-			return show(cmd, pepper{file})
-		},
-	}
-	cmd.Flags().StringVar(&file, "out", "pepper", "`file` to write")
-	return cmd
+	})
 }
 
 // pepper is the output of rhumb keygen pepper.
@@ -360,12 +353,4 @@ func (k zoneKey) String() string {
 		text += "\nOnce all directors sign (rhumb check delegation), add this record to the parent zone:\n" + strings.ReplaceAll(k.DS, "\t", " ")
 	}
 	return text
-}
-
-// namesOf converts flag values to a named string type.
-func namesOf[T ~string](typed []string) (out []T) {
-	for _, n := range typed {
-		out = append(out, T(n))
-	}
-	return out
 }

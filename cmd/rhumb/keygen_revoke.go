@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -70,7 +69,7 @@ one member.`,
 			}
 			var certs []string
 			for _, arg := range args {
-				if found := scaffold.CertificatesOf(keys, arg); len(found) > 0 && !isRegularFile(arg) {
+				if found := scaffold.CertificatesOf(keys, arg); len(found) > 0 && !isFile(arg) {
 					certs = append(certs, found...)
 				} else {
 					certs = append(certs, arg)
@@ -86,11 +85,6 @@ one member.`,
 	ca.add(cmd.Flags())
 	cmd.Flags().StringVar(&file, "list", "revoked.pem", "revocation list `file`; in a fleet of rhumb init, the default is beside --fleet")
 	return cmd
-}
-
-func isRegularFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
 }
 
 // revoke adds the named certificate files and retired name servers to the revocation list, and replaces it atomically.

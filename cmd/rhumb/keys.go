@@ -23,11 +23,11 @@ const expirySyntax = "a duration like 90d or 12h, a date like 2030-01-31, a time
 
 func newKeys() *cobra.Command {
 	var t keyTarget
-	group := newGroup("keys", "Create, list, limit, rotate, revoke and expire API keys",
-		newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRotate(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
+	group := newGroup("keys", "Create, list, limit, rotate, revoke and expire API keys")
 	group.Long = "Manage API keys.\n\n" + targetHelp
 	group.PersistentFlags().StringVar(&t.file, "keys", home.KeysName, "keys `file` to work on; the default applies only if there is no other target")
 	t.daemon = addAdminFlags(group)
+	group.AddCommand(newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRotate(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
 	for _, sub := range group.Commands() {
 		if sub.Name() == "list" {
 			t.addIdentityFlags(sub) // they locate the deployed keys file

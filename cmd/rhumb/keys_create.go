@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -41,7 +42,7 @@ func (f *keyFlags) add(flags *pflag.FlagSet) {
 // parse returns the key that the flags describe, which has no hash yet.
 func (f *keyFlags) parse(id string, now time.Time) (k keyring.Key, err error) {
 	k = f.key
-	k.ID, k.Models, k.Regions = id, namesOf[regions.ModelName](f.models), namesOf[regions.ID](f.regions)
+	k.ID, k.Models, k.Regions = id, strict.Names[regions.ModelName](f.models), strict.Names[regions.ID](f.regions)
 	var ok bool
 	if k.Class, ok = regions.ParseClass(f.priority); !ok {
 		return k, fmt.Errorf("--priority %s: want high, normal or low", f.priority)

@@ -159,9 +159,7 @@ func newKeysImport(t *keyTarget) *cobra.Command {
 that the fleet has, or has revoked, are skipped. An imported key stays valid when
 you remove it from the file; revoke it in the fleet.`,
 		Example: "  rhumb keys import keys.yaml",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.inFleet(importKeys)(cmd, args)
-		},
+		RunE:    t.inFleet(importKeys),
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -114,9 +115,7 @@ func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.O
 
 func (op *issuer) identity() (*fleet.Identity, error) {
 	name := strings.TrimSuffix(op.as, ".pem")
-	if op.fleet == "" {
-		op.fleet = filepath.Join(filepath.Dir(name), "fleet.pem")
-	}
+	op.fleet = cmp.Or(op.fleet, filepath.Join(filepath.Dir(name), "fleet.pem"))
 	roots, err := fleet.LoadRoots(op.fleet)
 	if err != nil {
 		return nil, fmt.Errorf("%w (set the CA certificate with --fleet)", err)
@@ -238,13 +237,7 @@ func newOverrides() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "overrides", Short: "List active and superseded overrides", Args: cobra.NoArgs,
 	}
-	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-		var s overrideList
-		if err := c.Get(cmd.Context(), overridesPath, &s); err != nil {
-			return err
-		}
-		return show(cmd, s)
-	})
+	cmd.RunE = showFrom[overrideList](addAdminFlags(cmd), overridesPath)
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,14 +77,9 @@ type renewals []renewal
 
 // String formats a table with one row per certificate.
 func (all renewals) String() string {
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ROLE\tNAME\tEXPIRES\tFILES")
-	for _, r := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s, %s\n", r.Role, r.Name, r.Expires.Format(time.DateOnly), r.Cert, r.Key)
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimRight(b.String(), "\n")
+	return textTable("ROLE\tNAME\tEXPIRES\tFILES", all, func(r renewal) []any {
+		return []any{r.Role, r.Name, r.Expires.Format(time.DateOnly), r.Cert + ", " + r.Key}
+	})
 }
 
 func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) error {
@@ -170,11 +165,8 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 
 // loadCA reads the fleet's CA and, if the directory has one, its revocation list.
 func (f *renewFlags) loadCA() (*fleet.Authority, *fleet.Roots, error) {
-	caFile, keyFile := filepath.Join(f.dir, "fleet.pem"), f.caKey
-	if keyFile == "" {
-		keyFile = filepath.Join(f.dir, "fleet.key")
-	}
-	authority, err := fleet.LoadAuthority(caFile, keyFile)
+	caFile := filepath.Join(f.dir, "fleet.pem")
+	authority, err := fleet.LoadAuthority(caFile, cmp.Or(f.caKey, filepath.Join(f.dir, "fleet.key")))
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w; set --dir, and --fleet-key if the key is kept elsewhere", err)
 	}

@@ -92,7 +92,7 @@ func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params 
 
 // describeOldDaemon replaces the error for a missing route with errOldDaemon.
 func describeOldDaemon(err error) error {
-	if r, ok := errors.AsType[*adminclient.StatusError](err); ok && r.Status == http.StatusNotFound {
+	if hasStatus(err, http.StatusNotFound) {
 		return errOldDaemon
 	}
 	return err
@@ -102,12 +102,12 @@ func describeOldDaemon(err error) error {
 func terminalWarnings(all []string) string { return formatWarnings(mapSlice(all, terminalCell)) }
 
 // textTable formats rows under a header whose columns are separated by tabs.
-func textTable[T any](header string, rows []T, cells func(T) []any) string {
+func textTable[Row, Cell any](header string, rows []Row, cells func(Row) []Cell) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, header)
 	for _, row := range rows {
-		fmt.Fprintln(w, strings.Join(mapSlice(cells(row), func(cell any) string { return terminalCell(fmt.Sprint(cell)) }), "\t"))
+		fmt.Fprintln(w, strings.Join(mapSlice(cells(row), func(cell Cell) string { return terminalCell(fmt.Sprint(cell)) }), "\t"))
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimSuffix(b.String(), "\n")

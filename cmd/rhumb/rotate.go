@@ -110,8 +110,7 @@ func (r *rotation) removeOthers(keep string) error {
 func (r *rotation) throughGossip() (string, error) {
 	const remedy = "rotate with --key-file and --apply instead"
 	readOnly, err := r.members(func(k operator.Keyring) bool { return k.ReadOnly })
-	status, _ := errors.AsType[*adminclient.StatusError](err)
-	oldDirector := status != nil && status.Status == http.StatusNotFound // it does not report key files
+	oldDirector := hasStatus(err, http.StatusNotFound) // it does not report key files
 	if err != nil && !oldDirector {
 		return "", err
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -269,12 +268,7 @@ func (all routeList) String() string {
 	if len(all) == 0 {
 		return "no operator has set a route; those in agent.routes are not listed"
 	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tGOES TO\tBY\tSINCE")
-	for _, r := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Name, r.summary(), r.By, r.At.Local().Format(timeLayout))
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimRight(b.String(), "\n")
+	return textTable("NAME\tGOES TO\tBY\tSINCE", all, func(r routeInfo) []any {
+		return []any{r.Name, r.summary(), r.By, r.At.Local().Format(timeLayout)}
+	})
 }

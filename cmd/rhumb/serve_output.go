@@ -76,10 +76,8 @@ func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, s serving
 			}
 			return show(cmd, s)
 		}
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, 50*time.Millisecond) {
 			return nil
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

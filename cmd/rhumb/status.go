@@ -307,13 +307,7 @@ func summarizeView(v operator.View) string {
 func newStatusDistances(daemon *adminclient.Options) *cobra.Command {
 	return &cobra.Command{
 		Use: "distances", Short: "List the measured round-trip times between regions", Args: cobra.NoArgs,
-		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
-			var all distances
-			if err := c.Get(cmd.Context(), "/api/v1/distances", &all); err != nil {
-				return err
-			}
-			return show(cmd, all)
-		}),
+		RunE: showFrom[distances](daemon, "/api/v1/distances"),
 	}
 }
 
@@ -325,12 +319,7 @@ func (d distances) String() string {
 	if len(d) == 0 {
 		return "no RTTs have been measured between regions yet"
 	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tREGION\tROUND TRIP\tMAX ERROR")
-	for _, x := range d {
-		fmt.Fprintf(w, "%s\t%s\t%.1f ms\t%.0f %%\n", x.A, x.B, x.RTT, 100*x.Error)
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimRight(b.String(), "\n")
+	return textTable("REGION\tREGION\tROUND TRIP\tMAX ERROR", d, func(x operator.Distance) []any {
+		return []any{x.A, x.B, fmt.Sprintf("%.1f ms", x.RTT), fmt.Sprintf("%.0f %%", 100*x.Error)}
+	})
 }

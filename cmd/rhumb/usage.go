@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
 
@@ -212,17 +211,9 @@ func (t usageTable) String() string {
 	if len(t.Rows) == 0 {
 		return fmt.Sprintf("no usage from %s to %s (UTC)", t.Since, t.Until)
 	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	for i, line := range t.cells(terminalCell) {
-		text := strings.Join(line, "\t")
-		if i == 0 {
-			text = strings.ToUpper(strings.ReplaceAll(text, "_tokens", ""))
-		}
-		fmt.Fprintln(w, text)
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	return strings.TrimSuffix(b.String(), "\n")
+	cells := t.cells(terminalCell)
+	header := strings.ToUpper(strings.ReplaceAll(strings.Join(cells[0], "\t"), "_tokens", ""))
+	return textTable(header, cells[1:], func(row []string) []string { return row })
 }
 
 // terminalCell quotes text that has control characters, which a terminal would act on.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +17,8 @@ import (
 func newWAN() *cobra.Command {
 	var c wan.Client
 	group := newGroup("wan", "Emulate a wide-area network on this machine (Linux, root)",
-		wanUp(&c), wanList(&c), wanAction(&c, "cut SITE [SITE]", "Cut the links between two sites, or isolate one site", cobra.RangeArgs(1, 2)),
-		wanShape(&c), wanAction(&c, "heal [SITE [SITE]]", "Restore links to their initial settings", cobra.MaximumNArgs(2)), wanExec(&c))
+		wanUp(&c), wanList(&c), wanAction(&c, &wan.Order{}, "cut SITE [SITE]", "Cut the links between two sites, or isolate one site", cobra.RangeArgs(1, 2)),
+		wanShape(&c), wanAction(&c, &wan.Order{}, "heal [SITE [SITE]]", "Restore links to their initial settings", cobra.MaximumNArgs(2)), wanExec(&c))
 	group.PersistentFlags().StringVar(&c.Socket, "socket", wan.DefaultSocket, "`path` of the control socket")
 	return group
 }
@@ -81,18 +80,14 @@ func wanList(c *wan.Client) *cobra.Command {
 	}
 }
 
-// wanAction returns a command that applies an action to the links of the given sites.
-func wanAction(c *wan.Client, use, short string, args cobra.PositionalArgs) *cobra.Command {
-	do, _, _ := strings.Cut(use, " ")
-	return wanActionWith(c, &wan.Order{Do: do}, use, short, args)
-}
-
-func wanActionWith(c *wan.Client, o *wan.Order, use, short string, args cobra.PositionalArgs) *cobra.Command {
+// wanAction returns a command that applies the action that it is named for to the links of the given sites.
+func wanAction(c *wan.Client, o *wan.Order, use, short string, args cobra.PositionalArgs) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: args,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			sites := [2]string{} // an empty name matches all sites
 			copy(sites[:], args)
+			o.Do = cmd.Name()
 			o.From, o.To = sites[0], sites[1]
 			done, err := c.Do(cmd.Context(), *o)
 			if err != nil {
@@ -130,8 +125,8 @@ func wanExec(c *wan.Client) *cobra.Command {
 }
 
 func wanShape(c *wan.Client) *cobra.Command {
-	o := &wan.Order{Do: "shape"}
-	cmd := wanActionWith(c, o, "shape [SITE [SITE]]", "Change the given properties of one link, one site's links or all links", cobra.MaximumNArgs(2))
+	o := &wan.Order{}
+	cmd := wanAction(c, o, "shape [SITE [SITE]]", "Change the given properties of one link, one site's links or all links", cobra.MaximumNArgs(2))
 	var s link.Shape
 	f := cmd.Flags()
 	f.DurationVar(&s.Delay, "delay", 0, "one-way `delay`")

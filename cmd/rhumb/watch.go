@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -19,9 +21,7 @@ const (
 // output replaces the previous one. A failure of the first call is returned. Later ones are printed to errs, so
 // that a watch outlasts a restart of the daemon.
 func watch(ctx context.Context, out, errs io.Writer, redraw bool, render func(io.Writer) error) error {
-	tick := time.NewTicker(watchInterval)
-	defer tick.Stop()
-	for first := true; ; first = false {
+	for n := range wakeup.Every(ctx, watchInterval) {
 		var frame bytes.Buffer
 		if redraw {
 			frame.WriteString(clearScreen)
@@ -30,7 +30,7 @@ func watch(ctx context.Context, out, errs io.Writer, redraw bool, render func(io
 		if ctx.Err() != nil {
 			return nil // an interrupt is the normal way to end a watch
 		}
-		if err != nil && first {
+		if err != nil && n == 0 {
 			return err
 		}
 		if _, writeErr := frame.WriteTo(out); writeErr != nil {
@@ -39,10 +39,6 @@ func watch(ctx context.Context, out, errs io.Writer, redraw bool, render func(io
 		if err != nil {
 			fmt.Fprintf(errs, "%s: %v; retrying\n", time.Now().Format(time.TimeOnly), err)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }

@@ -34,11 +34,7 @@ func (c *checker) acme(parent string, a *ACME, files TLS) {
 		c.fail(at, "has only one of eab_key_id and eab_key_file", "set both to what the authority gave you")
 	}
 	c.file(at+".eab_key_file", &a.EABKeyFile, optional)
-	if path := at + ".eab_key_file"; !c.skip && c.readable(path, a.EABKeyFile) {
-		if _, err := autotls.ReadEABKey(a.EABKeyFile); err != nil {
-			c.failWith(path, err, "write the authority's HMAC key as the file's only line")
-		}
-	}
+	checkContent(c, at+".eab_key_file", a.EABKeyFile, autotls.ReadEABKey, "write the authority's HMAC key as the file's only line")
 	if files.CertFile != "" {
 		c.fail(at, "cannot be combined with "+parent+".tls", "remove one of them")
 	}
@@ -75,10 +71,14 @@ func (c *Config) GatewayHosts(geographies ...string) (hosts []string) {
 // GatewayTrust returns the TLS configuration for connections to gateways and to the ACME authority. It returns nil if
 // only the system's CAs are trusted.
 func (c *Config) GatewayTrust() (*tls.Config, error) {
-	file := c.Fleet.GatewayCAFile
-	if file == "" {
+	if c.Fleet.GatewayCAFile == "" {
 		return nil, nil //nolint:nilnil // nil means the default
 	}
+	return TrustAlso(c.Fleet.GatewayCAFile)
+}
+
+// TrustAlso returns a TLS configuration that trusts the CAs in a file besides the system's.
+func TrustAlso(file string) (*tls.Config, error) {
 	text, err := userfile.ReadPEM(file)
 	if err != nil {
 		return nil, err

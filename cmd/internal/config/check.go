@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -121,12 +122,8 @@ func (c *checker) common() {
 		c.membership()
 	}
 	c.corsOrigins(c.cfg.CORSOrigins)
-	for i, p := range c.cfg.TrustedProxies {
-		c.network(index("trusted_proxies", i), p)
-	}
-	for i, p := range c.cfg.ProxyProtocol {
-		c.network(index("proxy_protocol", i), p)
-	}
+	c.networks("trusted_proxies", c.cfg.TrustedProxies)
+	c.networks("proxy_protocol", c.cfg.ProxyProtocol)
 }
 
 // membership checks the sections that a member of a fleet needs.
@@ -171,9 +168,7 @@ func (c *checker) gossip(g *Gossip) {
 		c.warn("gossip.links", "lists only one director; if it fails, the others can only probe this region's endpoint", "list a second one")
 	}
 	c.file("gossip.key_file", &g.KeyFile, "rhumb keygen gossip")
-	for i, p := range g.Allow {
-		c.network(index("gossip.allow", i), p)
-	}
+	c.networks("gossip.allow", g.Allow)
 	if !advertised.IsValid() && !isNamed {
 		advertised = bound
 	}
@@ -204,6 +199,11 @@ func (c *checker) oneOf(path, value string, allowed ...string) {
 	if !slices.Contains(allowed, value) {
 		c.fail(path, fmt.Sprintf("%q is not one of %s", value, strings.Join(allowed, ", ")), "choose one of these values")
 	}
+}
+
+// emptyOrOneOf is like oneOf for an optional setting.
+func (c *checker) emptyOrOneOf(path, value string, allowed ...string) {
+	c.oneOf(path, cmp.Or(value, allowed[0]), allowed...)
 }
 
 // between checks a number, a duration or a size against its bounds.
@@ -262,11 +262,8 @@ func (c *checker) listener(path, addr string) {
 	if !c.listen(path, addr) {
 		return
 	}
-	full := addr
-	if strings.HasPrefix(addr, ":") {
-		full = "[::]" + addr // both families, as net.Listen does
-	}
-	s := server{netip.MustParseAddrPort(full), path}
+	bound, _ := bindAddress(addr) // listen has validated it
+	s := server{bound, path}
 	for _, other := range c.servers {
 		if s.clashes(other) {
 			c.fail(path, fmt.Sprintf("%s is already used by %s", addr, other.path), "use a different address or port")
@@ -326,6 +323,12 @@ func isName(s string) bool {
 func isHost(s string) bool {
 	_, err := netip.ParseAddr(s)
 	return err == nil || isName(strings.ToLower(s))
+}
+
+func (c *checker) networks(path string, list []netip.Prefix) {
+	for i, p := range list {
+		c.network(index(path, i), p)
+	}
 }
 
 // network checks that p is a valid prefix without host bits.
@@ -392,9 +395,9 @@ func (c *checker) file(path string, name *string, maker string) {
 	}
 }
 
-// resolvePath resolves name against the directory of the configuration file.
+// resolvePath resolves name against the directory of the configuration file, unless it is empty.
 func (c *checker) resolvePath(name string) string {
-	if filepath.IsAbs(name) {
+	if name == "" || filepath.IsAbs(name) {
 		return name
 	}
 	return filepath.Join(c.dir, name)

@@ -26,14 +26,12 @@ func (c *checker) issuers(a *Auth) {
 	if len(a.Issuers) > 0 && a.Mode == "none" {
 		c.fail(path, "has no effect with agent.auth.mode none", "write mode: keys and set pepper_file, or remove this")
 	}
-	if a.IssuerCache != "" {
-		a.IssuerCache = c.resolvePath(a.IssuerCache)
-	}
+	a.IssuerCache = c.resolvePath(a.IssuerCache)
 	for n, i := range a.Issuers {
 		at := index(path, n)
 		for k, g := range i.Grants {
 			grant := index(at+".grants", k)
-			c.oneOf(grant+".priority", cmp.Or(g.Priority, "normal"), "high", "normal", "low")
+			c.emptyOrOneOf(grant+".priority", g.Priority, "high", "normal", "low")
 			for j, m := range g.Models {
 				c.modelName(index(grant+".models", j), m)
 			}
@@ -109,7 +107,7 @@ func (a *Agent) isAlias(name string) bool {
 
 // route checks the settings of one route and reports whether they are consistent.
 func (c *checker) route(at string, r *Route, a *Agent) bool {
-	c.oneOf(at+".split_by", cmp.Or(r.SplitBy, "conversation"), "conversation", "request", "key")
+	c.emptyOrOneOf(at+".split_by", r.SplitBy, "conversation", "request", "key")
 	between(c, at+".fallback_wait", r.FallbackWait, 0, time.Hour)
 	options := r.options()
 	switch err := options.Validate(); {

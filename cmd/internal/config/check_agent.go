@@ -1,9 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -14,7 +15,7 @@ import (
 )
 
 func (c *checker) agent(a *Agent) {
-	if a.Name == "" || len(a.Name) > 63 || strings.ContainsFunc(a.Name, notInName) {
+	if len(a.Name) > 63 || !nameShape.MatchString(a.Name) {
 		c.fail("agent.name", fmt.Sprintf("%q is not a valid agent name", a.Name), "use at most 63 characters from a-z, A-Z, 0-9, '.', '_' and '-', unique in the region")
 	}
 	if err := regions.ID(a.Region).Validate(); err != nil {
@@ -66,14 +67,8 @@ func (c *checker) placement(a *Agent) {
 	c.endpoints(a.Endpoints)
 }
 
-func notInName(r rune) bool {
-	switch {
-	case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', r == '.', r == '_', r == '-':
-		return false
-	default:
-		return true
-	}
-}
+// nameShape matches the name of an agent or a pod.
+var nameShape = regexp.MustCompile(`^[\w.-]+$`)
 
 func (c *checker) endpoints(list []Endpoint) {
 	c.nonEmpty("agent.endpoints", len(list), "list the region's public address: - {url: https://eu-west.example.com, addresses: [192.0.2.10]}")
@@ -153,17 +148,10 @@ func (c *checker) models(a *Agent) {
 
 // generation checks a model's retry, resume and queueing settings.
 func (c *checker) generation(at string, m *Model) {
-	if m.Profile != "" {
-		c.oneOf(at+".profile", m.Profile, resume.Names()...)
-	}
-	for _, x := range []struct{ key, value string }{{".replay", m.Replay}, {".resume", m.Resume}} {
-		if x.value != "" {
-			c.oneOf(at+x.key, x.value, "on", "off")
-		}
-	}
-	if m.ToolCalls != "" {
-		c.oneOf(at+".tool_calls", m.ToolCalls, "stream", "whole")
-	}
+	c.emptyOrOneOf(at+".profile", m.Profile, resume.Names()...)
+	c.emptyOrOneOf(at+".replay", m.Replay, "on", "off")
+	c.emptyOrOneOf(at+".resume", m.Resume, "on", "off")
+	c.emptyOrOneOf(at+".tool_calls", m.ToolCalls, "stream", "whole")
 	if m.QueueWait != 0 {
 		between(c, at+".queue_wait", m.QueueWait, time.Millisecond, time.Hour)
 	}
@@ -173,11 +161,8 @@ func (c *checker) generation(at string, m *Model) {
 // applies unless the model sets its own. An affinity (hash key) without the hash algorithm is rejected,
 // because it would wrongly suggest that sessions are sticky.
 func (c *checker) balance(at string, m *Model, all string) {
-	name := all
-	if m.Balance != "" {
-		c.oneOf(at+".balance", m.Balance, balance.Names()...)
-		name = m.Balance
-	}
+	c.emptyOrOneOf(at+".balance", m.Balance, balance.Names()...)
+	name := cmp.Or(m.Balance, all)
 	_, err := regions.ParseAffinity(m.Affinity)
 	switch {
 	case err != nil:

@@ -35,9 +35,7 @@ func (c *checker) director(d *Director) {
 	if _, _, err := tap.Address(d.DNS.Tap); d.DNS.Tap != "" && err != nil {
 		c.fail("director.dns.tap", err.Error(), "set it to the dnstap collector's address")
 	}
-	for i, p := range d.DNS.Proxies {
-		c.network(index("director.dns.proxies", i), p)
-	}
+	c.networks("director.dns.proxies", d.DNS.Proxies)
 	c.file("director.dns.cookie_file", &d.DNS.CookieFile, optional)
 	c.file("director.dns.update_keys_file", &d.DNS.UpdateKeysFile, optional)
 	if err := d.DNS.Rate.options().Check(); err != nil {
@@ -177,12 +175,7 @@ func (c *checker) overrides(list []Override) {
 		}
 		sorted = append(sorted, network{o.CIDR, at + ".cidr"})
 	}
-	slices.SortStableFunc(sorted, func(a, b network) int {
-		if cmp := a.cidr.Addr().Compare(b.cidr.Addr()); cmp != 0 {
-			return cmp
-		}
-		return a.cidr.Bits() - b.cidr.Bits()
-	})
+	slices.SortStableFunc(sorted, func(a, b network) int { return a.cidr.Compare(b.cidr) })
 	// Prefixes are either nested or disjoint, so in sorted order it is enough to compare each with the
 	// last accepted one.
 	var last network

@@ -99,7 +99,7 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 
 // pod checks a static pod, and returns the key and the address that identify its server.
 func (c *checker) pod(at string, p Pod, known map[string]bool) (key, server string) {
-	if p.Name == "" || len(p.Name) > 253 || strings.ContainsFunc(p.Name, notInName) {
+	if len(p.Name) > 253 || !nameShape.MatchString(p.Name) {
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
 	key, server = p.addresses().Parse(new(regions.Pod), func(key, what, remedy string) { c.fail(strict.Join(at, key), what, remedy) })
@@ -196,9 +196,7 @@ func (c *checker) inferencePool(at string, d *Discovery, names map[string]string
 
 // podTemplate checks the settings that a DNS or Kubernetes source applies to every pod.
 func (c *checker) podTemplate(at string, d *Discovery, known map[string]bool) {
-	if d.Family != "" {
-		c.oneOf(at+".family", d.Family, "ipv4", "ipv6")
-	}
+	c.emptyOrOneOf(at+".family", d.Family, "ipv4", "ipv6")
 	ports := map[int]string{}
 	for _, p := range []struct {
 		key  string

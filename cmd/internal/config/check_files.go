@@ -20,41 +20,22 @@ import (
 // contents parses the referenced files in the same way as the daemon. Missing files were already reported.
 func (c *checker) contents() {
 	c.identity()
-	if path := "gossip.key_file"; c.readable(path, c.cfg.Gossip.KeyFile) {
-		if _, err := ReadRing(c.cfg.Gossip.KeyFile); err != nil {
-			c.failWith(path, err, "copy the fleet's key file here, or create one with rhumb keygen gossip")
-		}
+	checkContent(c, "gossip.key_file", c.cfg.Gossip.KeyFile, ReadRing, "copy the fleet's key file here, or create one with rhumb keygen gossip")
+	const tokenRemedy = "write the token as the file's only line"
+	token := checkContent(c, "admin.token_file", c.cfg.Admin.TokenFile, userfile.ReadLine, tokenRemedy)
+	readToken := checkContent(c, "admin.read_token_file", c.cfg.Admin.ReadTokenFile, userfile.ReadLine, tokenRemedy)
+	if token != "" && token == readToken {
+		c.fail("admin.read_token_file", "contains the same token as admin.token_file, so it would allow changes", "write a different token to it")
 	}
-	if path := "admin.token_file"; c.readable(path, c.cfg.Admin.TokenFile) {
-		if _, err := userfile.ReadLine(c.cfg.Admin.TokenFile); err != nil {
-			c.failWith(path, err, "write the token as the file's only line")
-		}
-	}
-	if path := "admin.read_token_file"; c.readable(path, c.cfg.Admin.ReadTokenFile) {
-		token, err := userfile.ReadLine(c.cfg.Admin.ReadTokenFile)
-		if err != nil {
-			c.failWith(path, err, "write the token as the file's only line")
-		} else if full, _ := userfile.ReadLine(c.cfg.Admin.TokenFile); token == full { // errors in that file are reported above
-			c.fail(path, "contains the same token as admin.token_file, so it would allow changes", "write a different token to it")
-		}
-	}
-	if path := "fleet.gateway_ca_file"; c.readable(path, c.cfg.Fleet.GatewayCAFile) {
-		if _, err := c.cfg.GatewayTrust(); err != nil {
-			c.failWith(path, err, "name the certificate of the CA that signed the gateways' certificates")
-		}
-	}
+	checkContent(c, "fleet.gateway_ca_file", c.cfg.Fleet.GatewayCAFile, TrustAlso, "name the certificate of the CA that signed the gateways' certificates")
 	c.keyPair("admin.tls", c.cfg.Admin.TLS)
 	if d := c.cfg.Director; d != nil {
 		c.keyPair("director.redirect.tls", d.Redirect.TLS)
 		c.dnssecKeys(&c.cfg.Zone)
-		if path := "director.dns.cookie_file"; c.readable(path, d.DNS.CookieFile) {
-			if _, err := readCookies(d.DNS.CookieFile); err != nil {
-				c.fail(path, err.Error(), "copy the file from another director, or create a shared one with openssl rand -hex 16")
-			}
-		}
+		checkContent(c, "director.dns.cookie_file", d.DNS.CookieFile, readCookies, "copy the file from another director, or create a shared one with openssl rand -hex 16")
 		if path := "director.dns.update_keys_file"; c.readable(path, d.DNS.UpdateKeysFile) {
 			if _, err := readUpdateKeys(d.DNS.UpdateKeysFile); err != nil {
-				c.fail(path, err.Error(), "create one with tsig-keygen NAME")
+				c.fail(path, err.Error(), "create one with tsig-keygen NAME") // its semicolons begin no remedy
 			}
 		}
 		c.geoDatabases(&d.Geo)
@@ -71,16 +52,17 @@ func (c *checker) contents() {
 // readable reports whether a setting names a file that can be read.
 func (c *checker) readable(path, file string) bool { return file != "" && !c.unreadable[path] }
 
-// secret reads and checks a base64 secret. maker is the command that creates one.
-func (c *checker) secret(path, file string, size int, maker string) []byte {
-	if !c.readable(path, file) {
-		return nil
+// checkContent returns what read makes of the file that a setting names, and reports its error. It returns the zero value
+// if the setting is empty or the file is not to be read.
+func checkContent[T any](c *checker, path, file string, read func(file string) (T, error), remedy string) (content T) {
+	if c.skip || !c.readable(path, file) {
+		return content
 	}
-	key, err := readKey(file, size)
+	content, err := read(file)
 	if err != nil {
-		c.failWith(path, err, "restore the file, or create a new one with "+maker)
+		c.failWith(path, err, remedy)
 	}
-	return key
+	return content
 }
 
 // identity checks the daemon's fleet certificate and key.
@@ -184,13 +166,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 		c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
 		return nil
 	}
-	last := first
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if x, err := x509.ParseCertificate(block.Bytes); err == nil && x.NotAfter.After(last.NotAfter) {
-			last = x
-		}
-	}
-	if !c.valid(path, file, last, "create a new CA with rhumb keygen fleet and reissue all member certificates", c.fail) {
+	if !c.valid(path, file, roots.LastToExpire(), "create a new CA with rhumb keygen fleet and reissue all member certificates", c.fail) {
 		return nil
 	}
 	return roots
@@ -236,14 +212,7 @@ func (c *checker) keyPair(path string, t TLS) {
 // readPEM returns the text of a PEM file. It returns nil if the setting is empty or the file cannot
 // be read, and reports the latter once.
 func (c *checker) readPEM(path, file string) []byte {
-	if !c.readable(path, file) {
-		return nil
-	}
-	text, err := userfile.ReadPEM(file)
-	if err != nil {
-		c.failWith(path, err, "use a file in PEM format")
-	}
-	return text
+	return checkContent(c, path, file, userfile.ReadPEM, "use a file in PEM format")
 }
 
 // certificate returns a file's contents and first certificate. On failure it returns nil and
@@ -293,7 +262,7 @@ func (c *checker) keys(a Auth) {
 	if a.Mode != "keys" {
 		return
 	}
-	pepper := c.secret("agent.auth.pepper_file", a.PepperFile, keyring.HashSize, "rhumb keygen pepper")
+	pepper := checkContent(c, "agent.auth.pepper_file", a.PepperFile, ReadPepper, "restore the file, or create a new one with rhumb keygen pepper")
 	if !c.readable(path, a.KeysFile) {
 		return
 	}

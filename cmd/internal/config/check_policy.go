@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
@@ -54,11 +55,7 @@ func (c *checker) policies(z *Zone) {
 		if !labelShape.MatchString(p.Name) {
 			c.fail(at+".name", fmt.Sprintf("%q is not a valid policy name", p.Name), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		}
-		kinds := make([]string, len(policy.Kinds))
-		for j, k := range policy.Kinds {
-			kinds[j] = string(k)
-		}
-		c.oneOf(at+".kind", p.Kind, kinds...)
+		c.oneOf(at+".kind", p.Kind, strict.Names[string](policy.Kinds)...)
 		own := p.policy()
 		if err := own.Check(); err != nil {
 			c.fail(at+".standby", err.Error(), "see docs/policies.md")

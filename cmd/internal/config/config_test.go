@@ -184,7 +184,7 @@ func TestSchema(t *testing.T) {
 			t.Errorf("default of %s: %v", s.Path, err)
 		}
 	}
-	if _, known := settingAt("agent.limits.body"); !known {
+	if !slices.ContainsFunc(settings, func(s strict.Setting) bool { return s.Path == "agent.limits.body" }) {
 		t.Error("agent.limits.body is not a setting")
 	}
 }

@@ -95,15 +95,11 @@ func bindAddress(s string) (netip.AddrPort, error) {
 func (c *Config) adminOptions() (admin.Options, error) {
 	o := admin.Options{Listen: c.Admin.Listen}
 	var err error
-	if c.Admin.TokenFile != "" {
-		if o.Token, err = userfile.ReadLine(c.Admin.TokenFile); err != nil {
-			return o, fmt.Errorf("admin.token_file: %w", err)
-		}
+	if o.Token, err = readIfSet(c.Admin.TokenFile, userfile.ReadLine); err != nil {
+		return o, fmt.Errorf("admin.token_file: %w", err)
 	}
-	if c.Admin.ReadTokenFile != "" {
-		if o.ReadToken, err = userfile.ReadLine(c.Admin.ReadTokenFile); err != nil {
-			return o, fmt.Errorf("admin.read_token_file: %w", err)
-		}
+	if o.ReadToken, err = readIfSet(c.Admin.ReadTokenFile, userfile.ReadLine); err != nil {
+		return o, fmt.Errorf("admin.read_token_file: %w", err)
 	}
 	o.TLS, err = serverTLS("admin.tls", c.Admin.TLS)
 	return o, err

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
@@ -39,12 +40,8 @@ func (i *Issuer) options() issuer.Issuer {
 	for _, g := range i.Grants {
 		key := keyring.Key{Geographies: g.Geographies, Providers: g.Providers, Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
 		key.Class, _ = regions.ParseClass(g.Priority) // normal if empty; the checker rejects other values
-		for _, m := range g.Models {
-			key.Models = append(key.Models, regions.ModelName(m))
-		}
-		for _, r := range g.Regions {
-			key.Regions = append(key.Regions, regions.ID(r))
-		}
+		key.Models = strict.Names[regions.ModelName](g.Models)
+		key.Regions = strict.Names[regions.ID](g.Regions)
 		o.Grants = append(o.Grants, issuer.Grant{Claim: g.Claim, Value: g.Value, Key: key})
 	}
 	return o

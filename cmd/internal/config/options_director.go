@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
@@ -103,9 +104,7 @@ func (z Zone) apply(o *node.Options) {
 	o.Zone, o.TTL = z.options(), z.TTL
 	for _, n := range z.Names {
 		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies}
-		for _, id := range n.Only {
-			h.Only = append(h.Only, regions.ID(id))
-		}
+		h.Only = strict.Names[regions.ID](n.Only)
 		if n.Policy != "" {
 			h.Policy, _ = policy.Build(z.policies(), n.Policy) // already validated
 		}
@@ -141,15 +140,11 @@ func eachFamily(listen []string) (out []string) {
 func (d DNS) apply(o *node.Options) (err error) {
 	o.DNS, o.Why, o.Rate, o.Proxies = eachFamily(d.Listen), d.Why, d.Rate.options(), d.Proxies
 	o.DNSOverTLS, o.DNSOverHTTPS, o.Tap = d.TLS, d.HTTPS, d.Tap
-	if d.CookieFile != "" {
-		if o.Cookies, err = readCookies(d.CookieFile); err != nil {
-			return fmt.Errorf("director.dns.cookie_file: %w", err)
-		}
+	if o.Cookies, err = readIfSet(d.CookieFile, readCookies); err != nil {
+		return fmt.Errorf("director.dns.cookie_file: %w", err)
 	}
-	if d.UpdateKeysFile != "" {
-		if o.UpdateKeys, err = readUpdateKeys(d.UpdateKeysFile); err != nil {
-			return fmt.Errorf("director.dns.update_keys_file: %w", err)
-		}
+	if o.UpdateKeys, err = readIfSet(d.UpdateKeysFile, readUpdateKeys); err != nil {
+		return fmt.Errorf("director.dns.update_keys_file: %w", err)
 	}
 	return nil
 }

@@ -17,15 +17,6 @@ import (
 // settings lists every setting in the schema.
 var settings = strict.SettingsOf(reflect.TypeFor[Config]())
 
-// settingAt finds a setting by its path.
-func settingAt(path string) (strict.Setting, bool) {
-	i := slices.IndexFunc(settings, func(s strict.Setting) bool { return s.Path == path })
-	if i < 0 {
-		return strict.Setting{}, false
-	}
-	return settings[i], true
-}
-
 // envName returns the environment variable for a path: RHUMB_SECTION_KEY.
 func envName(path string) string {
 	return "RHUMB_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
@@ -41,40 +32,41 @@ func section(path string) string {
 // origin of each overridden path.
 func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]string {
 	origins := map[string]string{}
-	paths := map[string]string{} // keyed by variable name
+	byPath, byVariable := map[string]strict.Setting{}, map[string]strict.Setting{}
 	for _, s := range settings {
-		paths[envName(s.Path)] = s.Path
+		byPath[s.Path] = s
+		byVariable[envName(s.Path)] = s
 	}
-	names := slices.Sorted(maps.Keys(paths))
+	names := slices.Sorted(maps.Keys(byVariable))
 	for _, entry := range src.Environ {
 		name, text, _ := strings.Cut(entry, "=")
-		path, known := paths[name]
+		s, known := byVariable[name]
 		switch {
 		case link.MatchString(text): // set by Kubernetes, such as RHUMB_DIRECTOR_REDIRECT_PORT for a Service rhumb-director-redirect
 		case known:
-			apply(v, doc, origins, "env "+name, path, text)
+			apply(v, doc, origins, "env "+name, s, text)
 		case looksLikeSetting(name, names):
 			doc.Report(Problem{Source: "env " + name, What: "no such setting", Remedy: envRemedy(name, names)})
 		}
 	}
 	for _, entry := range src.Set {
 		path, text, found := strings.Cut(entry, "=")
-		_, known := settingAt(path)
+		s, known := byPath[path]
 		switch {
 		case !found:
 			doc.Report(Problem{Source: "flag --set", What: "no \"=\" in " + yamldoc.QuoteKey(entry), Remedy: "write --set zone.ttl=30s"})
 		case !known:
 			doc.Report(Problem{Source: "flag --set", Path: yamldoc.QuoteKey(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
 		default:
-			apply(v, doc, origins, "flag --set", path, text)
+			apply(v, doc, origins, "flag --set", s, text)
 		}
 	}
 	return origins
 }
 
 // apply parses text and assigns it to one setting. List items are comma-separated.
-func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, source, path, text string) {
-	s, _ := settingAt(path)
+func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, source string, s strict.Setting, text string) {
+	path := s.Path
 	fail := func(what, remedy string) {
 		doc.Taint(path)
 		doc.Report(Problem{Source: source, Path: path, What: what, Remedy: remedy})

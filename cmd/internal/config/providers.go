@@ -96,18 +96,12 @@ func (c *checker) providerModels(path string, models []ProviderModel, a *Agent) 
 // providerFiles checks the contents of the files that providers name.
 func (c *checker) providerFiles(providers []Provider) {
 	for i, p := range providers {
-		if path := index(providersPath, i) + ".credential_file"; c.readable(path, p.CredentialFile) {
-			if key, err := ReadCredential(p.CredentialFile); err != nil {
-				c.fail(path, err.Error(), "write the provider's key as the file's only line")
-			} else if wrappedCredential.MatchString(key) {
-				c.warn(path, `begins with a quote, "Bearer " or NAME=, which is sent as part of the key`, "write only the key itself")
-			}
+		path := index(providersPath, i) + ".credential_file"
+		key := checkContent(c, path, p.CredentialFile, ReadCredential, "write the provider's key as the file's only line")
+		if wrappedCredential.MatchString(key) {
+			c.warn(path, `begins with a quote, "Bearer " or NAME=, which is sent as part of the key`, "write only the key itself")
 		}
-		if path := index(providersPath, i) + ".ca_file"; c.readable(path, p.CAFile) {
-			if _, err := readCAs(p.CAFile); err != nil {
-				c.fail(path, err.Error(), "name the certificate of the CA that signed the provider's certificate")
-			}
-		}
+		checkContent(c, index(providersPath, i)+".ca_file", p.CAFile, readCAs, "name the certificate of the CA that signed the provider's certificate")
 	}
 }
 
@@ -142,15 +136,11 @@ func (p *Provider) settings() agent.Provider {
 func (a *Agent) providerOptions() (all []agent.Provider, err error) {
 	for i, p := range a.Providers {
 		o := p.settings()
-		if p.CredentialFile != "" {
-			if o.Credential, err = ReadCredential(p.CredentialFile); err != nil {
-				return nil, fmt.Errorf("%s.credential_file: %w", index(providersPath, i), err)
-			}
+		if o.Credential, err = readIfSet(p.CredentialFile, ReadCredential); err != nil {
+			return nil, fmt.Errorf("%s.credential_file: %w", index(providersPath, i), err)
 		}
-		if p.CAFile != "" {
-			if o.Roots, err = readCAs(p.CAFile); err != nil {
-				return nil, fmt.Errorf("%s.ca_file: %w", index(providersPath, i), err)
-			}
+		if o.Roots, err = readIfSet(p.CAFile, readCAs); err != nil {
+			return nil, fmt.Errorf("%s.ca_file: %w", index(providersPath, i), err)
 		}
 		all = append(all, o)
 	}

@@ -33,18 +33,15 @@ func readParsed[T any](file string, parse func(text string) (T, error)) (parsed 
 	return parsed, nil
 }
 
-// ReadPepper reads the file that agent.auth.pepper_file names.
-func ReadPepper(file string) ([]byte, error) { return readKey(file, keyring.HashSize) }
-
-// readKey reads a secret of size bytes, stored as one line of base64.
-func readKey(file string, size int) ([]byte, error) {
+// ReadPepper reads the file that agent.auth.pepper_file names, which has one line of base64.
+func ReadPepper(file string) ([]byte, error) {
 	line, err := userfile.ReadLine(file)
 	if err != nil {
 		return nil, err
 	}
 	key, err := base64.StdEncoding.DecodeString(line)
-	if err != nil || len(key) != size {
-		return nil, fmt.Errorf("%s must contain %d bytes as one line of base64", file, size)
+	if err != nil || len(key) != keyring.HashSize {
+		return nil, fmt.Errorf("%s must contain %d bytes as one line of base64", file, keyring.HashSize)
 	}
 	return key, nil
 }
@@ -60,4 +57,12 @@ func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 		return tls.Certificate{}, err
 	}
 	return tls.X509KeyPair(cert, key)
+}
+
+// readIfSet reads the file of an optional setting.
+func readIfSet[T any](file string, read func(file string) (T, error)) (content T, err error) {
+	if file == "" {
+		return content, nil
+	}
+	return read(file)
 }

@@ -52,16 +52,8 @@ func (c *checker) credential(at string, file *string, header string) {
 
 // upstreamFiles checks the contents of the files that u names.
 func (c *checker) upstreamFiles(u Upstream) {
-	if path := "agent.upstream.credential_file"; c.readable(path, u.CredentialFile) {
-		if _, err := ReadCredential(u.CredentialFile); err != nil {
-			c.fail(path, err.Error(), "write the pods' key as the file's only line")
-		}
-	}
-	if path := "agent.upstream.tls.ca_file"; c.readable(path, u.TLS.CAFile) {
-		if _, err := readCAs(u.TLS.CAFile); err != nil {
-			c.fail(path, err.Error(), "name the certificate of the CA that signed the pods' certificates")
-		}
-	}
+	checkContent(c, "agent.upstream.credential_file", u.CredentialFile, ReadCredential, "write the pods' key as the file's only line")
+	checkContent(c, "agent.upstream.tls.ca_file", u.TLS.CAFile, readCAs, "name the certificate of the CA that signed the pods' certificates")
 	c.keyPair("agent.upstream.tls", TLS{u.TLS.CertFile, u.TLS.KeyFile})
 }
 
@@ -88,19 +80,15 @@ func readCAs(file string) (*x509.CertPool, error) {
 
 func (u Upstream) options() (o agent.Upstream, err error) {
 	o.Header, o.TLSPorts = u.Header, u.TLS.Ports
-	if u.CredentialFile != "" {
-		if o.Credential, err = ReadCredential(u.CredentialFile); err != nil {
-			return o, fmt.Errorf("agent.upstream.credential_file: %w", err)
-		}
+	if o.Credential, err = readIfSet(u.CredentialFile, ReadCredential); err != nil {
+		return o, fmt.Errorf("agent.upstream.credential_file: %w", err)
 	}
 	if !u.TLS.Enabled {
 		return o, nil
 	}
 	o.TLS = &tls.Config{ServerName: u.TLS.ServerName, MinVersion: tls.VersionTLS12}
-	if u.TLS.CAFile != "" {
-		if o.TLS.RootCAs, err = readCAs(u.TLS.CAFile); err != nil {
-			return o, fmt.Errorf("agent.upstream.tls.ca_file: %w", err)
-		}
+	if o.TLS.RootCAs, err = readIfSet(u.TLS.CAFile, readCAs); err != nil {
+		return o, fmt.Errorf("agent.upstream.tls.ca_file: %w", err)
 	}
 	if u.TLS.CertFile != "" {
 		pair, err := readKeyPair(u.TLS.CertFile, u.TLS.KeyFile)

@@ -117,12 +117,8 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 			fail("expires", fmt.Sprintf("%q is not a date or time", e.Expires), "write a date like 2030-01-31, or a time like 2030-01-31T18:00:00Z")
 			continue
 		}
-		for _, m := range e.Models {
-			k.Models = append(k.Models, regions.ModelName(m))
-		}
-		for _, r := range e.Regions {
-			k.Regions = append(k.Regions, regions.ID(r))
-		}
+		k.Models = strict.Names[regions.ModelName](e.Models)
+		k.Regions = strict.Names[regions.ID](e.Regions)
 		if key, err := k.Validate(); err != nil {
 			what, remedy, _ := strings.Cut(err.Error(), "; ")
 			fail(key, what, remedy)

@@ -39,8 +39,7 @@ func files(c *config.Config) []file {
 // collect appends the files that the settings in struct v name. Nested fields inherit the tag
 // reload:"live". The items of a list are searched only if it has the tag file:"input".
 func collect(v reflect.Value, prefix string, live bool, out *[]file) {
-	for i := range v.NumField() {
-		t, f := v.Type().Field(i), v.Field(i)
+	for t, f := range v.Fields() {
 		if !t.IsExported() {
 			continue
 		}

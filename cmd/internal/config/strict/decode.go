@@ -48,3 +48,11 @@ func durationFromText(from, to reflect.Type, value any) (any, error) {
 	}
 	return time.ParseDuration(text)
 }
+
+// Names converts a list of strings to another string type.
+func Names[To, From ~string](names []From) (out []To) {
+	for _, name := range names {
+		out = append(out, To(name))
+	}
+	return out
+}

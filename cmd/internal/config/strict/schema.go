@@ -27,8 +27,7 @@ var (
 // fieldsOf lists the keys of a mapping type in the order of its struct.
 func fieldsOf(t reflect.Type) []field {
 	fields := make([]field, 0, t.NumField())
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		if !f.IsExported() {
 			continue
 		}
