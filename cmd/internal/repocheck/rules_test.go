@@ -166,6 +166,15 @@ func TestCheckWords(t *testing.T) {
 	wants(t, CheckWords("a.md", []byte(good)))
 }
 
+func TestOnlyTheClientsPageNamesTheProduct(t *testing.T) {
+	const product = "Cla" + "ude Code"
+	for line, want := range map[string]int{"### " + product: 0, "| " + product + " |": 0, "cla" + "ude": 0, "Made with " + product: 1} {
+		if got := CheckWords("docs/clients.md", []byte(line)); len(got) != want || len(CheckWords("a.md", []byte(line))) != 1 {
+			t.Errorf("%q: %v", line, got)
+		}
+	}
+}
+
 func TestCheckLicences(t *testing.T) {
 	wants(t, CheckLicences(map[string]map[string]string{
 		"good":    {"LICENSE": "                Apache License\n          Version 2.0, January 2004"},
