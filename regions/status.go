@@ -143,6 +143,8 @@ type ModelStatus struct {
 	// UsualTTFT is set while the pods are slower than they used to be. It is the mean TTFT that the prompts of
 	// Curve had before.
 	UsualTTFT Micros `json:",omitempty"`
+	// AliasOf is the model whose pods the status of a route describes. Plans do not depend on it.
+	AliasOf ModelName `json:",omitempty"`
 }
 
 // PodCounts counts a pool's pods by state.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 )
 
 // completionTimeout is how long a shell waits for names.
@@ -71,7 +72,7 @@ func completeName(cmd *cobra.Command, kind, typed string) (matches []string) {
 // listNames returns the names of a kind that rhumb status or rhumb keys list shows, or none if that fails.
 func listNames(cmd *cobra.Command, kind string) (names []string) {
 	if kind == "key" {
-		for _, k := range listQuietly[keyInfo](cmd, "keys list", "keys", "as") {
+		for _, k := range listQuietly[keylist.Key](cmd, "keys list", "keys", "as") {
 			if k.State != "revoked" {
 				names = append(names, k.ID)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 )
 
 // exampleCall matches the arguments of rhumb in an example, up to the shell's next operator.
@@ -68,7 +69,7 @@ func TestListsAndAmounts(t *testing.T) {
 	file := filepath.Join(t.TempDir(), home.KeysName)
 	createKey(t, "a", "--keys", file, "--model", "llama, mistral", "--model", "phi", "--tokens-per-day", "1.5M", "--burst", "0100", "--rate", "1")
 	_, out, _ := rhumb(t, "keys", "list", "--keys", file, "-o", "json")
-	var keys []keyInfo
+	var keys []keylist.Key
 	if err := json.Unmarshal([]byte(out), &keys); err != nil || len(keys) != 1 {
 		t.Fatalf("%s: %v", out, err)
 	}

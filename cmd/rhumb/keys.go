@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -52,7 +52,7 @@ those in the keys.yaml beside the operator's certificate, if there is one.`,
 				return badInput{err}
 			}
 			now := time.Now()
-			return show(f.cmd, keyList(mapSlice(keys, func(k keyring.Key) keyInfo { return describeKey(&k, now) })))
+			return show(f.cmd, keyList(mapSlice(keys, func(k keyring.Key) keylist.Key { return keylist.Describe(&k, now) })))
 		}),
 	}
 }
@@ -114,36 +114,8 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q is not an expiry time; write %s", text, expirySyntax)
 }
 
-// keyInfo is one key in the output of rhumb keys list. It omits the hash.
-type keyInfo struct {
-	ID          string              `json:"id"`
-	State       string              `json:"state"` // active or expired; in a fleet also revoked or unreadable
-	Expires     time.Time           `json:"expires,omitzero"`
-	Models      []regions.ModelName `json:"models,omitempty"`
-	Regions     []regions.ID        `json:"regions,omitempty"`
-	Geographies []string            `json:"geographies,omitempty"`
-	Providers   []string            `json:"providers,omitempty"`
-	Priority    string              `json:"priority"`
-	Limits      map[string]float64  `json:"limits,omitempty"` // by their names in the keys file
-	Source      string              `json:"source,omitempty"` // in a fleet: file, or the operator who last changed the key
-}
-
-func describeKey(k *keyring.Key, now time.Time) keyInfo {
-	info := keyInfo{ID: k.ID, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
-	if k.Expired(now) {
-		info.State = "expired"
-	}
-	info.Limits = map[string]float64{
-		"rate": k.Rate, "burst": float64(k.Burst),
-		"requests_per_minute": float64(k.Limits.RequestsPerMinute), "concurrent_streams": float64(k.Limits.ConcurrentStreams),
-		"tokens_per_minute": float64(k.Limits.TokensPerMinute), "tokens_per_day": float64(k.Limits.TokensPerDay),
-	}
-	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
-	return info
-}
-
 // allowedRegions describes the regions that may serve the key.
-func (k *keyInfo) allowedRegions() string {
+func allowedRegions(k *keylist.Key) string {
 	text := joinOr(k.Regions, "all")
 	if len(k.Geographies) > 0 {
 		text += " in " + strings.Join(k.Geographies, ",")
@@ -152,7 +124,7 @@ func (k *keyInfo) allowedRegions() string {
 }
 
 // keyList is the output of rhumb keys list.
-type keyList []keyInfo
+type keyList []keylist.Key
 
 // String formats a table with one row per key.
 func (all keyList) String() string {
@@ -160,19 +132,19 @@ func (all keyList) String() string {
 		return "there are no keys"
 	}
 	header := "ID\tSTATE\tEXPIRES\tMODELS\tREGIONS\tPRIORITY\tLIMITS"
-	hasProviders := slices.ContainsFunc(all, func(k keyInfo) bool { return len(k.Providers) > 0 })
+	hasProviders := slices.ContainsFunc(all, func(k keylist.Key) bool { return len(k.Providers) > 0 })
 	if hasProviders {
 		header += "\tPROVIDERS"
 	}
 	if all[0].Source != "" {
 		header += "\tSOURCE"
 	}
-	return textTable(header, all, func(k keyInfo) []any {
+	return textTable(header, all, func(k keylist.Key) []any {
 		var limits []string
 		for _, name := range slices.Sorted(maps.Keys(k.Limits)) {
 			limits = append(limits, name+"="+strconv.FormatFloat(k.Limits[name], 'f', -1, 64))
 		}
-		cells := []any{k.ID, k.State, formatExpiry(k.Expires), joinOr(k.Models, "all"), k.allowedRegions(), k.Priority, joinOr(limits, "none")}
+		cells := []any{k.ID, k.State, formatExpiry(k.Expires), joinOr(k.Models, "all"), allowedRegions(&k), k.Priority, joinOr(limits, "none")}
 		if k.Priority == "" { // the key has no readable settings
 			cells = []any{k.ID, k.State, "", "", "", "", ""}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
@@ -130,26 +131,26 @@ func listFleetKeys(c *changer, _ []string) error {
 	if err != nil {
 		return badInput{err}
 	}
-	infos, now := map[string]keyInfo{}, time.Now()
+	infos, now := map[string]keylist.Key{}, time.Now()
 	for id, k := range deployed {
-		info := describeKey(&k, now)
+		info := keylist.Describe(&k, now)
 		info.Source = "file"
 		infos[id] = info
 	}
 	for id, current := range all {
 		var k keyring.Key
-		info := keyInfo{ID: id, State: "revoked"}
+		info := keylist.Key{ID: id, State: "revoked"}
 		if !current[0].Remove {
 			if info.State = "unreadable"; current[0].ReadRecord(&k) == nil {
 				k.ID = id // as agents do, whatever the record says
-				info = describeKey(&k, now)
+				info = keylist.Describe(&k, now)
 			}
 		}
 		if info.Source = "operator " + current[0].By; !hasLapsed(&k, deployed) {
 			infos[id] = info
 		}
 	}
-	return show(c.cmd, keyList(mapSlice(slices.Sorted(maps.Keys(infos)), func(id string) keyInfo { return infos[id] })))
+	return show(c.cmd, keyList(mapSlice(slices.Sorted(maps.Keys(infos)), func(id string) keylist.Key { return infos[id] })))
 }
 
 func newKeysImport(t *keyTarget) *cobra.Command {

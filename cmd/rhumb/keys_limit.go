@@ -10,12 +10,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 func newKeysLimit(t *keyTarget) *cobra.Command {
 	var f keyFlags
-	limited := func(k *keyring.Key) string { return keyList{describeKey(k, time.Now())}.String() }
+	limited := func(k *keyring.Key) string { return keyList{keylist.Describe(k, time.Now())}.String() }
 	cmd := &cobra.Command{
 		Use: "limit ID", Short: "Change the limits and permissions of an API key", Args: cobra.ExactArgs(1),
 		Long: `Change the settings that the flags name, and keep the token and all others. 0

@@ -20,6 +20,8 @@ type Overview struct {
 	Regions   []Region         `json:"regions"`
 	Models    []Traffic        `json:"models"`
 	Overrides []ActiveOverride `json:"overrides"`
+	// Aliases maps the names in Models that have no pods of their own to their model, or to the largest target of a split.
+	Aliases map[string]string `json:"aliases,omitempty"`
 	// Retired lists the models that operators have retired within 31 days. They appear nowhere else.
 	Retired []RetiredModel `json:"retired,omitempty"`
 	// Providers has each agent's view of each model at a hosted provider, from a few seconds ago.
@@ -180,7 +182,8 @@ type Shift struct {
 	Overloaded bool    `json:"overloaded,omitempty"`
 }
 
-// History is the response to GET /api/v1/history: the last hour of one model in one region.
+// History is the response to GET /api/v1/history: the last hour of one model in one region. A sum of
+// several has no slots, TTFT or KV cache use.
 type History struct {
 	Step   float64 `json:"step_ms"` // the period that each sample covers
 	Points []Point `json:"points"`  // oldest first; periods in which the region did not report are left out

@@ -45,6 +45,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/requests", askAgents(n, n.usage.Requests))
 	m.Handle("GET /api/v1/activity", askAgents(n, n.usage.Activity))
 	m.Handle("GET /api/v1/limits", askAgents(n, n.usage.Limits))
+	m.Handle("GET /api/v1/keys", askAgents(n, n.usage.Keys))
 	m.Handle("GET /api/v1/verdicts", askAgents(n, n.usage.Verdicts))
 	m.Handle("GET /api/v1/backends", askAgents(n, n.usage.Backends))
 	m.Handle("POST /api/v1/backends/probe", n.adminProbe)

@@ -175,6 +175,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("GET /api/v1/whatif?region=us-east", "", nil, ok)
 	c.call("GET /api/v1/whatif?region=mars", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/history?region=eu-west", "", nil, http.StatusBadRequest)
+	c.call("GET /api/v1/history?region=*&model=*", "", nil, ok)
 	c.call("GET /api/v1/preflight?drain=us-east&weight=eu-west=100", "", nil, ok)
 	c.call("GET /api/v1/shadow", "", nil, http.StatusNotFound) // on success it has the type of /api/v1/answers
 	c.call("POST /api/v1/backends/probe", "", backends.Probe{Path: backends.ChatPath}, ok)

@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -63,7 +64,7 @@ var operations = []operation{
 	{pattern: "GET /api/v1/plan", id: "getPlan", summary: "Get the current plan", response: adminapi.Plan{}},
 	{pattern: "GET /api/v1/warnings", id: "listWarnings", summary: "List problems that no region's state shows", response: []string{}},
 	{pattern: "GET /api/v1/history", id: "getHistory", summary: "Get the last hour of a model in a region", response: adminapi.History{},
-		params: []string{"region!: The region's name", "model!: The model's name"}},
+		params: []string{"region!: The region's name, or * for the sum of all", "model!: The model's name; in a sum also *"}},
 	{pattern: "GET /api/v1/events", id: "listEvents", summary: "List recent events, newest first", response: []adminapi.Event{},
 		params: []string{"region: List only this region's events"}},
 	{pattern: "GET /api/v1/whatif", id: "getWhatIf", summary: "Plan without a region", response: adminapi.WhatIf{},
@@ -89,6 +90,7 @@ var operations = []operation{
 		params: []string{"minutes: The period, 1 to 60; by default 15", onlyRegion, onlyModel}},
 	{pattern: "GET /api/v1/limits", id: "listLimits", summary: "List the keys that are closest to their limits", response: usage.Limits{},
 		params: []string{onlyKey, listLimit}},
+	{pattern: "GET /api/v1/keys", id: "listKeys", summary: "List API keys with their settings and last use", response: keylist.List{}, params: []string{onlyKey}},
 	{pattern: "GET /api/v1/verdicts", id: "listVerdicts", summary: "List pods with their verdicts", response: adminapi.Verdicts{},
 		params: []string{onlyRegion, onlyModel}},
 	{pattern: "GET /api/v1/backends", id: "listBackends", summary: "List engines and hosted providers, and the fields that clients send", response: backends.List{},
@@ -152,7 +154,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/backends"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/backends", "../../internal/keylist"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

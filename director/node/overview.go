@@ -77,7 +77,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 	d, w := &n.dashboard, n.loop.state.Load()
 	o := &adminapi.Overview{
 		Director: n.opts.Gossip.Name, Zone: strings.TrimSuffix(n.answerer.zone, "."), Time: n.opts.Now(), Planned: w.table.Made,
-		Demo: n.opts.Demo != nil, Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
+		Demo: n.opts.Demo != nil, Aliases: overview.Aliases(n.snapshot()), Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
 		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
 	}
 	if hosted := d.providers.Load(); hosted != nil {
@@ -135,7 +135,7 @@ func (n *Node) adminHistory(r *http.Request) (any, error) {
 	if region == "" || model == "" {
 		return nil, admin.Invalid("want a region and a model, like ?region=eu-west&model=llama")
 	}
-	if err := n.validateOverrideTarget(&override.Override{Region: region, Model: model}); err != nil {
+	if err := n.validateOverrideTarget(&override.Override{Region: region, Model: model}); err != nil && region != overview.All {
 		return nil, err
 	}
 	return n.dashboard.recorder.History(region, model, n.opts.Now()), nil

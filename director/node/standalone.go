@@ -109,7 +109,7 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 func (s *Standalone) overview() *adminapi.Overview {
 	now := time.Now()
 	hosted := s.Backends().Providers()
-	o := overview.Standalone(&s.regions(now)[0], now, append(s.findings(), overview.Providers(hosted)...))
+	o := overview.Standalone(&s.regions(now)[0], overview.Aliases(s.snapshot(now)), now, append(s.findings(), overview.Providers(hosted)...))
 	o.Providers = hosted
 	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -54,6 +55,9 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 			return nil, fmt.Errorf("encode status: model %q: %w", s.Models[i].Name, err)
 		}
 		m.Models = append(m.Models, encodeModel(&s.Models[i]))
+		if target := s.Models[i].AliasOf; target != "" {
+			m.Models[i].AliasOf = uint32(1 + slices.IndexFunc(s.Models, func(x regions.ModelStatus) bool { return x.Name == target }))
+		}
 	}
 	m.Spills = encodeSpills(s.Spills)
 	m.Access = encodeAccess(s.Access)
@@ -87,8 +91,11 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 			s.Endpoints = append(s.Endpoints, endpoint)
 		}
 	}
-	for _, model := range m.GetModels() {
+	for i, model := range m.GetModels() {
 		s.Models = append(s.Models, decodeModel(model))
+		if at := int(model.GetAliasOf()); at > 0 && at <= len(m.GetModels()) {
+			s.Models[i].AliasOf = regions.ModelName(m.GetModels()[at-1].GetName())
+		}
 	}
 	s.Spills = decodeSpills(m.GetSpills())
 	s.Access = decodeAccess(m.GetAccess())

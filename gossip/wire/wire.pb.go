@@ -760,6 +760,7 @@ type Model struct {
 	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
 	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
 	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
+	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"` // position of an alias's model in Status.models, from 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -958,6 +959,13 @@ func (x *Model) GetCurve() []uint32 {
 func (x *Model) GetUsualTtft() uint64 {
 	if x != nil {
 		return x.UsualTtft
+	}
+	return 0
+}
+
+func (x *Model) GetAliasOf() uint32 {
+	if x != nil {
+		return x.AliasOf
 	}
 	return 0
 }
@@ -2185,7 +2193,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xae\x05\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xc9\x05\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2214,7 +2222,8 @@ const file_wire_proto_rawDesc = "" +
 	"\afailing\x18\x16 \x01(\rR\afailing\x12\x14\n" +
 	"\x05curve\x18\x17 \x03(\rR\x05curve\x12\x1d\n" +
 	"\n" +
-	"usual_ttft\x18\x18 \x01(\x04R\tusualTtftB\x05\n" +
+	"usual_ttft\x18\x18 \x01(\x04R\tusualTtft\x12\x19\n" +
+	"\balias_of\x18\x19 \x01(\rR\aaliasOfB\x05\n" +
 	"\x03_kv\"\xa0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

@@ -134,7 +134,7 @@ func withRoutes(routes []modelroute.Route, models []regions.ModelStatus) []regio
 		status := regions.ModelStatus{
 			Name: r.Name, Host: r.Host, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
 			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
-			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT,
+			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, AliasOf: base.Name,
 		}
 		if i < 0 {
 			models = append(models, status)

@@ -190,9 +190,9 @@ func TestRouteStatuses(t *testing.T) {
 	}
 	var got []string
 	for _, m := range withRoutes(routes, models) {
-		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID))
+		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID, m.AliasOf))
 	}
-	if want := "chat=2 down=1 new=2 old=3 retired=2"; strings.Join(got, " ") != want {
+	if want := "chat=2new down=1 new=2 old=3 retired=2new"; strings.Join(got, " ") != want {
 		t.Errorf("got the pools %v, want %s", got, want)
 	}
 }

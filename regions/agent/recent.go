@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -28,6 +29,7 @@ func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
 	route("GET /api/v1/requests", a.recentRequests)
 	route("GET /api/v1/activity", func(f usage.Filter) any { return a.gateway.Activity(f) })
 	route("GET /api/v1/limits", a.keyLimits)
+	route("GET /api/v1/keys", a.listKeys)
 	route("GET /api/v1/verdicts", a.podVerdicts)
 	route("GET /api/v1/backends", func(usage.Filter) any { return a.Backends() })
 	handle("POST /api/v1/backends/probe", a.probeBackend)
@@ -58,6 +60,16 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 	}
 	out.Keys = a.gateway.Limits(f, ids)
 	return out
+}
+
+func (a *Agent) listKeys(f usage.Filter) any {
+	list := keylist.Of(a.access.Load().policy.Keys, f.Key, a.opts.Now())
+	if totals, err := a.records.totals(); err != nil {
+		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}
+	} else {
+		list.SetLastUse(totals)
+	}
+	return list
 }
 
 // regionPod is an element of the response to GET /api/v1/verdicts.

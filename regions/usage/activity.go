@@ -77,6 +77,7 @@ type Cause struct {
 	Last    time.Time `json:"last"`
 	// Example is the ID of the latest of these requests that has a record.
 	Example string `json:"example,omitempty"`
+	Key     string `json:"key,omitempty"` // of the latest of these requests
 }
 
 // SumActivity adds up the models and causes of several periods or agents, and computes the percentiles.
@@ -125,6 +126,7 @@ func (m *ModelActivity) add(other ModelActivity) {
 func (c *Cause) add(other Cause) {
 	c.Count += other.Count
 	if other.Last.After(c.Last) {
+		c.Key = other.Key
 		c.Last, c.Example = other.Last, cmp.Or(other.Example, c.Example)
 	} else {
 		c.Example = cmp.Or(c.Example, other.Example)

@@ -77,13 +77,18 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 	for i := range o.Models {
 		f.addModel(&o.Models[i], t)
 	}
-	f = append(f, others...)
+	f = append(f.withoutAliases(o), others...)
 	f = append(f, Providers(o.Providers)...)
 	if o.Resilience != nil {
-		f.addResilience(o.Resilience)
+		f.addResilience(o.Resilience, o.Aliases)
 	}
 	f.addOverrides(o, t)
 	return ranked(f)
+}
+
+// withoutAliases drops the findings about aliases, which repeat those about their models.
+func (f *findings) withoutAliases(o *adminapi.Overview) findings {
+	return slices.DeleteFunc(*f, func(x adminapi.Finding) bool { return o.Aliases[x.Model] != "" })
 }
 
 func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []regions.Cell, r *adminapi.Region) {
@@ -170,8 +175,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		if m.States.Ejected == 0 && float64(down) < podsDownRatio*float64(all) {
 			severity = adminapi.Info
 		}
-		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", region, down, all, m.Name),
-			"They are dead, failing, paused or still starting. rhumb status pods gives the reason.")
+		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", region, down, all, m.Name))
 	}
 }
 
@@ -242,11 +246,11 @@ func Providers(hosted []backends.Backend) []adminapi.Finding {
 }
 
 // addResilience reports the models that would not survive the loss of a region, as a single finding.
-func (f *findings) addResilience(r *adminapi.Resilience) {
+func (f *findings) addResilience(r *adminapi.Resilience, aliases map[string]string) {
 	var names []string
 	var worst *adminapi.Loss
 	for _, m := range r.Models {
-		if !m.Survives && m.Worst != nil {
+		if !m.Survives && m.Worst != nil && aliases[m.Model] == "" {
 			names, worst = append(names, m.Model), m.Worst
 		}
 	}
@@ -343,7 +347,7 @@ func describeHeadroom(o *adminapi.Overview, r *adminapi.Region) string {
 	for i := range o.Models {
 		m := &o.Models[i]
 		switch {
-		case !slices.ContainsFunc(r.Models, func(x adminapi.Model) bool { return x.Name == m.Model }):
+		case o.Aliases[m.Model] != "", !slices.ContainsFunc(r.Models, func(x adminapi.Model) bool { return x.Name == m.Model }):
 		case m.Capacity == 0 || m.Load > m.Capacity:
 			short = append(short, m.Model)
 		case busiest == nil || m.Load/m.Capacity > busiest.Load/busiest.Capacity:

@@ -54,8 +54,9 @@ func (l *Log) Planned(c *mind.Change) {
 			Time: c.Table.Made, Kind: "region", Severity: severityOf(v.State), Region: string(v.Region), Title: title, Detail: sentence(v.Reason),
 		})
 	}
-	l.podsLocked(c.Inputs.Snapshot, c.Table.Made)
-	l.serviceLocked(c.Table)
+	aliases := Aliases(c.Inputs.Snapshot)
+	l.podsLocked(c.Inputs.Snapshot, aliases, c.Table.Made)
+	l.serviceLocked(c.Table, aliases)
 }
 
 func severityOf(s director.State) adminapi.Severity {
@@ -98,16 +99,16 @@ func (l *Log) overridesLocked(active []override.Override, now time.Time) {
 func (l *Log) Sampled(s regions.Snapshot, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.podsLocked(s, now)
+	l.podsLocked(s, Aliases(s), now)
 }
 
-func (l *Log) podsLocked(s regions.Snapshot, now time.Time) {
+func (l *Log) podsLocked(s regions.Snapshot, aliases map[string]string, now time.Time) {
 	pods := make(map[seriesKey]int, len(l.pods))
 	for _, r := range s.Regions() {
 		for _, m := range r.Models {
 			key, count := seriesKey{r.ID, m.Name}, m.Pods.Taking()
 			pods[key] = count
-			if before, known := l.pods[key]; known && before != count {
+			if before, known := l.pods[key]; known && before != count && aliases[string(m.Name)] == "" {
 				e := adminapi.Event{
 					Time: now, Kind: "pods", Severity: adminapi.Info, Region: string(r.ID),
 					Title: fmt.Sprintf("%s has %s for %s (was %d)", r.ID, plural(count, "pod"), m.Name, before),
@@ -131,9 +132,12 @@ const (
 	slow       service = "slow"
 )
 
-func (l *Log) serviceLocked(t *director.Table) {
+func (l *Log) serviceLocked(t *director.Table, aliases map[string]string) {
 	current := map[seriesKey]service{}
 	for _, m := range t.Models() {
+		if aliases[string(m)] != "" {
+			continue
+		}
 		for i, have := range t.Services[m].Supply {
 			key := seriesKey{t.Regions[i].ID, m}
 			e := adminapi.Event{Time: t.Made, Kind: "region", Severity: adminapi.Info, Region: string(t.Regions[i].ID)}

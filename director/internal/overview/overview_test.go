@@ -271,6 +271,22 @@ func TestHistoryIsBounded(t *testing.T) {
 	}
 }
 
+func TestHistoryOfAllRegions(t *testing.T) {
+	var r Recorder
+	for i := range 20 {
+		sample(&r, i, 1, map[regions.ID]int{"eu": 20 * i, "us": 10 * i})
+	}
+	want := adminapi.Point{Time: noon.Add(historyStep), InFlight: 8, Rate: 30, Errors: 3}
+	for _, model := range []regions.ModelName{All, "llama"} {
+		if got := r.History(All, model, noon.Add(time.Minute)).Points; len(got) != 2 || got[1] != want {
+			t.Errorf("%s: got %+v, want two points that end with %+v", model, got, want)
+		}
+	}
+	if got := r.History(All, "mistral", noon).Points; len(got) != 0 {
+		t.Errorf("another model has the points %+v", got)
+	}
+}
+
 func TestEvents(t *testing.T) {
 	var l Log
 	step := func(in *director.Inputs, verdicts ...mind.VerdictChange) {

@@ -4,6 +4,7 @@
 package overview
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -179,12 +180,37 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 	}
 }
 
-// History returns the last hour of a model in a region.
+// All in place of a region asks for the sum of all regions. The model may then be All too.
+const All = "*"
+
+// sumLocked adds up the requests for a model in all regions. It leaves out slots, because models may share them.
+func (r *Recorder) sumLocked(model regions.ModelName) []period {
+	sums := map[int64]period{}
+	for key, series := range r.series {
+		if model != All && model != key.model {
+			continue
+		}
+		for _, p := range series {
+			sum, n := sums[p.start], float32(p.samples)
+			sums[p.start] = period{
+				start: p.start, samples: 1, inFlight: sum.inFlight + p.inFlight/n, queued: sum.queued + p.queued/n,
+				requests: sum.requests + p.requests/n, errors: sum.errors + p.errors/n,
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(sums), func(a, b period) int { return cmp.Compare(a.start, b.start) })
+}
+
+// History returns the last hour of a model in a region, or in [All].
 func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.Time) adminapi.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := adminapi.History{Step: float64(historyStep.Milliseconds()), Points: []adminapi.Point{}}
-	for _, p := range r.series[seriesKey{region, model}] {
+	series := r.series[seriesKey{region, model}]
+	if region == All {
+		series = r.sumLocked(model)
+	}
+	for _, p := range series {
 		if isExpired(p, now) {
 			continue
 		}

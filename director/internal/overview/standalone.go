@@ -9,9 +9,9 @@ import (
 
 // Standalone returns the overview of an agent outside any fleet, whose annotated status is r. Such an agent has no plan,
 // so there are no flows, overrides or resilience. others are findings from elsewhere.
-func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *adminapi.Overview {
+func Standalone(r *adminapi.Region, aliases map[string]string, now time.Time, others []adminapi.Finding) *adminapi.Overview {
 	o := &adminapi.Overview{
-		Standalone: true, Director: r.ID, Time: now, Planned: now,
+		Standalone: true, Director: r.ID, Time: now, Planned: now, Aliases: aliases,
 		Regions: []adminapi.Region{*r}, Models: []adminapi.Traffic{}, Overrides: []adminapi.ActiveOverride{},
 	}
 	f := findings{}
@@ -26,7 +26,7 @@ func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *a
 		})
 		f.addErrors("this gateway", m)
 		if m.Pods == 0 {
-			f.add(modelUnavailable, adminapi.Critical, scope{model: m.Name, rate: m.Rate}, "No pod can serve "+m.Name, "The table of pods gives the reason.")
+			f.add(modelUnavailable, adminapi.Critical, scope{model: m.Name, rate: m.Rate}, "No pod can serve "+m.Name)
 			continue
 		}
 		f.addPool(o, "this gateway", m)
@@ -37,6 +37,6 @@ func Standalone(r *adminapi.Region, now time.Time, others []adminapi.Finding) *a
 			f[i].Title = "This " + rest
 		}
 	}
-	o.Attention = ranked(append(f, others...))
+	o.Attention = ranked(append(f.withoutAliases(o), others...))
 	return o
 }

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"iter"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -223,6 +225,9 @@ func pooledHash(macs *sync.Pool, pepper []byte, secret string) [HashSize]byte {
 // Named returns the key with the given ID, or nil. Use it only for keys that were verified
 // elsewhere.
 func (r *Ring) Named(id string) *Key { return r.keys[id] }
+
+// IDs returns the IDs of all keys, in any order.
+func (r *Ring) IDs() iter.Seq[string] { return maps.Keys(r.keys) }
 
 func split(token string) (id, secret string, ok bool) {
 	if len(token) > maxToken {

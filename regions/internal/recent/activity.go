@@ -101,6 +101,7 @@ func (t *tally) countCause(key causeKey, a *meter.Account, hasRecord bool) {
 	}
 	c.Count++
 	c.Last = a.Time
+	c.Key = strings.Clone(a.Key)
 	if hasRecord {
 		c.Example = strings.Clone(a.ID)
 	}

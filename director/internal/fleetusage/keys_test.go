@@ -1,0 +1,40 @@
+package fleetusage
+
+import (
+	"context"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+func TestKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		read := func(agents map[string]any) keylist.List {
+			c, _ := fakeFleet(agents)
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go func() { _ = c.Run(ctx) }()
+			return c.Keys(ctx, usage.Filter{})
+		}
+		today := time.Now().UTC().Format(time.DateOnly)
+		got := read(map[string]any{
+			"ap/stalled": hangs{},
+			"eu/keyless": usage.Page{Ledger: "eu", Rows: []usage.Row{{Day: today, Key: "alice", Region: "eu", Requests: 1}}},
+			"us/a":       keylist.List{Total: 2, Keys: []keylist.Key{{ID: "alice", LastUsed: "1999-12-30"}, {ID: "bob"}}},
+		})
+		if want := []keylist.Key{{ID: "alice", LastUsed: today}, {ID: "bob"}}; !reflect.DeepEqual(got.Keys, want) {
+			t.Errorf("got %+v, want %+v", got.Keys, want)
+		}
+		if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "ap/stalled") {
+			t.Errorf("got the warnings %q, want one about the stalled agent", got.Warnings)
+		}
+		if got = read(map[string]any{"eu/old": notFound{}}); got.Keys == nil || !strings.Contains(got.Warnings[0], "upgrade") {
+			t.Errorf("with only an older agent: got %+v", got)
+		}
+	})
+}

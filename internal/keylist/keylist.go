@@ -1,0 +1,80 @@
+// Package keylist describes API keys to operators, in rhumb keys list and the admin API.
+package keylist
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// maxListed keeps a [List] within a few megabytes.
+const maxListed = 20_000
+
+// List is the response to GET /api/v1/keys.
+type List struct {
+	Keys     []Key    `json:"keys"`  // the first 20,000 by ID
+	Total    int      `json:"total"` // including those that are not listed
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Key holds the settings of an API key, without its hashes.
+type Key struct {
+	ID          string              `json:"id"`
+	State       string              `json:"state"` // active or expired; in a fleet also revoked or unreadable
+	Expires     time.Time           `json:"expires,omitzero"`
+	Models      []regions.ModelName `json:"models,omitempty"`
+	Regions     []regions.ID        `json:"regions,omitempty"`
+	Geographies []string            `json:"geographies,omitempty"`
+	Providers   []string            `json:"providers,omitempty"`
+	Priority    string              `json:"priority"`
+	Limits      map[string]float64  `json:"limits,omitempty"`    // by their names in the keys file
+	Source      string              `json:"source,omitempty"`    // in a fleet: file, or the operator who last changed the key
+	LastUsed    string              `json:"last_used,omitempty"` // the last day with usage, in UTC, as long as totals are kept
+}
+
+// Describe returns what operators may see of k.
+func Describe(k *keyring.Key, now time.Time) Key {
+	info := Key{ID: k.ID, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
+	if k.Expired(now) {
+		info.State = "expired"
+	}
+	info.Limits = map[string]float64{
+		"rate": k.Rate, "burst": float64(k.Burst),
+		"requests_per_minute": float64(k.Limits.RequestsPerMinute), "concurrent_streams": float64(k.Limits.ConcurrentStreams),
+		"tokens_per_minute": float64(k.Limits.TokensPerMinute), "tokens_per_day": float64(k.Limits.TokensPerDay),
+	}
+	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
+	return info
+}
+
+// Of lists the keys of a ring, which may be nil. If only is not empty, it lists just the key with that ID.
+func Of(ring *keyring.Ring, only string, now time.Time) List {
+	list := List{Keys: []Key{}}
+	if ring == nil {
+		return list
+	}
+	for _, id := range slices.Sorted(ring.IDs()) {
+		list.Total++
+		if isWanted := only == "" || only == id; isWanted && len(list.Keys) < maxListed {
+			list.Keys = append(list.Keys, Describe(ring.Named(id), now))
+		}
+	}
+	return list
+}
+
+// SetLastUse advances each key's LastUsed to its last day in the ledgers.
+func (l *List) SetLastUse(ledgers ...*usage.Ledger) {
+	last := map[string]string{}
+	for _, ledger := range ledgers {
+		for _, row := range ledger.All().Rows {
+			last[row.Key] = max(last[row.Key], row.Day)
+		}
+	}
+	for i, k := range l.Keys {
+		l.Keys[i].LastUsed = max(k.LastUsed, last[k.ID])
+	}
+}
