@@ -1,6 +1,7 @@
 // Access to the director's admin API. URLs are relative, so the page also works behind a proxy that adds a path prefix.
 import { createParser } from "eventsource-parser";
 import { useEffect, useState } from "preact/hooks";
+import { condense } from "./condense";
 import type { Overview } from "./schema";
 
 // The token is kept per browser tab, and is forgotten when the tab closes.
@@ -112,7 +113,7 @@ async function readStream(stop: AbortSignal, onOverview: (overview: Overview) =>
   let watchdog = window.setTimeout(() => silence.abort(), maxSilence);
   const parser = createParser({
     onEvent({ event, data }) {
-      if (event === "overview") onOverview(JSON.parse(data) as Overview);
+      if (event === "overview") onOverview(condense(JSON.parse(data) as Overview));
     },
   });
   try {

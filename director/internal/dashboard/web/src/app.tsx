@@ -2,13 +2,16 @@
 import { type FunctionComponent, render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Feed, saveToken, savedToken, useFeed } from "./api";
-import { capitalize, duration, time, timeZone } from "./format";
+import { problemsOf } from "./fleet";
+import { capitalize, duration, plural, time, timeZone } from "./format";
 import { type ViewProps, href, useRoute } from "./route";
 import { EventsView } from "./views/events";
+import { KeysView } from "./views/keys";
 import { OverviewView } from "./views/overview";
 import { RegionView } from "./views/region";
 import { RegionsView } from "./views/regions";
 import { RequestsView } from "./views/requests";
+import { RunbookView } from "./views/runbook";
 import { StandaloneView } from "./views/standalone";
 import { UsageView } from "./views/usage";
 import { WhatIfView } from "./views/whatif";
@@ -30,6 +33,7 @@ const fleetTabs: Tab[] = [
   { view: "whatif", title: "What if", component: WhatIfView },
   { view: "events", title: "Events", component: EventsView },
   { view: "usage", title: "Usage", component: UsageView },
+  { view: "keys", title: "Keys", component: KeysView },
 ];
 
 const standaloneTabs: Tab[] = [
@@ -37,7 +41,11 @@ const standaloneTabs: Tab[] = [
   { view: "requests", title: "Requests", component: RequestsView },
   { view: "events", title: "Events", component: EventsView },
   { view: "usage", title: "Usage", component: UsageView },
+  { view: "keys", title: "Keys", component: KeysView },
 ];
+
+/** Findings link to this view, which the navigation does not list. */
+const runbookTab: Tab = { view: "runbook", title: "Runbook", component: RunbookView };
 
 const themeKey = "rhumb-theme";
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
@@ -68,12 +76,19 @@ function SignIn({ onToken }: { onToken: (token: string) => void }) {
       onToken(token.trim());
     }}>
       <h1>Sign in</h1>
-      <p class="muted">Enter the token from this director's <code>admin.read_token_file</code> or <code>admin.token_file</code>. It is kept until you close this tab.</p>
-      {savedToken() && <div role="alert"><Notice tone="critical">The director did not accept the token.</Notice></div>}
+      <p class="muted">Enter the admin token. It is kept until you close this tab.</p>
+      {savedToken() && <div role="alert"><Notice tone="critical">Rhumb did not accept the token.</Notice></div>}
       <label>Token
         <input type="password" required pattern="[ -~]+" autocomplete="current-password" value={token} onInput={(event) => setToken(event.currentTarget.value)} />
       </label>
       <button class="primary">Sign in</button>
+      <h2>Where to find the token</h2>
+      <dl class="stack">
+        <div><dt>On a machine that ran rhumb join</dt><dd><code>cat ~/.local/state/rhumb/member/admin.token</code></dd></div>
+        <div><dt>With the Debian package</dt><dd><code>sudo cat /var/lib/rhumb/member/admin.token</code></dd></div>
+        <div><dt>For Kubernetes, where you ran rhumb init</dt><dd><code>cat fleet/keys/admin.token</code></dd></div>
+        <div><dt>With your own configuration, in the file named by</dt><dd><code>admin.read_token_file</code> or <code>admin.token_file</code></dd></div>
+      </dl>
     </form>
   );
 }
@@ -99,15 +114,15 @@ function App() {
   const { overview } = feed;
   const tabs = overview?.standalone ? standaloneTabs : fleetTabs;
   const isRegion = view === "region" && !overview?.standalone;
-  const tab = tabs.find((x) => x.view === (isRegion ? "regions" : view)) ?? tabs[0]!;
+  const tab = [...tabs, runbookTab].find((x) => x.view === (isRegion ? "regions" : view)) ?? tabs[0]!;
   const View = isRegion ? RegionView : tab.component;
   const changeToken = (token: string | null) => {
     saveToken(token);
     setSession(session + 1);
   };
 
-  const critical = overview?.attention.filter((finding) => finding.severity === "critical").length ?? 0;
-  const title = `${isStale ? "(stale) " : critical > 0 ? `(${critical}) ` : ""}${isRegion ? params.id : tab.title} · Rhumb`;
+  const problems = problemsOf(overview?.attention ?? []);
+  const title = `${isStale ? "(stale) " : problems[0] ? `(${problems.length}) ` : ""}${isRegion ? params.id : tab.title} · Rhumb`;
   useEffect(() => void (document.title = title), [title]);
 
   // A link within a view disappears when it is followed. Move the focus to the new view, as a page load would.
@@ -136,7 +151,9 @@ function App() {
             {tabs.map((x) => (
               <a href={href(x.view)} aria-current={x === tab ? "page" : undefined}>
                 {x.title}
-                {x.view === "" && critical > 0 && <span class="alarm" aria-label={`${critical} critical`} role="img">{critical}</span>}
+                {x.view === "" && problems[0] && (
+                  <span class={`alarm ${problems[0].severity}`} aria-label={plural(problems.length, "problem")} role="img">{problems.length}</span>
+                )}
               </a>
             ))}
           </nav>

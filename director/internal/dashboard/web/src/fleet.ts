@@ -1,5 +1,5 @@
 // Figures that several views derive from the overview.
-import type { Model, ModelResilience, Overview, Region, Traffic } from "./schema";
+import type { Finding, Model, ModelResilience, Overview, Region, Traffic, UsageRow } from "./schema";
 
 export type Tone = "good" | "warning" | "critical" | "neutral";
 
@@ -18,6 +18,11 @@ export const sum = <T>(all: T[], value: (item: T) => number): number => all.redu
 
 /** Reports whether a region's status is too old to describe its load. */
 export const isStale = (region: Region): boolean => region.stale === true || region.heard === "not";
+
+/** Returns the findings that are more than notes. */
+export const problemsOf = (findings: Finding[]): Finding[] => findings.filter(({ severity }) => severity !== "info");
+
+export const tokensOf = (row: UsageRow): number => row.input_tokens + row.output_tokens;
 
 export const loadOf = (model: Model): number => model.in_flight + model.queued;
 

@@ -6,6 +6,7 @@ export const missing = "–";
 const whole = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const tenths = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
 const abbreviated = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 });
+const dates = new Intl.DateTimeFormat("en-US", { dateStyle: "medium", timeZone: "UTC" });
 const conjunction = new Intl.ListFormat("en-GB");
 const countries = new Intl.DisplayNames("en", { type: "region" });
 
@@ -35,6 +36,12 @@ export function time(at: string | number, isDated = false): string {
   if (!isDated && date.toDateString() === new Date().toDateString()) return clock;
   return `${date.toLocaleDateString("en-US", { month: "short", day: "numeric" })}, ${clock}`;
 }
+
+/** Formats a day in UTC, in which usage is counted. */
+export const date = (at: string): string => dates.format(new Date(at));
+
+/** Returns the UTC day that lies some days before now, as the admin API writes it. */
+export const dayBefore = (now: string, days: number): string => new Date(Date.parse(now) - days * 86_400_000).toISOString().slice(0, 10);
 
 /** Names the time zone that time uses, such as "UTC" or "GMT+1". */
 export const timeZone = (): string | undefined =>

@@ -44,12 +44,12 @@ const areas: Record<string, Point[]> = {
 const crowded = 12;
 const maxFlows = 80;
 
-/** Adds up the flows of several models, each weighted by its request rate, and returns the largest. */
+/** Adds up the flows of several busy models, each weighted by its request rate, and returns the largest. */
 export function mergeFlows(models: { flows: Flow[]; requests_per_second: number }[]): Flow[] {
   const total = sum(models, (model) => model.requests_per_second);
   const merged = new Map<string, Flow>();
   for (const model of models) {
-    const weight = total > 0 ? model.requests_per_second / total : 1 / models.length;
+    const weight = model.requests_per_second / total;
     for (const flow of model.flows) {
       const key = flowKey(flow);
       merged.set(key, { ...flow, share: flow.share * weight + (merged.get(key)?.share ?? 0) });

@@ -1,10 +1,9 @@
 // The page cannot change routing, because overrides need an operator's signature. It shows the commands that do.
 import { useRef, useState } from "preact/hooks";
 import { post, messageOf, savedToken, useResource, withQuery } from "./api";
-import { conditionOf } from "./fleet";
 import { capitalize, shellWord, time } from "./format";
 import type { ActiveOverride, DemoAction, Preflight, Region } from "./schema";
-import { Badge, Card, Notice, Progress, RegionLink, Select } from "./widgets";
+import { Card, Notice, Progress, RegionLink, Select } from "./widgets";
 
 const operatorKey = "rhumb-operator";
 const savedOperator = (): string => localStorage.getItem(operatorKey) ?? "";
@@ -125,7 +124,7 @@ export function DemoControls({ regions }: { regions: Region[] }) {
       <ul class="items">
         {regions.map((region) => (
           <li key={region.id}>
-            <span class="grow"><RegionLink id={region.id} /> <Badge {...conditionOf(region)} /></span>
+            <span class="grow"><RegionLink id={region.id} /></span>
             <span class="buttons">
               {demoActions.map(([action, label]) => (
                 <button aria-label={`${label} ${region.id}`} onClick={() => send({ action, region: region.id })}>{label}</button>

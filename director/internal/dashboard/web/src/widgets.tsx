@@ -3,9 +3,9 @@ import { type ComponentChildren, Fragment, type RefObject } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Resource } from "./api";
 import { type Condition, type Tone, targetUtilization } from "./fleet";
-import { count, decimal, duration, percent, sentence } from "./format";
+import { count, decimal, duration, list, percent, sentence } from "./format";
 import { href } from "./route";
-import type { Finding, Region } from "./schema";
+import type { Finding, Overview, Region } from "./schema";
 
 export function Heading(props: { title: ComponentChildren; lead?: ComponentChildren; children?: ComponentChildren }) {
   return (
@@ -19,12 +19,12 @@ export function Heading(props: { title: ComponentChildren; lead?: ComponentChild
   );
 }
 
-export function Card(props: { title: string; aside?: ComponentChildren; class?: string; children: ComponentChildren }) {
+export function Card(props: { title: string; lead?: ComponentChildren; aside?: ComponentChildren; class?: string; children: ComponentChildren }) {
   const id = useId();
   return (
     <section class={`card ${props.class ?? ""}`} aria-labelledby={id}>
       <div class="card-head">
-        <h2 id={id}>{props.title}</h2>
+        <div><h2 id={id}>{props.title}</h2>{props.lead}</div>
         {props.aside && <div class="controls">{props.aside}</div>}
       </div>
       {props.children}
@@ -35,6 +35,14 @@ export function Card(props: { title: string; aside?: ComponentChildren; class?: 
 export const Badge = ({ label, tone }: Condition) => <span class={`badge ${tone}`}>{label}</span>;
 
 export const RegionLink = ({ id }: { id: string }) => <a class="name" href={href("region", { id })}>{id}</a>;
+
+export const KeyLink = ({ id }: { id: string }) => <a class="name key-id" href={href("requests", { key: id, show: "latest" })}>{id}</a>;
+
+/** Lists the other names of a model, if it has any. */
+export function Aliases({ overview: { aliases = {} }, model }: { overview: Overview; model: string }) {
+  const names = Object.keys(aliases).filter((name) => aliases[name] === model);
+  return names.length === 0 ? null : <div class="muted aliases" title={names.join(", ")}>{names.length === 1 ? "Alias" : "Aliases"}: {list(names, 6)}</div>;
+}
 
 export const NoStatus = ({ region }: { region: Region }) =>
   <span class="muted">No status<span class="wide"> for {duration(region.status_age_ms)}</span></span>;
@@ -115,12 +123,17 @@ export function Meter({ load, capacity }: { load: number; capacity: number }) {
   );
 }
 
-/** Returns the first items, up to limit, and a button with which the user can ask for all of them. */
+// The page renders every second, which would take too long with thousands of rows.
+const pageSize = 200;
+
+/** Returns the first items, up to limit, and a button with which the user can ask for more. */
 export function useLimit<T>(items: T[], limit: number): [shown: T[], button: ComponentChildren] {
-  const [isExpanded, setExpanded] = useState(false);
-  return [isExpanded ? items : items.slice(0, limit), items.length > limit && (
-    <button class="more" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
-      {isExpanded ? "Show fewer" : `Show all ${count(items.length)}`}
+  const [extra, setExtra] = useState(0);
+  const hidden = items.length - limit - extra;
+  const offer = hidden > pageSize ? `Show ${pageSize} more of ${count(items.length)}` : `Show all ${count(items.length)}`;
+  return [items.slice(0, limit + extra), items.length > limit && (
+    <button class="more" aria-expanded={hidden <= 0} onClick={() => setExtra(hidden > 0 ? extra + pageSize : 0)}>
+      {hidden > 0 ? offer : "Show fewer"}
     </button>
   )];
 }
@@ -129,7 +142,7 @@ export function useLimit<T>(items: T[], limit: number): [shown: T[], button: Com
 export type Column<T> = [heading: string, cell: (row: T) => ComponentChildren, classes?: string];
 
 /**
- * A table that shows only its first rows, up to limit, until the user asks for all of them. On phones, a column with the
+ * A table that shows only its first rows, up to limit, until the user asks for more. On phones, a column with the
  * class "below" is shown under its row instead.
  */
 export function Table<T>(props: { label: string; rows: T[]; id: (row: T) => string; columns: Column<T>[]; limit?: number }) {

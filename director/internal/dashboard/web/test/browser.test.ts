@@ -1,20 +1,23 @@
 // Tests the dashboard in Chromium, against real fleets. Set SCREENSHOTS to a folder to keep a picture of every view.
 import assert from "node:assert/strict";
+import { readFile } from "node:fs/promises";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, describe, it } from "node:test";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
 import type { Overview, Plan } from "../src/schema";
-import { Daemons, Demo, type Fleet, LargeFleet, Standalone, eventually, patience, prompt } from "./fleets";
+import { Daemons, Demo, type Fleet, Standalone, eventually, patience, prompt } from "./fleets";
+import { magnify } from "./magnifier";
 
 const desktop = { width: 1280, height: 800 };
-const phone = { width: 375, height: 740 };
+const phone = { width: 390, height: 740 };
 const london = "81.2.69.1";
 const screenshots = process.env.SCREENSHOTS;
 
 let browser: Browser;
 let page: Page;
-/** Console errors, exceptions, dialogs and requests to other origins during the current test. */
+/** Console errors, exceptions, dialogs and requests to other hosts during the current test. */
 let problems: string[] = [];
 
 async function openPage(fleet: Fleet): Promise<void> {
@@ -26,7 +29,7 @@ async function openPage(fleet: Fleet): Promise<void> {
   page.setDefaultTimeout(patience);
   page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
   page.on("pageerror", (error) => problems.push(String(error)));
-  page.on("request", (request) => request.url().startsWith(fleet.url) || problems.push(`request to ${request.url()}`));
+  page.on("request", (request) => new URL(request.url()).hostname === new URL(fleet.url).hostname || problems.push(`request to ${request.url()}`));
   page.on("dialog", (dialog) => {
     problems.push(`dialog: ${dialog.message()}`);
     void dialog.dismiss();
@@ -54,6 +57,13 @@ function forgiveFailedRequests(): void {
 const card = (name: string) => page.getByRole("region", { name, exact: true });
 const tab = (name: string) => page.getByRole("navigation").getByRole("link", { name });
 const rowOf = (title: string, region: string) => card(title).getByRole("row").filter({ has: page.getByRole("link", { name: region, exact: true }) });
+
+const keyRows = () => page.getByRole("group", { name: "Keys" }).getByRole("row");
+
+async function exportCSV(): Promise<string> {
+  const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: "Export CSV" }).click()]);
+  return readFile(await download.path(), "utf8");
+}
 
 /** Switches the theme and the window's size, and checks that the view fits. */
 async function display(name: string, colorScheme: "light" | "dark", size: typeof desktop): Promise<void> {
@@ -96,20 +106,72 @@ await describe("rhumb serve", () => {
   afterEach(checkNoProblems);
   after(() => closePage(gateway));
 
+  void it("lists, filters and exports thousands of keys", async () => {
+    await tab("Keys").click();
+    await card("3,002 keys").waitFor();
+    await keyRows().nth(1).filter({ hasText: /^alice.*Today.* of 1,000/ }).waitFor();
+    await keyRows().filter({ hasText: /^batch Only llama · Priority low · Until .*No record.*5M/ }).waitFor();
+    await keyRows().filter({ hasText: "team-1000 Expired" }).waitFor();
+    await photograph("standalone-keys");
+    const lines = (await exportCSV()).trim().split("\r\n");
+    assert.equal(lines.length, 3003);
+    assert.match(lines[1]!, /^"alice","active","\d{4}-\d\d-\d\d",.*,1000$/);
+    assert.doesNotMatch(JSON.stringify(await gateway.get("keys")), /hash|abab|rhumb_/i);
+    await page.getByLabel("Filter keys").fill("team-3999");
+    await card("1 key").getByText("team-3999").waitFor();
+  });
+
+  void it("charts usage, and exports it with users' text as text", async () => {
+    await tab("Usage").click();
+    await page.getByRole("figure", { name: "Tokens per day" }).getByText(/^\d+$/).waitFor();
+    await page.getByRole("figure", { name: "Requests per second" }).getByText("Errors").waitFor();
+    await photograph("standalone-usage");
+    const cells = {
+      "=1+1": `"'=1+1"`, "+1": `"'+1"`, "-1": `"'-1"`, "@A1": `"'@A1"`, " =1": `"' =1"`, "＝1": `"'＝1"`, "sso:a;=1": `"sso:a;'=1"`,
+      'a,"b"\nc': `"a,""b""\nc"`, "sso:zoë-b@example.com": `"sso:zoë-b@example.com"`,
+    };
+    const rows = Object.keys(cells).map((key) => ({ key, requests: 1, input_tokens: 2000, cached_tokens: 3, output_tokens: 4, estimated_tokens: 0 }));
+    await page.route(/usage.*by=key$/, (route) => route.fulfill({ json: { since: "2026-01-02", until: "2026-01-02", rows } }));
+    await page.getByRole("combobox", { name: "Grouping" }).selectOption("none");
+    await page.getByText("=1+1").waitFor();
+    const header = "\uFEFFkey,requests,input_tokens,cached_tokens,output_tokens,estimated_tokens,provider_tokens\r\n";
+    assert.equal(await exportCSV(), header + Object.values(cells).map((cell) => `${cell},1,2000,3,4,0,0\r\n`).join(""));
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
+  void it("shows errors and their key on a phone", async () => {
+    assert.equal((await gateway.sendAsAlice("unknown")).ok, false);
+    await display("requests", "light", phone);
+    await tab("Requests").click();
+    await card("Latency").getByRole("columnheader", { name: "Errors" }).waitFor();
+    await card("Errors by cause").getByRole("link", { name: "alice" }).first().waitFor();
+    await photograph("standalone-requests");
+    await display("requests", "light", desktop);
+  });
+
   void it("shows pods, usage and the loss of a pod, and nothing about regions", async () => {
+    await tab("Overview").click();
+    await card("Models").getByRole("row", { name: /^llama Alias: chat/ }).waitFor();
     await page.getByRole("heading", { name: "Serving 1 model" }).waitFor();
-    assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Requests", "Events", "Usage"]);
+    assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Requests", "Events", "Usage", "Keys"]);
     await card("Pods").getByText("No model", { exact: true }).waitFor();
     await audit("standalone");
-    await tab("Usage").click();
-    await card("Limits").getByRole("row", { name: /^alice.* [1-9]\d* of 1,000/ }).getByRole("link").click();
+    await tab("Keys").click();
+    await page.getByRole("row", { name: /^alice.* [1-9]\d* of 1,000/ }).getByRole("link").click();
     await card("Requests of alice").getByRole("row").filter({ hasText: "Served" }).getByRole("link").click();
     await card("At the gateway").getByRole("row", { name: /^Waiting for output.*\.1\.11:8000/ }).waitFor();
     await photograph("standalone-request");
     await gateway.killPod();
     await tab("Overview").click();
     await page.getByRole("heading", { name: "No pod can serve llama" }).waitFor();
+    await card("Needs attention").getByText(/Pod .*\.1\.11:8000 is dead: \w+/).waitFor();
+    await card("Needs attention").getByText("1 problem", { exact: true }).waitFor();
+    await tab("Overview").getByRole("img", { name: "1 problem" }).waitFor();
     await photograph("standalone-down");
+    await page.getByRole("link", { name: "Runbook for: No pod" }).click();
+    await page.getByRole("heading", { name: "RhumbNoPods" }).waitFor();
+    await page.getByRole("group", { name: "Remedies" }).waitFor();
+    await photograph("runbook");
   });
 });
 
@@ -169,7 +231,7 @@ await describe("rhumb demo", () => {
     await card("Pods").getByRole("row").nth(1).filter({ hasText: /us-east-2.*Dead.*Connection refused/ }).waitFor();
     await card("Pods").getByRole("row", { name: /mistral.* slots \d+% / }).first().waitFor(); // its KV cache use
     await card("Models").getByRole("row", { name: /^llama.* 2 of 3 / }).waitFor();
-    await card("Needs attention").getByText("us-east has 1 of 3 pods down for llama").waitFor();
+    await card("Needs attention").getByRole("listitem").filter({ hasText: /us-east has 1 of 3 pods down for llama and mistral.*Pod us-east-2 is dead: connection refused/ }).waitFor();
     await photograph("3-region-dead-pod");
     await demo.shell(`rhumb demo heal us-east --net ${demo.net}`);
     await card("Pods").getByText("Dead").first().waitFor({ state: "detached" });
@@ -183,6 +245,7 @@ await describe("rhumb demo", () => {
     await rowOf("llama", "eu-west").filter({ hasText: /Lost.*No status for/ }).waitFor();
     await page.locator(".marker.critical").waitFor();
     await page.locator(".flow.rerouted").first().waitFor({ state: "attached" });
+    await card("Last hour").getByRole("figure", { name: "Requests per second" }).getByText(/^[1-9]/).first().waitFor();
     await audit("overview");
   });
 
@@ -206,8 +269,34 @@ await describe("rhumb demo", () => {
     await photograph("3-requests-demo");
     await tab("Usage").click();
     await page.getByRole("row", { name: /chat-app llama [1-9]/ }).waitFor();
-    await card("Limits").getByRole("row", { name: /^chat-app.* of 600/ }).waitFor();
+    await page.getByRole("figure", { name: "Requests per day" }).waitFor();
     await audit("usage");
+    await tab("Keys").click();
+    await keyRows().filter({ hasText: /^chat-app.*Today.* of 600/ }).waitFor();
+    await audit("keys");
+  });
+
+  void it("the views fit a phone with 100 regions", async () => {
+    const proxy = await magnify(demo.url);
+    const { address, port } = proxy.address() as AddressInfo;
+    for (const [name, route, content] of [
+      ["regions", "regions", page.getByRole("group", { name: "Regions" })],
+      ["region", "region?id=us-east", page.getByRole("group", { name: "Pods", exact: true })],
+      ["why", `why?client=${london}&model=llama`, card("Decision")],
+      ["whatif", "whatif?region=us-east", card("Without us-east")],
+      ["usage", "usage?days=30", page.getByRole("group", { name: "Usage" })],
+      ["overview", "", card("Needs attention")],
+    ] as const) {
+      await page.goto(`http://${address}:${port}/#/${route}`);
+      await content.waitFor();
+      await display(name, "light", phone);
+      await photograph(`100-${name}`);
+    }
+    await page.getByRole("combobox", { name: "Map area" }).selectOption("Europe");
+    await photograph("100-overview-europe");
+    await display("overview", "light", desktop);
+    await page.goto(demo.url);
+    proxy.close();
   });
 
   void it("the buttons heal and drain a region, and work together with rhumb drain and undrain", async () => {
@@ -247,6 +336,25 @@ await describe("separate daemons", () => {
     await rowOf("llama", "eu-west").waitFor();
     assert.equal(await page.getByRole("button", { name: "Kill" }).count(), 0);
     forgiveFailedRequests();
+  });
+
+  void it("the overview folds an alias, agrees with its tables, and invents no traffic", async () => {
+    await card("llama").getByText("Alias: chat").waitFor();
+    assert.equal(await card("chat").count(), 0);
+    await rowOf("llama", "eu-west").getByText("4 of 8 slots").waitFor();
+    await page.locator(".stats").getByText("50% full").waitFor();
+    assert.equal(await page.locator(".flow").count(), 0);
+    await photograph("3-overview-idle");
+  });
+
+  void it("keys need a token, and empty views say so", async () => {
+    assert.equal((await fetch(`${fleet.url}api/v1/keys`)).status, 401);
+    await tab("Keys").click();
+    await card("0 keys").waitFor();
+    await photograph("3-keys-empty");
+    await tab("Usage").click();
+    await page.getByRole("figure", { name: "Tokens per day" }).getByText("Nothing has been recorded").waitFor();
+    await photograph("3-usage-empty");
   });
 
   void it("a failed pre-flight check predicts that the drain is rejected", async () => {
@@ -331,7 +439,7 @@ await describe("separate daemons", () => {
     await eventually(async () => {
       await fleet.generate("ap-northeast", "llama");
       assert.match((await finding.allInnerTexts()).join(), /Since .*\d \(\d+ (s|min)\)/);
-      assert.ok(await finding.locator("a[href*='runbook.md#rhumb']").isVisible());
+      assert.ok(await finding.locator("a[href*='#/runbook?id=rhumb']").isVisible());
       assert.ok(await page.getByRole("heading", { level: 1, name: /ap-northeast/ }).isVisible());
       assert.ok(await rowOf("llama", "ap-northeast").getByText("Failing").isVisible());
       assert.match(await page.locator(".stats").innerText(), /Regions serving\s+2 of 3/);
@@ -359,34 +467,5 @@ await describe("separate daemons", () => {
     await tab("Overview").click();
     await rowOf("llama", "eu-west").getByText("Ready").waitFor();
     forgiveFailedRequests();
-  });
-});
-
-await describe("100 regions", { skip: !screenshots && "SCREENSHOTS is not set" }, () => {
-  const fleet = new LargeFleet();
-  afterEach(checkNoProblems);
-  after(() => closePage(fleet));
-
-  void it("every view fits the window during an incident", async () => {
-    const { attention, regions } = await fleet.start();
-    const overloaded = attention.find(({ title }) => title.includes("overloaded"))!.region!;
-    const busiest = regions.sort((a, b) => b.traffic_share - a.traffic_share)[0]!.id;
-    await openPage(fleet);
-    for (const [name, route, content] of [
-      ["overview", "", card("Needs attention")],
-      ["regions", "regions", page.getByRole("button", { name: "Show all 100" })],
-      ["region", `region?id=${overloaded}`, page.getByRole("figure", { name: "Load" })],
-      ["why", `why?client=${london}&model=llama`, card("Decision")],
-      ["whatif", `whatif?region=${busiest}`, card(`Without ${busiest}`)],
-      ["events", "events", page.getByText("Override applied")],
-      ["usage", "usage", page.getByRole("button", { name: "Show all 90" })],
-    ] as const) {
-      await page.goto(`${fleet.url}#/${route}`);
-      await content.waitFor();
-      await photograph(`100-${name}`);
-    }
-    await tab("Overview").click();
-    await page.getByRole("combobox", { name: "Map area" }).selectOption("Europe");
-    await photograph("100-overview-europe");
   });
 });

@@ -2,7 +2,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { appendFile, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -30,14 +30,14 @@ const running = new Set<ChildProcess>();
 process.on("exit", () => running.forEach((child) => child.kill("SIGKILL")));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-function start(args: string[], dir: string, program = rhumb): ChildProcess {
-  const child = spawn(program, args, { cwd: dir, env: { TMPDIR: dir }, stdio: ["ignore", "pipe", "pipe"] });
+function start(args: string[], dir: string, env: Record<string, string> = {}): ChildProcess {
+  const child = spawn(rhumb, args, { cwd: dir, env: { TMPDIR: dir, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   let log = "";
   child.stdout.resume();
   child.stderr.on("data", (chunk) => (log = (log + String(chunk)).slice(-4000)));
   child.on("exit", (code) => {
     running.delete(child);
-    if (code) console.error(`${program} ${args.join(" ")} exited with status ${code}:\n${log}`);
+    if (code) console.error(`rhumb ${args.join(" ")} exited with status ${code}:\n${log}`);
   });
   running.add(child);
   return child;
@@ -127,30 +127,38 @@ export class Demo extends Fleet {
   }
 }
 
-/** rhumb serve with an API key, in front of a simulated pod and an address where nothing listens. */
+/** rhumb serve with 3,002 API keys, in front of a simulated pod and an address where nothing listens. */
 export class Standalone extends Fleet {
   async start(): Promise<void> {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     this.env = { RHUMB_HOME: this.dir };
     await this.shell("rhumb keys create alice --tokens-per-day 1k > alice.token");
+    await this.shell("rhumb keys create batch --model llama --priority low --expires 90d --requests-per-minute 60 --tokens-per-day 5M");
+    const idle = (_: unknown, i: number) => `  - {id: team-${1000 + i}, hash: ${"ab".repeat(32)}${i === 0 ? ', expires: "2020-01-01T00:00:00Z"' : ""}}\n`;
+    await appendFile(join(this.dir, "keys.yaml"), Array.from({ length: 3000 }, idle).join(""));
     const pod = start(["pod", "--listen", `${net}.1.11:8000`, "--metrics-listen", ""], this.dir);
     this.killPod = () => kill(pod);
-    start(["serve", "--keys", "keys.yaml", "--listen", `${net}.1.1:8080`, "--admin", `${net}.0.1:8088`,
-      "--backend", `http://${net}.1.11:8000,http://${net}.1.12:8000`], this.dir);
+    start(["serve", "--listen", `${net}.1.1:8080`, "--admin", `${net}.0.1:8088`,
+      "--backend", `http://${net}.1.11:8000,http://${net}.1.12:8000`], this.dir, this.env);
     await eventually(async () => {
-      const response = await fetch(`http://${net}.1.1:8080/v2/models/llama/generate`, {
-        method: "POST",
-        headers: { Authorization: `Bearer ${(await readFile(join(this.dir, "alice.token"), "utf8")).trim()}` },
-        body: JSON.stringify({ text_input: "hi", max_tokens: 4 }),
-      });
+      const response = await this.sendAsAlice("llama");
       if (!response.ok) throw new Error(await response.text());
+    });
+    await this.shell("rhumb routes set chat llama");
+  }
+
+  async sendAsAlice(model: string): Promise<Response> {
+    return fetch(`http://${net}.1.1:8080/v2/models/${model}/generate`, {
+      method: "POST",
+      headers: { Authorization: `Bearer ${(await readFile(join(this.dir, "alice.token"), "utf8")).trim()}` },
+      body: JSON.stringify({ text_input: "hi", max_tokens: 4 }),
     });
   }
 
   killPod = (): Promise<void> => Promise.resolve();
 }
 
-/** One process per daemon, with keys, configuration files and admin tokens as in production. Only us-east has mistral. */
+/** One process per daemon, with keys, configuration files and admin tokens as in production. Only us-east has mistral, and chat is an alias. */
 export class Daemons extends Fleet {
   override token = "read-only-token";
   protected override env = { RHUMB_TOKEN_FILE: "admin.token" };
@@ -190,6 +198,7 @@ export class Daemons extends Fleet {
       agent: {
         name: "a", region, location, listen: [`${host}:8080`], endpoints: [{ url: `http://${host}:8080`, addresses: [host] }],
         models: models.map((name) => ({ name, slots: 8 })),
+        routes: [{ name: "chat", model: "llama" }],
         discovery: [{ type: "static", pods: [{ name: "pod", http: `${host}:8000` }] }],
       },
     }));
@@ -224,16 +233,5 @@ export class Daemons extends Fleet {
   override async stop(): Promise<void> {
     this.streams.abort();
     await super.stop();
-  }
-}
-
-/** A simulated incident in 100 regions, served by the program in ../../largefleet. */
-export class LargeFleet extends Fleet {
-  async start(): Promise<Overview> {
-    this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
-    const program = join(this.dir, "largefleet");
-    await run("go", ["build", "-o", program, "../largefleet"]);
-    start([`${net}.0.1:8088`], this.dir, program);
-    return eventually(() => this.get<Overview>("overview"));
   }
 }

@@ -1,62 +1,19 @@
-// The first view: what needs attention, the map, and a table per model.
+// The first view: what needs attention, the map, the last hour, and a table per model.
 import { useState } from "preact/hooks";
-import { conditionOf, dependence, isServing, isStale, loadOf, modelsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
+import { conditionOf, dependence, isServing, isStale, loadOf, modelsOf, problemsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
 import { count, decimal, duration, list, missing, percent, plural, time } from "../format";
 import { type Spillover, WorldMap, mergeFlows } from "../map";
 import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
-import type { Finding, Model, Overview, Region, RetiredModel, Traffic } from "../schema";
-import { Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf, useLimit } from "../widgets";
+import type { Model, Overview, Region, RetiredModel, Traffic } from "../schema";
+import { Aliases, Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf } from "../widgets";
+import { Attention } from "./findings";
 import { Providers } from "./providers";
-
-/** Says for how long a finding has applied at the time now, and links to its runbook entry. */
-function Background({ finding: { since, runbook, title }, now }: { finding: Finding; now: string }) {
-  if (!since && !runbook) return null;
-  const seconds = Math.max(1, Math.floor((Date.parse(now) - Date.parse(since ?? now)) / 1000));
-  return (
-    <p class="background muted">
-      {since && <time dateTime={since}>Since {time(since)} ({duration(1000 * seconds)})</time>}
-      {runbook?.startsWith("https://") && <a href={runbook} target="_blank" rel="noreferrer" aria-label={`Runbook for: ${title}`}>Runbook</a>}
-    </p>
-  );
-}
-
-export function Findings({ findings, now }: { findings: Finding[]; now: string }) {
-  const [shown, more] = useLimit(findings, 5);
-  return (
-    <>
-      <ul class="items">
-        {shown.map((finding) => (
-          <li>
-            <Icon tone={toneOf(finding.severity)} />
-            <div>
-              <strong>{finding.region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
-              {finding.detail && <p class={finding.severity === "info" ? "muted" : ""}>{finding.detail}</p>}
-              <Background finding={finding} now={now} />
-            </div>
-          </li>
-        ))}
-      </ul>
-      {more}
-    </>
-  );
-}
-
-export function Attention({ overview: { attention: findings, time: now } }: { overview: Overview }) {
-  return (
-    <Card title="Needs attention" class="attention" aside={findings.length > 0 && <span class="muted">{findings.length}</span>}>
-      {findings.length > 0 ? (
-        <div class="scroll" tabIndex={0} role="group" aria-label="Findings"><Findings findings={findings} now={now} /></div>
-      ) : (
-        <p class="empty"><Icon tone="good" />Nothing needs attention.</p>
-      )}
-    </Card>
-  );
-}
+import { FleetHour } from "./trends";
 
 export function Headline({ overview }: { overview: Overview }) {
   const { regions, models, attention } = overview;
-  const problems = attention.filter((finding) => finding.severity !== "info");
+  const problems = problemsOf(attention);
   const lost = regions.filter((region) => region.state === "lost").map((region) => region.id);
   const ready = regions.filter((region) => isServing(region)).length;
   let title = ready === regions.length ? "All regions are serving" : `${ready} of ${plural(regions.length, "region")} serving`;
@@ -68,14 +25,14 @@ export function Headline({ overview }: { overview: Overview }) {
   const served = regions.flatMap((region) => region.models);
   const rate = sum(models, (model) => model.requests_per_second);
   const errors = sum(served, (model) => model.errors_per_second);
-  const peak = Math.max(0, ...models.map((model) => (model.capacity > 0 ? model.load / model.capacity : 0)));
+  const peak = Math.max(0, ...regions.filter((region) => !isStale(region)).map((region) => utilization(region, "")));
   return (
     <Heading title={<><Icon tone={problems[0] ? toneOf(problems[0].severity) : "good"} /><span aria-live="polite">{title}</span></>}>
       <dl class="stats">
         {!overview.standalone && <div><dt>Regions serving</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>}
         <div><dt>Requests/s</dt><dd>{decimal(rate)}</dd></div>
         <div><dt>Errors</dt><dd>{rate > 0 ? percent(Math.min(1, errors / rate)) : missing}</dd></div>
-        <div><dt>Busiest model</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>
+        <div><dt>Busiest {overview.standalone ? "model" : "region"}</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>
       </dl>
     </Heading>
   );
@@ -120,6 +77,9 @@ function podsInRotation({ pods_taking: taking, pods }: Model): string {
   return down > 0 ? `${count(taking)} of ${count(taking + down)}` : count(taking);
 }
 
+export const modelColumn = (overview: Overview): Column<Pool> =>
+  ["Model", ({ model }) => <><strong>{model.name}</strong><Aliases overview={overview} model={model.name} /></>, "first"];
+
 export const poolColumns: Column<Pool>[] = [
   ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
   ["Load", ({ region, model }) => isStale(region)
@@ -149,7 +109,7 @@ function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffi
   const pools = worstFirst(overview, traffic.model).flatMap((region) =>
     modelsOf(region, traffic.model).map((model): Pool => ({ region, model, traffic })));
   return (
-    <Card title={traffic.model} aside={
+    <Card title={traffic.model} lead={<Aliases overview={overview} model={traffic.model} />} aside={
       <>
         <span class="muted">{count(traffic.load)} of {count(traffic.capacity)} slots · {decimal(traffic.requests_per_second)} requests/s</span>
         <Availability overview={overview} traffic={traffic} />
@@ -180,34 +140,30 @@ const modelLimit = 8;
 
 export function OverviewView({ overview, params }: ViewProps) {
   const [showsAll, setShowsAll] = useState(false);
-  const names = overview.models.map((traffic) => traffic.model);
+  const names = overview.models.map((traffic) => traffic.model).sort();
   const model = names.find((name) => name === params.model) ?? "";
-  const inTrouble = new Set(overview.attention.filter((finding) => finding.severity !== "info").map((finding) => finding.model));
-  const models = overview.models
-    .filter((traffic) => !model || traffic.model === model)
-    .sort((a, b) => Number(inTrouble.has(b.model)) - Number(inTrouble.has(a.model)));
-  const busy = models.filter((traffic) => !traffic.estimated || traffic.requests_per_second > 0);
+  const models = overview.models.filter((traffic) => !model || traffic.model === model);
+  const busy = models.filter((traffic) => traffic.requests_per_second > 0);
+  // The flows of the other models are guesses from population.
+  const located = busy.filter((traffic) => !traffic.estimated);
   const markers = worstFirst(overview, model)
     .filter((region) => !model || modelsOf(region, model).length > 0)
     .map((region) => ({ ...region, ...conditionOf(region, model), utilization: isStale(region) ? undefined : utilization(region, model) }));
   return (
     <>
       <Headline overview={overview} />
+      {overview.demo && <DemoControls regions={overview.regions} />}
+      <Attention overview={overview} />
       <div class="top">
-        <div class="side">
-          <Attention overview={overview} />
-          {overview.demo && <DemoControls regions={overview.regions} />}
-        </div>
-        <Card title="Traffic" aside={
+        <Card title={located.length > 0 ? "Traffic" : "Regions"} aside={
           <>
-            {models.length > 0 && models.every((traffic) => traffic.estimated) && (
-              <span class="muted">{busy.length > 0 ? "Clients estimated from population" : "No recent requests"}</span>
-            )}
+            {located.length === 0 && <span class="muted">{busy.length > 0 ? "Clients' locations are unknown" : "No recent requests"}</span>}
             <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(names)]} onChange={(name) => navigate("", { model: name })} />
           </>
         }>
-          <WorldMap markers={markers} flows={mergeFlows(busy)} spillover={spilloverOf(overview.regions, model)} />
+          <WorldMap markers={markers} flows={mergeFlows(located)} spillover={spilloverOf(overview.regions, model)} />
         </Card>
+        <FleetHour model={model} now={overview.time} />
       </div>
       {(showsAll ? models : models.slice(0, modelLimit)).map((traffic) => <ModelTable key={traffic.model} overview={overview} traffic={traffic} />)}
       {!showsAll && models.length > modelLimit && <button onClick={() => setShowsAll(true)}>Show all {models.length} models</button>}

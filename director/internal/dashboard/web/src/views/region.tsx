@@ -1,30 +1,31 @@
 // One region: its models, pods, addresses, history and events.
 import { useResource, withQuery } from "../api";
-import { Chart, type ChartSpec } from "../chart";
+import { Chart, type ChartSpec, lastHour } from "../chart";
 import { type Tone, conditionOf, isStale } from "../fleet";
 import { capitalize, count, decimal, duration, missing, percent, sentence } from "../format";
 import { ActiveOverrides, DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
-import type { Event, History, Model, PodCounts, Region, UsageActivity } from "../schema";
+import type { Event, History, Model, PodCounts, Point, Region, UsageActivity } from "../schema";
 import { Badge, Card, type Column, Empty, Heading, Progress, Select, Table, optionsOf } from "../widgets";
 import { EventList } from "./events";
-import { Findings, type Pool, poolColumns } from "./overview";
+import { Attention } from "./findings";
+import { type Pool, modelColumn, poolColumns } from "./overview";
 import { Pods } from "./pods";
 import { Causes } from "./requests";
 
-const charts: ChartSpec[] = [
+const charts: ChartSpec<Point>[] = [
   { title: "Load", format: decimal, minTop: 4, lines: [
     { label: "Running", color: "--accent", value: (point) => point.in_flight },
     { label: "Slots", color: "--muted", value: (point) => point.slots, isLimit: true },
   ] },
   { title: "Queue", format: decimal, minTop: 4, lines: [{ label: "Waiting", color: "--accent", value: (point) => point.queued }] },
-  { title: "KV cache use", format: percent, minTop: 1, lines: [{ label: "Mean of pods", color: "--accent", value: (point) => point.kv_cache }] },
+  { title: "KV cache use", format: percent, minTop: 1, absence: "No pod has reported this.", lines: [{ label: "Mean of pods", color: "--accent", value: (point) => point.kv_cache }] },
   { title: "Time to first token", format: duration, minTop: 50, lines: [{ label: "Mean", color: "--accent", value: (point) => point.ttft_ms }] },
   { title: "Requests per second", format: decimal, minTop: 1, lines: [{ label: "Arriving", color: "--accent", value: (point) => point.requests_per_second }] },
   { title: "Errors per second", format: decimal, minTop: 1, lines: [{ label: "Failed or rejected", color: "--critical", value: (point) => point.errors_per_second }] },
 ];
 
-export function LastHour({ region, model, now, onModel }: { region: Region; model: string; now: number; onModel: (name: string) => void }) {
+export function LastHour({ region, model, now, onModel }: { region: Region; model: string; now: string; onModel: (name: string) => void }) {
   const history = useResource<History>(withQuery("history", { region: region.id, model }), { every: 5000 });
   const { data } = history;
   return (
@@ -33,7 +34,7 @@ export function LastHour({ region, model, now, onModel }: { region: Region; mode
     }>
       <Progress of={history} />
       {data?.points.length === 0 && <Empty>There are no samples of {model} from the last hour.</Empty>}
-      {data && data.points.length > 0 && <div class="charts">{charts.map((spec) => <Chart spec={spec} history={data} now={now} />)}</div>}
+      {data && data.points.length > 0 && <div class="charts">{charts.map((spec) => <Chart spec={spec} series={lastHour(data, now)} />)}</div>}
     </Card>
   );
 }
@@ -75,7 +76,6 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
   const activity = useResource<UsageActivity>(region ? withQuery("activity", { region: region.id }) : null, { every: 5000 });
   if (!region) return <Heading title="Unknown region" lead={<>This director knows no region “{params.id}”. <a href={href("regions")}>See all regions.</a></>} />;
 
-  const findings = overview.attention.filter((finding) => finding.region === region.id);
   const pools = region.models.map((model): Pool => ({ region, model, traffic: overview.models.find((traffic) => traffic.model === model.name) }));
   const model = region.models.find(({ name }) => name === params.model) ?? region.models[0];
   const idle = region.empty_in_ms ? ` Expected to be idle in ${duration(region.empty_in_ms)}.` : "";
@@ -85,15 +85,15 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
         <a class="button" href={href("requests", { region: region.id })}>Latency and requests</a>
         <a class="button" href={href("whatif", { region: region.id })}>Plan a drain…</a>
       </Heading>
-      {findings.length > 0 && <Card title="Needs attention"><Findings now={overview.time} findings={findings.map((finding) => ({ ...finding, region: undefined }))} /></Card>}
+      <Attention overview={overview} region={region.id} />
       <ActiveOverrides overrides={overview.overrides.filter((override) => override.region === region.id)} />
       <Card title="Models">
         <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
-          columns={[["Model", (pool) => <strong>{pool.model.name}</strong>, "first"], ...poolColumns]} />
+          columns={[modelColumn(overview), ...poolColumns]} />
       </Card>
       <Pods region={region.id} />
       {activity.data && activity.data.causes.length > 0 && <Causes activity={activity.data} byRegion={false} />}
-      {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000}
+      {model && <LastHour region={region} model={model.name} now={overview.time}
         onModel={(name) => navigate("region", { id: region.id, model: name })} />}
       <div class="pair">
         <PodStates region={region} />

@@ -4,7 +4,7 @@ import { useResource, withQuery } from "../api";
 import { count, duration, missing, percent, time } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequest, UsageRequests } from "../schema";
-import { Card, type Column, Empty, Heading, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
+import { Card, type Column, Empty, Heading, KeyLink, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
 import { Outcome, RequestLink, RequestView, destination } from "./request";
 
 const periods: Option[] = [["5", "Last 5 minutes"], ["15", "Last 15 minutes"], ["60", "Last hour"]];
@@ -29,9 +29,9 @@ function Latency({ activity, byRegion }: { activity: UsageActivity; byRegion: bo
           ["Model", (row) => modelName(row.model)],
           ...regionColumn<UsageModelActivity>(byRegion),
           ["Requests", (row) => count(row.requests), "number wide"],
-          ["Errors", (row) => share(row, row.errors), "number wide"],
+          ["Errors", (row) => share(row, row.errors), "number"],
           ["Spilled", (row) => share(row, row.spilled), "number wide"],
-          column("TTFT p50", "ttft", "p50_ms", "number"),
+          column("TTFT p50", "ttft", "p50_ms", "number wide"),
           column("TTFT p90", "ttft", "p90_ms", "number wide"),
           column("TTFT p99", "ttft", "p99_ms", "number"),
           column("Took p50", "took", "p50_ms", "number wide"),
@@ -47,7 +47,8 @@ export function Causes({ activity, byRegion }: { activity: UsageActivity; byRegi
     <Card title="Errors by cause" aside={<span class="muted">Since {time(activity.since)}</span>}>
       {activity.causes.length === 0 ? <Empty>No errors{activity.warnings && " at the agents that responded"}.</Empty> : (
         <Table label="Errors by cause" rows={activity.causes} id={(row) => JSON.stringify([row.region, row.model, row.outcome, row.reason, row.status])} limit={6} columns={[
-          ["Cause", (row) => <Outcome {...row} />],
+          ["Cause", (row) => <><Outcome {...row} />{row.key && <div class="narrow-block">Latest key: <KeyLink id={row.key} /></div>}</>],
+          ["Latest key", (row) => (row.key ? <KeyLink id={row.key} /> : missing), "wide"],
           ["Model", (row) => modelName(row.model), "wide"],
           ...regionColumn<UsageActivity["causes"][number]>(byRegion, "wide"),
           ["Count", (row) => count(row.count), "number"],
@@ -95,7 +96,7 @@ function Recent({ overview, params }: ViewProps) {
         <Progress of={list} />
         {list.data && (list.data.requests.length === 0 ? <Empty>No recent request matches.</Empty> : (
           <Table label="Recent requests" rows={list.data.requests} id={(row) => `${row.request_id} ${row.agent} ${row.time}`} limit={10} columns={[
-            ["ID", (row) => <RequestLink id={row.request_id} />],
+            ["ID", (row) => <><RequestLink id={row.request_id} />{row.key && <div class="narrow-block muted key-id">{row.key}</div>}</>],
             ["Ended", (row) => time(row.time), "wide"],
             ["Key", (row) => row.key || missing, "wide"],
             ["Model", (row) => row.model || missing, "wide"],

@@ -1,7 +1,8 @@
 // The overview of an agent outside any fleet: its models, pods and history.
 import { type ViewProps, navigate } from "../route";
 import { Card, Table } from "../widgets";
-import { Attention, Headline, type Pool, poolColumns } from "./overview";
+import { Attention } from "./findings";
+import { Headline, type Pool, modelColumn, poolColumns } from "./overview";
 import { Pods } from "./pods";
 import { Providers } from "./providers";
 import { LastHour } from "./region";
@@ -15,16 +16,16 @@ export function StandaloneView({ overview, params }: ViewProps) {
   return (
     <>
       <Headline overview={overview} />
-      {overview.attention.length > 0 && <Attention overview={overview} />}
+      <Attention overview={overview} />
       {model && (
         <Card title="Models">
           <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
-            columns={[["Model", (pool) => <strong>{pool.model.name}</strong>, "first"], ...poolColumns.filter(([title]) => !fleetColumns.includes(title))]} />
+            columns={[modelColumn(overview), ...poolColumns.filter(([title]) => !fleetColumns.includes(title))]} />
         </Card>
       )}
       <Pods region={region.id} />
       <Providers overview={overview} />
-      {model && <LastHour region={region} model={model.name} now={Date.parse(overview.time) / 1000} onModel={(name) => navigate("", { model: name })} />}
+      {model && <LastHour region={region} model={model.name} now={overview.time} onModel={(name) => navigate("", { model: name })} />}
     </>
   );
 }

@@ -1,5 +1,6 @@
 // Shows the plan without one region, and whether each model survives the loss of any region.
 import { useResource, withQuery } from "../api";
+import { isAlias } from "../condense";
 import { conditionOf, dependence, sum } from "../fleet";
 import { count, decimal, list, missing, percent, plural, time } from "../format";
 import { type Marker, WorldMap } from "../map";
@@ -74,14 +75,15 @@ function Verdict({ result }: { result: ModelWhatIf }) {
 }
 
 function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: WhatIf; model?: string }) {
-  const result = whatIf.models.find((x) => x.model === model) ?? whatIf.models.find((x) => !x.loss.survives) ?? whatIf.models[0];
+  const models = whatIf.models.filter((x) => !isAlias(overview, x.model));
+  const result = models.find((x) => x.model === model) ?? models.find((x) => !x.loss.survives) ?? models[0];
   if (!result) return <Notice tone="neutral">{whatIf.region} has no models, so its loss would change nothing.</Notice>;
   const isOut = (shift: Shift) => shift.region === whatIf.region;
   const rows = result.regions.toSorted((a, b) => Number(isOut(b)) - Number(isOut(a)) || Number(isChanged(b)) - Number(isChanged(a)) || change(b) - change(a));
   return (
     <Card title={`Without ${whatIf.region}`} aside={
       <Select label="Model" value={result.model} onChange={(name) => navigate("whatif", { region: whatIf.region, model: name })}
-        options={whatIf.models.map((x) => [x.model, x.loss.survives ? x.model : `${x.model} (at risk)`])} />
+        options={models.map((x) => [x.model, x.loss.survives ? x.model : `${x.model} (at risk)`])} />
     }>
       <div class="body"><Verdict result={result} /></div>
       <div class="outcome">

@@ -58,6 +58,7 @@ function Decision({ explanation, overview, model }: { explanation: Explanation; 
 
 export function WhyView({ overview, params, eventVersion }: ViewProps) {
   const { client = "", model = "", resolver = "" } = params;
+  const aliases = new Map(Object.entries(overview.aliases ?? {}));
   const [address, setAddress] = useState(client);
   useEffect(() => setAddress(client), [client]);
   const [submissions, setSubmissions] = useState(0);
@@ -79,7 +80,7 @@ export function WhyView({ overview, params, eventVersion }: ViewProps) {
           </label>
           <label>Model
             <Select label="Model" value={model} onChange={(name) => update({ model: name })}
-              options={[["", `Any (${overview.zone})`], ...optionsOf(overview.models.map((traffic) => traffic.model))]} />
+              options={[["", `Any (${overview.zone})`], ...optionsOf([...overview.models.map((traffic) => traffic.model), ...aliases.keys()].sort())]} />
           </label>
           <button class="primary">Explain</button>
         </div>
@@ -92,7 +93,7 @@ export function WhyView({ overview, params, eventVersion }: ViewProps) {
         </div>
       </form>
       {client && <Progress of={explanation} />}
-      {explanation.data && <Decision explanation={explanation.data} overview={overview} model={model} />}
+      {explanation.data && <Decision explanation={explanation.data} overview={overview} model={aliases.get(model) ?? model} />}
     </>
   );
 }
