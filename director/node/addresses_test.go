@@ -191,7 +191,7 @@ func TestUnknownRegionInRules(t *testing.T) {
 		log: slog.New(slog.NewTextHandler(&log, nil)), addresses: addresses.New(addresses.Options{Registry: prometheus.NewRegistry()}),
 	}
 	for range 2 {
-		n.logUnknownRegions(r.state.Load())
+		n.logZoneWarnings(r.state.Load())
 	}
 	if text := log.String(); strings.Count(text, "eu-wets") != 1 || strings.Count(text, "mars") != 1 {
 		t.Errorf("want each region logged once, got:\n%s", text)

@@ -29,7 +29,6 @@ func (n *Node) adminMux() *admin.Mux {
 	operator.Mount(m, n.gossip)
 	n.mountDashboard(m)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(), nil })
-	m.Handle("GET /api/v1/warnings", func(*http.Request) (any, error) { return n.adminWarnings(), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) { return n.adminPlan().Services, nil })
 	m.Handle("GET /api/v1/plan", func(*http.Request) (any, error) { return n.adminPlan(), nil })
 	m.Handle("GET /api/v1/explain", n.adminExplain)

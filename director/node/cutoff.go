@@ -39,11 +39,7 @@ func (l *planLoop) updateContact(in *director.Inputs, now time.Time) {
 		}
 		l.contact.deadRedirectors = l.roster.deadAddrs(l.set.name, self, l.set.servers, now)
 	}
-	if l.contact.cutOff {
-		l.metrics.cutOff.Set(1)
-	} else {
-		l.metrics.cutOff.Set(0)
-	}
+	l.metrics.cutOff.Set(indicator(l.contact.cutOff))
 }
 
 // logContact logs the changes in the contact with the fleet. Only the planning loop may call it.
@@ -59,11 +55,6 @@ func (n *Node) logContact(w *routingState) {
 	if configured := n.loop.set.route; !slices.Equal(w.route, withoutDead(configured, before.deadRedirectors)) {
 		n.log.Info("live redirectors changed", "addresses", w.route, "configured", configured)
 	}
-}
-
-// liveRoute returns the addresses to serve for route.<zone>.
-func (l *planLoop) liveRoute() []netip.Addr {
-	return withoutDead(l.set.route, l.contact.deadRedirectors)
 }
 
 // ReplyDelay is called by the DNS server, which holds back its replies for the returned time.

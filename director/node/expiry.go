@@ -76,12 +76,11 @@ func describeHealth(v *director.Verdict, r *regions.Region, e expiredCert, now t
 
 // healthReason returns the reason for a region's state, as shown in the log and the admin API.
 func (n *Node) healthReason(v *director.Verdict) string {
-	all := n.Regions()
-	i := slices.IndexFunc(all, func(r regions.Region) bool { return r.ID == v.Region })
-	if i < 0 {
+	r := n.gossip.Snapshot().Region(v.Region)
+	if r == nil {
 		return v.Reason
 	}
-	return describeHealth(v, &all[i], n.prober.expired(v.Region), n.opts.Now())
+	return describeHealth(v, r, n.prober.expired(v.Region), n.opts.Now())
 }
 
 // certificateWarnings describes the members' certificates that have expired or are due for renewal.

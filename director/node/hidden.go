@@ -32,14 +32,3 @@ func hiddenModels(static map[string]string, labels map[string]regions.ModelName)
 	}
 	return out
 }
-
-// logHiddenModels logs each hidden model once. Only the planning loop may call it.
-func (n *Node) logHiddenModels(w *routingState) {
-	current := hiddenModels(w.static, w.labels)
-	for _, warning := range current {
-		if !slices.Contains(n.hidden, warning) {
-			n.log.Warn("static record hides a model", "warning", warning)
-		}
-	}
-	n.hidden = current
-}

@@ -1,8 +1,8 @@
 package node
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -89,7 +89,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	var lastKey string
 	m.planned = func(t *director.Table, by director.Latency) {
 		m.plans.Inc()
-		if now := seriesKey(t); now != lastKey { // drop the series of removed regions and models
+		if now := fmt.Sprintf("%q %q", regionNames(t), t.Models()); now != lastKey { // drop the series of removed regions and models
 			lastKey = now
 			m.verdict.Reset()
 			planned.Reset()
@@ -99,16 +99,9 @@ func newMetrics(r *prometheus.Registry) *metrics {
 			ignoredRTTs.Reset()
 		}
 		for i, p := range t.Regions {
-			ignoredRTTs.WithLabelValues(string(p.ID)).Set(0)
-			if rttsIgnored(by, p.ID) {
-				ignoredRTTs.WithLabelValues(string(p.ID)).Set(1)
-			}
+			ignoredRTTs.WithLabelValues(string(p.ID)).Set(indicator(rttsIgnored(by, p.ID)))
 			for s := director.Ready; s <= director.Lost; s++ {
-				is := 0.0
-				if p.Verdict.State == s {
-					is = 1
-				}
-				m.verdict.WithLabelValues(string(p.ID), s.String()).Set(is)
+				m.verdict.WithLabelValues(string(p.ID), s.String()).Set(indicator(p.Verdict.State == s))
 			}
 			for name, s := range t.Services {
 				if name != regions.Apex {
@@ -123,16 +116,11 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	return m
 }
 
-// seriesKey returns a key that changes with a table's set of regions and models.
-func seriesKey(t *director.Table) string {
-	var b strings.Builder
-	for _, p := range t.Regions {
-		b.WriteString(string(p.ID) + " ")
+func indicator(is bool) float64 {
+	if is {
+		return 1
 	}
-	for _, m := range t.Models() {
-		b.WriteString(string(m) + "\n")
-	}
-	return b.String()
+	return 0
 }
 
 var accessProblemsDesc = prometheus.NewDesc("rhumb_director_access_problems",

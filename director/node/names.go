@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,10 +107,7 @@ func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 			if _, ok := l.byModel[m.Name]; ok || m.Name == regions.Apex {
 				continue
 			}
-			label := m.Host
-			if label == "" {
-				label = m.Name.Label()
-			}
+			label := cmp.Or(m.Host, m.Name.Label())
 			if why := l.refuse(label); why == "" {
 				l.byLabel[label], l.byModel[m.Name] = m.Name, label
 				delete(l.refused, m.Name)

@@ -341,13 +341,13 @@ func (n *Node) onPlan(c mind.Change) {
 	if n.journal != nil {
 		n.journal.Planned(journal.Plan{Made: c.Table.Made, Table: c.Table.Hash, In: c.Inputs, Trips: c.Measured.Trips, Reaches: c.Measured.Reaches})
 	}
-	if w := n.loop.state.Load(); w.synced && w.control.Plan > 0 && !n.opts.isShadow() {
+	w := n.loop.state.Load()
+	if w.synced && w.control.Plan > 0 && !n.opts.isShadow() {
 		n.publishControl(&w.control, c.Table.Orders.Frozen() != nil)
 	}
 	n.dashboard.events.Planned(&c)
-	n.logUnknownRegions(n.loop.state.Load())
-	n.logHiddenModels(n.loop.state.Load())
-	n.logContact(n.loop.state.Load())
+	n.logZoneWarnings(w)
+	n.logContact(w)
 	if c.Urgent {
 		wakeup.Notify(n.planned)
 		wakeup.Notify(n.changed)

@@ -18,12 +18,8 @@ import (
 // adminOverrides returns the active and superseded overrides.
 func (n *Node) adminOverrides(*http.Request) (any, error) {
 	s := override.Stand(n.gossip.Overrides(), n.opts.Now())
-	if s.Holds == nil {
-		s.Holds = []override.Override{}
-	}
-	if s.Lost == nil {
-		s.Lost = []override.Lost{}
-	}
+	s.Holds = append([]override.Override{}, s.Holds...) // never null in JSON
+	s.Lost = append([]override.Lost{}, s.Lost...)
 	return s, nil
 }
 

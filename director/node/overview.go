@@ -33,7 +33,7 @@ const (
 	minResiliencePause = 2 * time.Second
 )
 
-// dashboardState holds the data behind the dashboard's routes.
+// dashboardState holds the data behind the dashboard's routes. A standalone agent uses only the first four fields.
 type dashboardState struct {
 	recorder overview.Recorder
 	events   overview.Log
@@ -43,8 +43,6 @@ type dashboardState struct {
 	read       chan struct{}
 	resilience atomic.Pointer[adminapi.Resilience] // nil while no client reads the overview
 	providers  atomic.Pointer[[]backends.Backend]
-	// configProblem describes the last reload if it was rejected or rolled back, and is nil otherwise.
-	configProblem atomic.Pointer[adminapi.Finding]
 
 	// whatIfMu is held while planning, so that what-if requests together use at most one CPU. It guards the fields below.
 	whatIfMu    sync.Mutex
@@ -52,14 +50,26 @@ type dashboardState struct {
 	whatIfs     map[regions.ID]adminapi.WhatIf
 }
 
-func (n *Node) mountDashboard(m *admin.Mux) {
-	d := &n.dashboard
-	d.feed, d.read = dashboard.NewFeed(func() any { return n.overview() }), make(chan struct{}, 1)
-	d.feed.Register(n.opts.Registry)
+// mount adds the page and the routes that directors and standalone agents share.
+func (d *dashboardState) mount(m *admin.Mux, build func() *adminapi.Overview, warnings func() []adminapi.Finding) {
+	d.feed = dashboard.NewFeed(func() any { return build() })
 	dashboard.Mount(m)
 	m.Handle("GET /api/v1/overview", func(*http.Request) (any, error) { return d.feed.JSON() })
 	m.HandleHTTP("GET /api/v1/stream", d.feed.Stream(m.Allows))
-	m.Handle("GET /api/v1/events", func(r *http.Request) (any, error) { return d.events.Events(r.URL.Query().Get("region")), nil })
+	m.Handle("GET /api/v1/events", func(r *http.Request) (any, error) { return d.events.Events(r.FormValue("region")), nil })
+	m.Handle("GET /api/v1/warnings", func(*http.Request) (any, error) {
+		texts := []string{} // never null in JSON
+		for _, f := range warnings() {
+			texts = append(texts, f.Title)
+		}
+		return texts, nil
+	})
+}
+
+func (n *Node) mountDashboard(m *admin.Mux) {
+	n.dashboard.read = make(chan struct{}, 1)
+	n.dashboard.mount(m, n.overview, n.warnings)
+	n.dashboard.feed.Register(n.opts.Registry)
 	m.Handle("GET /api/v1/history", n.adminHistory)
 	m.Handle("GET /api/v1/whatif", n.adminWhatIf)
 	if n.opts.Demo != nil {
@@ -110,24 +120,11 @@ func (n *Node) findings(w *routingState) []adminapi.Finding {
 	if w.complete {
 		out = append(out, overview.Hosts(w.table, w.settings.hosts)...)
 	}
-	if problem := n.dashboard.configProblem.Load(); problem != nil {
-		out = append(out, *problem)
-	}
-	return out
+	return append(out, n.dashboard.events.ConfigFindings()...)
 }
 
 // ReloadFailed records that a new configuration could not be loaded or applied, for the event log and the dashboard.
-func (n *Node) ReloadFailed(err error) { n.recordConfigProblem("Configuration reload rejected", err) }
-
-func (n *Node) recordConfigProblem(title string, err error) {
-	n.dashboard.events.Config(n.opts.Now(), adminapi.Warning, title, err.Error())
-	n.dashboard.configProblem.Store(new(overview.ConfigRejected.Finding(adminapi.Warning, title, "The director runs with its previous configuration. The events give the reason.")))
-}
-
-func (n *Node) recordReload() {
-	n.dashboard.events.Config(n.opts.Now(), adminapi.Info, "Configuration reloaded", "")
-	n.dashboard.configProblem.Store(nil)
-}
+func (n *Node) ReloadFailed(err error) { n.dashboard.events.Reloaded(n.opts.Now(), err) }
 
 // adminHistory serves ?region=ID&model=NAME.
 func (n *Node) adminHistory(r *http.Request) (any, error) {
@@ -178,18 +175,12 @@ func (n *Node) adminDemo(r *http.Request) (any, error) {
 
 // sampleLoop records the regions' statuses and renews the overview until ctx is canceled.
 func (n *Node) sampleLoop(ctx context.Context) error {
-	tick := time.NewTicker(sampleEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			n.dashboard.recorder.Sample(n.snapshot(), n.opts.Now())
-			n.loop.withRecover(func() { n.assess(overview.Loads) }) // notes when findings begin, whether or not anybody reads them
-			n.dashboard.feed.Expire()
-		}
+	for range wakeup.Every(ctx, sampleEvery) {
+		n.dashboard.recorder.Sample(n.snapshot(), n.opts.Now())
+		n.loop.withRecover(func() { n.assess(overview.Loads) }) // notes when findings begin, whether or not anybody reads them
+		n.dashboard.feed.Expire()
 	}
+	return nil
 }
 
 // resilienceLoop repeats the resilience check for as long as a client reads the overview, until ctx is canceled.
@@ -208,10 +199,8 @@ func (n *Node) resilienceLoop(ctx context.Context) error {
 		n.checkResilience(ctx)
 		took := time.Since(began)
 		for paused, pause := time.Duration(0), quietPause*took; paused <= pause; paused += minResiliencePause {
-			select {
-			case <-ctx.Done():
+			if !wakeup.Sleep(ctx, minResiliencePause) {
 				return nil
-			case <-time.After(minResiliencePause):
 			}
 			if d.events.Last() != lastEvent {
 				pause = eventPause * took

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // The state (30 KB for three regions) is written every saveEvery whether or not it changed, which keeps the work
@@ -23,15 +25,9 @@ func (n *Node) saveLoop(ctx context.Context) error {
 			n.saveState()
 		}
 	}
-	apart := time.NewTimer(0)
-	defer apart.Stop()
 	for ctx.Err() == nil {
 		keep()
-		apart.Reset(saveApart)
-		select {
-		case <-ctx.Done():
-		case <-apart.C:
-		}
+		wakeup.Sleep(ctx, saveApart)
 		select {
 		case <-ctx.Done():
 		case <-n.changed:

@@ -191,7 +191,7 @@ func (l *planLoop) publish(s regions.Snapshot, change *mind.Change) {
 	}
 	w := &routingState{
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, settings: l.set, labels: maps.Clone(l.labels.byLabel),
-		static: l.set.static, route: l.liveRoute(), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
+		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
 	}
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()
 	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {

@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -78,9 +79,7 @@ func (p *prober) all() []director.Probe {
 func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	tick := time.NewTicker(mind.ProbeEvery)
-	defer tick.Stop()
-	for {
+	for range wakeup.Every(ctx, mind.ProbeEvery) {
 		all := regionsOf()
 		p.forget(all)
 		for _, r := range all {
@@ -88,12 +87,8 @@ func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) err
 				wg.Go(func() { p.probe(ctx, &r) })
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // forget drops the state of regions that are not in all.

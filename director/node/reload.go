@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/canary"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -47,7 +48,7 @@ func (n *Node) Reload(o Options) error {
 	if n.stage.Taken(digest, n.opts.Now()) {
 		n.before = &before
 	}
-	n.recordReload()
+	n.dashboard.events.Reloaded(n.opts.Now(), nil)
 	return nil
 }
 
@@ -97,7 +98,7 @@ func (n *Node) Review() error {
 		return err
 	}
 	n.stage.TakenBack(back.digest(), now)
-	n.recordConfigProblem("Configuration rolled back", why)
+	n.dashboard.events.Config(now, adminapi.Warning, "Configuration rolled back", why.Error())
 	return fmt.Errorf("director: rolled back to the previous configuration (serial %d); difference from the new one: %w", back.Zone.Serial, why)
 }
 

@@ -18,17 +18,16 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	var headroom director.Headroom
 	var hostsSent time.Time
 	for {
-		if w := n.loop.state.Load(); w != nil {
-			hostsSent = n.publishBoundHosts(w, hostsSent)
-			var diverted director.Diversion
-			n.loop.withRecover(func() {
-				diverted = director.Diverted(w.table, w.inputs)
-				headroom.Observe(w.table, w.inputs)
-				n.loop.metrics.shortfall.set(w.table, &headroom)
-			})
-			for _, p := range w.table.Regions {
-				n.spillTo(w, p.ID, diverted, &headroom)
-			}
+		w := n.loop.state.Load()
+		hostsSent = n.publishBoundHosts(w, hostsSent)
+		var diverted director.Diversion
+		n.loop.withRecover(func() {
+			diverted = director.Diverted(w.table, w.inputs)
+			headroom.Observe(w.table, w.inputs)
+			n.loop.metrics.shortfall.set(w.table, &headroom)
+		})
+		for _, p := range w.table.Regions {
+			n.spillTo(w, p.ID, diverted, &headroom)
 		}
 		select {
 		case <-ctx.Done():

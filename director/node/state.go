@@ -23,7 +23,6 @@ type routingState struct {
 	settings *settings
 	names    map[string]name // relative to the zone
 	labels   map[string]regions.ModelName
-	static   map[string]string // see overridingRecords
 	// route lists the addresses of the live directors' redirectors.
 	route   []netip.Addr
 	contact fleetContact

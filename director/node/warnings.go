@@ -77,15 +77,6 @@ func (n *Node) warnings() []adminapi.Finding {
 	)
 }
 
-// adminWarnings returns the text of each warning.
-func (n *Node) adminWarnings() []string {
-	texts := []string{} // never null in JSON
-	for _, f := range n.warnings() {
-		texts = append(texts, f.Title)
-	}
-	return texts
-}
-
 // directorFindings reports the directors that have failed, and the other name servers whose addresses are all dead.
 // The latter include directors that were stopped or revoked, and those that failed before this one started.
 func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr) (out []adminapi.Finding) {
@@ -115,20 +106,24 @@ func (n *Node) zoneWarnings() []string {
 	if !w.synced {
 		return nil
 	}
-	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.static, w.labels))
+	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.settings.static, w.labels))
 }
 
-// logUnknownRegions logs each unknown region once, when the director has had time to hear from the whole fleet.
-// Only the planning loop may call it.
-func (n *Node) logUnknownRegions(w *routingState) {
-	if !w.complete {
-		return
-	}
-	current := unknownRegions(w.inputs.Hosts, w.table)
-	for _, warning := range current {
-		if !slices.Contains(n.warned, warning) {
+// logZoneWarnings logs each mistake in the zone once. Only the planning loop may call it.
+func (n *Node) logZoneWarnings(w *routingState) {
+	if w.complete { // until then, a region may just not have reported yet
+		for _, warning := range replaceWarnings(&n.warned, unknownRegions(w.inputs.Hosts, w.table)) {
 			n.log.Warn("routing rule names an unknown region", "warning", warning)
 		}
 	}
-	n.warned = current
+	for _, warning := range replaceWarnings(&n.hidden, hiddenModels(w.settings.static, w.labels)) {
+		n.log.Warn("static record hides a model", "warning", warning)
+	}
+}
+
+// replaceWarnings sets known to the current warnings, and returns those that it did not have.
+func replaceWarnings(known *[]string, current []string) []string {
+	added := slices.DeleteFunc(slices.Clone(current), func(warning string) bool { return slices.Contains(*known, warning) })
+	*known = current
+	return added
 }

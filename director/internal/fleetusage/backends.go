@@ -5,12 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -36,27 +36,20 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 
 // WatchProviders passes the fleet's providers to update until ctx is canceled.
 func (c *Collector) WatchProviders(ctx context.Context, update func(*[]backends.Backend)) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(providersEvery):
-			update(new(c.Backends(ctx, usage.Filter{Limit: 1, Minutes: 1}).Providers()))
-		}
+	for wakeup.Sleep(ctx, providersEvery) {
+		update(new(c.Backends(ctx, usage.Filter{Limit: 1, Minutes: 1}).Providers()))
 	}
+	return nil
 }
 
 // Probe passes a probe to the agent that it names.
 func (c *Collector) Probe(ctx context.Context, p backends.Probe) (reply backends.Reply) {
 	ctx, cancel := context.WithTimeout(ctx, backends.ProbeTimeout+time.Second)
 	defer cancel()
-	transport := c.transport(Agent{Name: p.Agent})
-	defer transport.CloseIdleConnections()
 	request, _ := json.Marshal(p) // it was decoded from JSON
-	body, err := open(ctx, transport, http.MethodPost, backends.ProbePath, bytes.NewReader(request), errOldRoutes)
+	body, err := c.send(ctx, Agent{Name: p.Agent}, http.MethodPost, backends.ProbePath, bytes.NewReader(request))
 	if err == nil {
-		err = json.NewDecoder(io.LimitReader(body, maxReply)).Decode(&reply)
-		_ = body.Close()
+		err = json.Unmarshal(body, &reply)
 	}
 	if err != nil {
 		reply.Error = fmt.Sprintf("agent %s: %v", p.Agent, err)

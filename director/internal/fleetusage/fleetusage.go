@@ -11,7 +11,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -243,12 +242,10 @@ func (c *Collector) read(ctx context.Context, a Agent, p *progress) error {
 }
 
 func fetch(ctx context.Context, via http.RoundTripper, after *progress) (page usage.Page, err error) {
-	body, err := open(ctx, via, http.MethodGet, fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version), nil, errOldAgent)
-	if err != nil {
-		return page, err
+	body, err := exchange(ctx, via, http.MethodGet, fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, url.QueryEscape(after.run), after.version), nil, maxPage, errOldAgent)
+	if err == nil {
+		err = json.Unmarshal(body, &page)
 	}
-	defer func() { _ = body.Close() }()
-	err = json.NewDecoder(io.LimitReader(body, maxPage)).Decode(&page)
 	return page, err
 }
 

@@ -80,7 +80,7 @@ func (c *Collector) getFromAll(ctx context.Context, agents []Agent, target strin
 	var requests sync.WaitGroup
 	for i, a := range agents {
 		requests.Go(func() {
-			body, err := c.get(ctx, a, target)
+			body, err := c.send(ctx, a, http.MethodGet, target, nil)
 			if err != nil && ctx.Err() != nil {
 				err = errSilent
 			}
@@ -91,18 +91,13 @@ func (c *Collector) getFromAll(ctx context.Context, agents []Agent, target strin
 	return all
 }
 
-func (c *Collector) get(ctx context.Context, a Agent, target string) ([]byte, error) {
+func (c *Collector) send(ctx context.Context, a Agent, method, target string, body io.Reader) ([]byte, error) {
 	if a.Lost {
 		return nil, errLost
 	}
 	transport := c.transport(a)
 	defer transport.CloseIdleConnections()
-	body, err := open(ctx, transport, http.MethodGet, target, nil, errOldRoutes)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = body.Close() }()
-	return io.ReadAll(io.LimitReader(body, maxReply))
+	return exchange(ctx, transport, method, target, body, maxReply, errOldRoutes)
 }
 
 // transport returns a transport whose requests go to one agent.
@@ -113,8 +108,8 @@ func (c *Collector) transport(a Agent) *http.Transport {
 	}
 }
 
-// open returns the body of an agent's successful response. If the agent lacks the route, it returns notFound.
-func open(ctx context.Context, via http.RoundTripper, method, target string, body io.Reader, notFound error) (io.ReadCloser, error) {
+// exchange returns up to limit bytes of an agent's successful response. If the agent lacks the route, it returns notFound.
+func exchange(ctx context.Context, via http.RoundTripper, method, target string, body io.Reader, limit int64, notFound error) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "https://agent"+target, body)
 	if err != nil {
 		return nil, err
@@ -123,10 +118,10 @@ func open(ctx context.Context, via http.RoundTripper, method, target string, bod
 	if err != nil {
 		return nil, err
 	}
+	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode == http.StatusOK {
-		return res.Body, nil
+		return io.ReadAll(io.LimitReader(res.Body, limit))
 	}
-	_ = res.Body.Close()
 	if res.StatusCode == http.StatusNotFound {
 		return nil, notFound
 	}

@@ -40,6 +40,25 @@ func (l *Log) Config(now time.Time, severity adminapi.Severity, title, detail st
 	l.addLocked(adminapi.Event{Time: now, Kind: "config", Severity: severity, Title: title, Detail: fmt.Sprintf("%.*s", maxDetail, detail)})
 }
 
+// Reloaded records the result of a reload. err is nil if it succeeded.
+func (l *Log) Reloaded(now time.Time, err error) {
+	if err != nil {
+		l.Config(now, adminapi.Warning, "Configuration reload rejected", err.Error())
+	} else {
+		l.Config(now, adminapi.Info, "Configuration reloaded", "")
+	}
+}
+
+// ConfigFindings returns a finding if the last reload was rejected or rolled back.
+func (l *Log) ConfigFindings() (out []adminapi.Finding) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if all := l.byKind["config"]; len(all) > 0 && all[len(all)-1].Severity == adminapi.Warning {
+		out = append(out, ConfigRejected.Finding(adminapi.Warning, all[len(all)-1].Title, "The previous configuration stays in effect. The events give the reason."))
+	}
+	return out
+}
+
 // Planned records the changes of overrides, region states, pod counts and service that led to a plan.
 func (l *Log) Planned(c *mind.Change) {
 	l.mu.Lock()

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/netip"
@@ -284,6 +285,16 @@ func TestHistoryOfAllRegions(t *testing.T) {
 	}
 	if got := r.History(All, "mistral", noon).Points; len(got) != 0 {
 		t.Errorf("another model has the points %+v", got)
+	}
+}
+
+func TestOnlyTheLastReloadIsAFinding(t *testing.T) {
+	var l Log
+	for i, err := range []error{nil, errors.New("typo"), nil} {
+		l.Reloaded(noon, err)
+		if got := l.ConfigFindings(); (len(got) == 1) != (err != nil) {
+			t.Errorf("reload %d ended with %v, and left %+v", i, err, got)
+		}
 	}
 }
 
