@@ -16,7 +16,7 @@ function merge(findings: Finding[]): Finding {
   const worst = findings[0]!;
   if (findings.length === 1) return worst;
   const [title = "", ...milder] = [...new Set(findings.map(stemOf))].map((stem) =>
-    stem + list(findings.filter((finding) => stemOf(finding) === stem).map(({ model = "" }) => model)));
+    stem + list(findings.filter((finding) => stemOf(finding) === stem).map(({ model = "" }) => model).sort()));
   const detail = [...milder.map((text) => `${text}.`), worst.detail].filter(Boolean).join("\n");
   return { ...worst, title, detail, since: findings.map(({ since }) => since).sort()[0] };
 }

@@ -343,7 +343,8 @@ await describe("separate daemons", () => {
     assert.equal(await card("chat").count(), 0);
     await rowOf("llama", "eu-west").getByText("4 of 8 slots").waitFor();
     await page.locator(".stats").getByText("50% full").waitFor();
-    assert.equal(await page.locator(".flow").count(), 0);
+    await card("Regions").waitFor();
+    await page.locator(".flow").first().waitFor({ state: "detached" });
     await photograph("3-overview-idle");
   });
 

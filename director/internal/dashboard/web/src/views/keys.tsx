@@ -107,9 +107,9 @@ export function KeysView({ overview, params }: ViewProps) {
               )],
               ["Last used", lastUse, "day"],
               ...limitNames.map(([name, heading]): Column<Row> => [heading, (row) => <Limit row={row} name={name} />, "limit wide"]),
-              ["Refused today", ({ use }) => (use ? count(use.refused) : <span class="muted">{missing}</span>), "number"],
               ["Limits", (row) => limitNames.map(([name, heading]) =>
                 row.limits?.[name] && <div class="spread">{heading}<Limit row={row} name={name} /></div>), "wide narrow below"],
+              ["Refused today", ({ use }) => (use ? count(use.refused) : <span class="muted">{missing}</span>), "number"],
             ]} />
           )}
         </Card>

@@ -144,8 +144,11 @@ export function OverviewView({ overview, params }: ViewProps) {
   const model = names.find((name) => name === params.model) ?? "";
   const models = overview.models.filter((traffic) => !model || traffic.model === model);
   const busy = models.filter((traffic) => traffic.requests_per_second > 0);
-  // The flows of the other models are guesses from population.
   const located = busy.filter((traffic) => !traffic.estimated);
+  // An estimate from population is worth drawing only to show where the clients of a missing region go.
+  const isEstimate = located.length === 0 && overview.regions.some((region) => !isServing(region));
+  const flows = mergeFlows(isEstimate ? busy : located);
+  const unlocated = isEstimate ? "Clients estimated from population" : "Clients' locations are unknown";
   const markers = worstFirst(overview, model)
     .filter((region) => !model || modelsOf(region, model).length > 0)
     .map((region) => ({ ...region, ...conditionOf(region, model), utilization: isStale(region) ? undefined : utilization(region, model) }));
@@ -157,11 +160,11 @@ export function OverviewView({ overview, params }: ViewProps) {
       <div class="top">
         <Card title={located.length > 0 ? "Traffic" : "Regions"} aside={
           <>
-            {located.length === 0 && <span class="muted">{busy.length > 0 ? "Clients' locations are unknown" : "No recent requests"}</span>}
+            {located.length === 0 && <span class="muted">{busy.length > 0 ? unlocated : "No recent requests"}</span>}
             <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(names)]} onChange={(name) => navigate("", { model: name })} />
           </>
         }>
-          <WorldMap markers={markers} flows={mergeFlows(located)} spillover={spilloverOf(overview.regions, model)} />
+          <WorldMap markers={markers} flows={flows} spillover={spilloverOf(overview.regions, model)} />
         </Card>
         <FleetHour model={model} now={overview.time} />
       </div>

@@ -18,8 +18,8 @@ const load: ChartSpec<Point> = { title: "Load", format: decimal, minTop: 4, line
 ] };
 
 const daily: ChartSpec<UsageRow>[] = [
-  { title: "Tokens per day", format: shortCount, minTop: 4, lines: [{ label: "Tokens", color: "--accent", value: tokensOf }] },
-  { title: "Requests per day", format: shortCount, minTop: 4, lines: [{ label: "Requests", color: "--accent", value: (row) => row.requests }] },
+  { title: "Tokens per day", format: shortCount, minTop: 12, lines: [{ label: "Tokens", color: "--accent", value: tokensOf }] },
+  { title: "Requests per day", format: shortCount, minTop: 12, lines: [{ label: "Requests", color: "--accent", value: (row) => row.requests }] },
 ];
 
 const useHistory = (model: string) => useResource<History>(withQuery("history", { region: "*", model: model || "*" }), { every: 5000 });

@@ -46,12 +46,12 @@ export function UsageView({ overview, params }: ViewProps) {
           onChange={(value) => navigate("usage", { days, by: value })} />
       </Heading>
       <Warnings of={usage.data?.warnings} />
-      <UsageOverTime days={Math.max(minChartDays, Number(days))} now={overview.time} />
+      {!filter && <UsageOverTime days={Math.max(minChartDays, Number(days))} now={overview.time} />}
       <Progress of={usage} />
       {usage.data && (
         <Card title={`${plural(sum(rows, (row) => row.requests), "request")}, ${plural(total, "token")}`}
           aside={rows.length > 0 && <button onClick={() => exportUsage(usage.data!, by, rows)}>Export CSV</button>}
-          lead={estimated > 0 && <span class="muted">{percent(estimated / total)} of the tokens are estimated</span>}>
+          lead={estimated > 0.0005 * total && <span class="muted">{percent(estimated / total)} of the tokens are estimated</span>}>
           {rows.length === 0 ? <Empty>No requests match.</Empty> : (
             <Table label="Usage" rows={rows} id={(row) => JSON.stringify([row.key, detail(row)])} limit={50} columns={[
               ["Key", (row) => (row.key ? <KeyLink id={row.key} /> : <span class="muted">No key</span>)],
