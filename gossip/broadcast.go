@@ -74,9 +74,14 @@ func (n *Node) queueBroadcast(k recordKey, body *wire.Body, raw []byte, received
 }
 
 // encodeRelayed encodes a relayed record together with its age.
-func encodeRelayed(raw []byte, age time.Duration) ([]byte, error) {
-	b, err := wire.EncodeHeld(&wire.Held{Envelope: raw, AgeMs: uint64(max(0, age.Milliseconds()))})
-	return message(typeRelayed, b), err
+func encodeRelayed(raw []byte, age time.Duration) []byte {
+	b, _ := wire.EncodeHeld(withAge(raw, age)) // bytes and numbers always encode
+	return message(typeRelayed, b)
+}
+
+// withAge pairs an envelope with its age.
+func withAge(raw []byte, age time.Duration) *wire.Held {
+	return &wire.Held{Envelope: raw, AgeMs: uint64(max(0, age.Milliseconds()))}
 }
 
 // propagate passes on a newly accepted record. A record that arrived by relay is queued to be relayed
@@ -93,7 +98,7 @@ func (i *receiver) propagate(k recordKey, body *wire.Body, cert *fleet.Cert, raw
 	if !order {
 		return
 	}
-	msg, err := encodeOverrides(cert, &wire.Held{Envelope: raw, AgeMs: uint64(max(0, i.now().Sub(received).Milliseconds()))})
+	msg, err := encodeOverrides(cert, withAge(raw, i.now().Sub(received)))
 	if err != nil {
 		i.log.Error("failed to encode override for members connected through gossip.links", "err", err)
 		return

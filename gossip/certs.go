@@ -94,12 +94,13 @@ func (i *receiver) handleCertRequest(content []byte) {
 		i.resendOverrides(node, cert)
 		return
 	}
-	b, err := wire.EncodeCertResponse(&wire.CertResponse{Cert: cert.DER})
-	if err != nil {
-		i.log.Error("failed to encode certificate response", "key", id, "err", err)
-		return
-	}
-	i.sendMessage(node, "answer "+id.String(), message(typeCertResponse, b))
+	i.sendCert(node, "answer "+id.String(), cert)
+}
+
+// sendCert sends a certificate to a member, under the given key of its send queue.
+func (n *Node) sendCert(to *memberlist.Node, key string, cert *fleet.Cert) {
+	b, _ := wire.EncodeCertResponse(&wire.CertResponse{Cert: cert.DER}) // bytes always encode
+	n.sendMessage(to, key, message(typeCertResponse, b))
 }
 
 // operatorCertAttempts is the number of attempts, repairInterval apart, to fetch an operator's

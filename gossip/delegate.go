@@ -32,12 +32,7 @@ func (d *delegate) NodeMeta(limit int) []byte {
 // NotifyMsg implements memberlist.Delegate. It queues a copy of m, since memberlist reuses the
 // buffer.
 func (d *delegate) NotifyMsg(m []byte) {
-	if len(m) == 0 {
-		return
-	}
-	select {
-	case d.inbox <- inbound{message: slices.Clone(m), at: d.now()}:
-	default:
+	if len(m) > 0 && !offer(d.inbox, inbound{message: slices.Clone(m), at: d.now()}) {
 		d.metrics.dropped.WithLabelValues("inbox").Inc()
 	}
 }
@@ -50,12 +45,7 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 	d.broadcasts.mu.Unlock()
 	var out [][]byte
 	for _, p := range passed {
-		b, err := encodeRelayed(p.Raw, p.Age)
-		if err != nil {
-			d.log.Error("failed to encode broadcast record", "err", err)
-			continue
-		}
-		out = append(out, b)
+		out = append(out, encodeRelayed(p.Raw, p.Age))
 	}
 	d.metrics.relayed.Add(float64(len(out)))
 	return out
@@ -76,12 +66,7 @@ func (d *delegate) LocalState(bool) []byte {
 
 // MergeRemoteState implements memberlist.Delegate. It queues a peer's push/pull state.
 func (d *delegate) MergeRemoteState(state []byte, _ bool) {
-	if len(state) == 0 {
-		return
-	}
-	select {
-	case d.states <- inbound{message: slices.Clone(state), at: d.now()}:
-	default:
+	if len(state) > 0 && !offer(d.states, inbound{message: slices.Clone(state), at: d.now()}) {
 		d.metrics.dropped.WithLabelValues("states").Inc()
 	}
 }

@@ -148,10 +148,7 @@ func (h *history) step(t *rapid.T) {
 		h.epochs[agent] = h.version
 	case what == "relay":
 		if r := other.store.get(statusKey(speakers[agent])); r != nil {
-			b, err := encodeRelayed(r.raw, h.now.Sub(r.received))
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := encodeRelayed(r.raw, h.now.Sub(r.received))
 			d.handleMessage(inbound{message: b, at: h.now})
 		}
 	case what == "exchange":
@@ -171,10 +168,7 @@ func (h *history) replay(t *rapid.T, d *receiver, s publishedRecord) {
 		return
 	}
 	h.deliver(d, typeEnvelope, s.raw)
-	b, err := encodeRelayed(s.raw, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := encodeRelayed(s.raw, 0)
 	d.handleMessage(inbound{message: b, at: h.now})
 }
 

@@ -59,10 +59,8 @@ func (n *Node) Renew(id *fleet.Identity) error {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}
 	n.store.addCert(id.Cert)
-	if b, err := wire.EncodeCertResponse(&wire.CertResponse{Cert: id.Cert.DER}); err == nil {
-		for _, to := range n.members.alive(n.opts.Name) {
-			n.sendMessage(to, "renewed", message(typeCertResponse, b))
-		}
+	for _, to := range n.members.alive(n.opts.Name) {
+		n.sendCert(to, "renewed", id.Cert)
 	}
 	select {
 	case n.renewed <- id:

@@ -29,18 +29,11 @@ const (
 	keySaveRetry = time.Minute
 )
 
-func idsOf(numbers []uint32) []ring.ID {
-	out := make([]ring.ID, len(numbers))
-	for i, n := range numbers {
-		out[i] = ring.ID(n)
-	}
-	return out
-}
-
-func numbersOf(ids []ring.ID) []uint32 {
-	out := make([]uint32, len(ids))
+// convertIDs converts key IDs to or from their numbers on the wire.
+func convertIDs[To, From ~uint32](ids []From) []To {
+	out := make([]To, len(ids))
 	for i, id := range ids {
-		out[i] = uint32(id)
+		out[i] = To(id)
 	}
 	return out
 }
@@ -80,7 +73,6 @@ func ringOf(secrets [][]byte) ring.Ring {
 // keyManager maintains the keyring of a running member.
 type keyManager struct {
 	*Node
-	packets      *memberlist.Keyring
 	saveFailedAt time.Time // last failed write of the key file
 	warned       bool      // the key file was reported as unusable for a restart
 	published    []byte    // last published keyring status
@@ -97,7 +89,7 @@ func (n *Node) keyLoop(ctx context.Context, packets *memberlist.Keyring) {
 	if packets == nil {
 		return
 	}
-	t := &keyManager{Node: n, packets: packets}
+	t := &keyManager{Node: n}
 	tick := time.NewTicker(keyCheckInterval)
 	defer tick.Stop()
 	for {
@@ -165,7 +157,7 @@ func (t *keyManager) saveKeyFile(now time.Time) {
 
 // keysReport returns this member's keyring status.
 func (n *Node) keysReport() *wire.Keys {
-	return &wire.Keys{Held: numbersOf(n.keys.Ring().IDs()), Box: n.box.Public(), Kept: numbersOf(n.keys.Kept()), ReadOnly: n.keysReadOnly.Load()}
+	return &wire.Keys{Held: convertIDs[uint32](n.keys.Ring().IDs()), Box: n.box.Public(), Kept: convertIDs[uint32](n.keys.Kept()), ReadOnly: n.keysReadOnly.Load()}
 }
 
 // publishKeyStatus sends the keyring status to all directors when it changes or is re-signed, and to each
@@ -219,7 +211,7 @@ func (t *keyManager) distributeKeys(now time.Time) {
 // encrypted for the members that lack them, and may be empty.
 func (n *Node) publishKeyring(sealed []*wire.Sealed) error {
 	o := n.keys.Order()
-	payload, err := wire.EncodeKeyring(&wire.Keyring{Serial: o.Serial, Use: uint32(o.Use), Gone: numbersOf(o.Gone), Sealed: sealed})
+	payload, err := wire.EncodeKeyring(&wire.Keyring{Serial: o.Serial, Use: uint32(o.Use), Gone: convertIDs[uint32](o.Gone), Sealed: sealed})
 	if err != nil {
 		return err
 	}
@@ -240,13 +232,8 @@ func (n *Node) keyPeers() []keyPeer {
 		if m.State != MemberAlive || m.Name == n.opts.Name {
 			continue
 		}
-		f := keyPeer{name: m.Name, role: m.Role}
-		if raw := n.store.raw(recordKey{role: m.Role.certRole(), kind: wire.Kind_KEYS, origin: m.Name}); raw != nil {
-			if _, body, err := unpack(raw); err == nil {
-				f.keys, _ = wire.DecodeKeys(body.GetPayload()) // validated on receipt
-			}
-		}
-		out = append(out, f)
+		raw := n.store.raw(recordKey{role: m.Role.certRole(), kind: wire.Kind_KEYS, origin: m.Name})
+		out = append(out, keyPeer{name: m.Name, role: m.Role, keys: payloadOf(raw, wire.DecodeKeys)})
 	}
 	return out
 }
@@ -287,7 +274,7 @@ func (i *receiver) handleKeyring(o *wire.Keyring) {
 			i.log.Info("failed to install gossip key received from a director", "err", err)
 		}
 	}
-	order := ring.Order{Serial: o.GetSerial(), Use: ring.ID(o.GetUse()), Gone: idsOf(o.GetGone())}
+	order := ring.Order{Serial: o.GetSerial(), Use: ring.ID(o.GetUse()), Gone: convertIDs[ring.ID](o.GetGone())}
 	if i.keys.Obey(order) && i.opts.role() == RoleDirector {
 		if err := i.publishKeyring(nil); err != nil {
 			i.log.Error("failed to republish keyring update", "err", err)
@@ -332,7 +319,7 @@ func (n *Node) Keys() []KeyStatus {
 func (n *Node) Keyrings() []ring.Holding {
 	out := []ring.Holding{{Member: n.opts.Name, Held: n.keys.Ring().IDs(), Kept: n.keys.Kept(), ReadOnly: n.keysReadOnly.Load()}}
 	for _, f := range n.keyPeers() {
-		out = append(out, ring.Holding{Member: f.name, Held: idsOf(f.keys.GetHeld()), Kept: idsOf(f.keys.GetKept()), ReadOnly: f.keys.GetReadOnly()})
+		out = append(out, ring.Holding{Member: f.name, Held: convertIDs[ring.ID](f.keys.GetHeld()), Kept: convertIDs[ring.ID](f.keys.GetKept()), ReadOnly: f.keys.GetReadOnly()})
 	}
 	slices.SortFunc(out, func(a, b ring.Holding) int { return strings.Compare(a.Member, b.Member) })
 	return out

@@ -160,12 +160,10 @@ func (m *members) verifyAll(now time.Time) (ask map[fleet.KeyID]*memberlist.Node
 			e.State, e.Since = MemberRefused, now
 			m.barred[e.Addr] = true
 		case e.State == MemberAlive && !e.verified:
-			node := e.node
-			ask[keyOf(e.meta)] = &node
+			ask[keyOf(e.meta)] = new(e.node)
 		}
 		if e.next != nil && m.cert(keyOf(e.next)) == nil {
-			node := e.node
-			ask[keyOf(e.next)] = &node
+			ask[keyOf(e.next)] = new(e.node)
 		}
 	}
 	return ask
@@ -321,8 +319,7 @@ func (m *members) recordContact(name string, now time.Time) *member {
 	if e.lastContact = now; before.IsZero() || now.Sub(before) <= silenceThreshold {
 		return nil
 	}
-	back := *e
-	return &back
+	return new(*e)
 }
 
 // all returns the members sorted by name.
@@ -358,23 +355,19 @@ func (m *members) alive(self string) []*memberlist.Node {
 	return m.filter(func(e *member) bool { return e.State == MemberAlive && e.Name != self })
 }
 
-// rejoinAddrs returns a function that lists the addresses of live and failed peers for the rejoin
-// loop. Members that left gracefully are omitted.
-func (m *members) rejoinAddrs(self string) func() (alive, missing []netip.AddrPort) {
-	return func() (alive, missing []netip.AddrPort) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		for _, e := range m.byName {
-			switch {
-			case e.Name == self || e.Linked:
-			case e.State == MemberAlive:
-				alive = append(alive, e.Addr)
-			case e.State == MemberDead:
-				missing = append(missing, e.Addr)
-			}
+// rejoinAddrs returns the addresses of the live and the dead peers, for the rejoin loop. Linked members and
+// those that left gracefully are omitted.
+func (n *Node) rejoinAddrs() (alive, missing []netip.AddrPort) {
+	for _, m := range n.Members() {
+		switch {
+		case m.Name == n.opts.Name || m.Linked:
+		case m.State == MemberAlive:
+			alive = append(alive, m.Addr)
+		case m.State == MemberDead:
+			missing = append(missing, m.Addr)
 		}
-		return alive, missing
 	}
+	return alive, missing
 }
 
 // filter returns copies of the nodes for which want returns true.
@@ -384,8 +377,7 @@ func (m *members) filter(want func(*member) bool) []*memberlist.Node {
 	var out []*memberlist.Node
 	for _, e := range m.byName {
 		if want(e) {
-			node := e.node
-			out = append(out, &node)
+			out = append(out, new(e.node))
 		}
 	}
 	return out
@@ -396,8 +388,7 @@ func (m *members) find(name string) *memberlist.Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e := m.byName[name]; e != nil && e.State == MemberAlive {
-		node := e.node
-		return &node
+		return new(e.node)
 	}
 	return nil
 }

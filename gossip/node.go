@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,7 +100,7 @@ type Node struct {
 // release a node that is never run.
 func New(o Options) (*Node, error) {
 	n := &Node{
-		opts: o, intN: rand.IntN, now: o.Now, log: o.Logger, metrics: newMetrics(), epochs: o.Epochs,
+		opts: o, intN: rand.IntN, now: o.Now, metrics: newMetrics(), epochs: o.Epochs,
 		store: newStore(), changeSync: newChangeSync(),
 		inbox: make(chan inbound, maxInbox), states: make(chan inbound, maxStates),
 		records: make(chan Received, maxRecords), changes: make(chan struct{}, 1), resyncs: make(chan netip.AddrPort, maxResyncs),
@@ -108,10 +109,7 @@ func New(o Options) (*Node, error) {
 	if n.now == nil {
 		n.now = time.Now
 	}
-	if n.log == nil {
-		n.log = slog.New(slog.DiscardHandler)
-	}
-	n.log = n.log.With("component", "gossip", "member", o.Name)
+	n.log = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "gossip", "member", o.Name)
 	if n.epochs == nil {
 		n.epochs = memoryEpochs{}
 	}
@@ -133,11 +131,7 @@ func (n *Node) open() error {
 	if err := n.opts.Check(n.now()); err != nil {
 		return err
 	}
-	registry := n.opts.Registry
-	if registry == nil {
-		registry = prometheus.NewRegistry()
-	}
-	if err := n.register(registry); err != nil {
+	if err := n.register(cmp.Or(n.opts.Registry, prometheus.NewRegistry())); err != nil {
 		return err
 	}
 	n.identity.Store(n.opts.Identity)
@@ -231,7 +225,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	wg.Go(func() { n.dispatch(work) })
 	look := rejoin.New(rejoin.Options{
-		Seeds: n.opts.Seeds, Members: n.members.rejoinAddrs(n.opts.Name), Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
+		Seeds: n.opts.Seeds, Members: n.rejoinAddrs, Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
 		Alone: func() bool { return len(n.members.alive(n.opts.Name)) == 0 },
 	})
 	wg.Go(func() { look.Run(work) })

@@ -35,7 +35,7 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 	j := trust.Judge(env, body, by, now)
 	if j.Reason != "" {
 		n.metrics.refused.WithLabelValues(string(j.Reason)).Inc()
-		return override.Override{}, refusal(j)
+		return override.Override{}, fmt.Errorf("refused (%s): %w", j.Reason, j.Err)
 	}
 	if err := check(j.Override); err != nil {
 		return override.Override{}, err
@@ -52,14 +52,6 @@ func (n *Node) Submit(cert, envelope []byte, check func(*override.Override) erro
 	n.announceOverride(j.Override)
 	n.broadcastOverride(k, body, r, by)
 	return *j.Override, nil
-}
-
-// refusal converts a failed verification to an error.
-func refusal(j trust.Judgement) error {
-	if j.Err == nil {
-		return fmt.Errorf("refused (%s)", j.Reason)
-	}
-	return fmt.Errorf("refused (%s): %w", j.Reason, j.Err)
 }
 
 // Overrides returns the stored overrides in deterministic order. They are retained until they
@@ -105,12 +97,7 @@ func (i *receiver) handleOverrides(content []byte, at time.Time) {
 		i.refuse(wire.Kind_OVERRIDE, "", trust.Malformed, err)
 		return
 	}
-	for _, der := range state.GetCerts() {
-		i.importCert(der, at)
-	}
-	for _, h := range state.GetHeld() {
-		i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, at), viaRelay)
-	}
+	i.importRecords(state, at, viaRelay)
 }
 
 // resendOverrides sends one member all stored overrides signed with an operator's certificate.

@@ -166,11 +166,7 @@ func (n *Node) sign(body *wire.Body) ([]byte, error) { return trust.Seal(n.ident
 
 // storeOwn stores a record that this member originated.
 func (n *Node) storeOwn(k recordKey, body *wire.Body, raw []byte) error {
-	cert := n.cert()
-	r := &record{
-		signer: subject{role: cert.Role, name: cert.Name}, epoch: body.GetEpoch(), version: body.GetVersion(),
-		raw: raw, received: n.now(), keyID: cert.KeyID, notAfter: cert.NotAfter,
-	}
+	r := newRecord(n.cert(), body, raw, trust.Judgement{}, n.now())
 	if k.kind == wire.Kind_STATUS {
 		var err error
 		if r.status, err = wire.DecodeStatus(body); err != nil {

@@ -99,7 +99,9 @@ func (i *receiver) run(ctx context.Context) {
 // handleMessage dispatches a message by its leading type byte.
 func (i *receiver) handleMessage(in inbound) {
 	if in.probeResponse != nil {
-		i.handleProbeResponse(in)
+		if i.importRecords(in.probeResponse, in.at, viaProbe) {
+			i.notifyChanged()
+		}
 		return
 	}
 	content := in.message[1:]
@@ -150,16 +152,8 @@ func (i *receiver) mergeState(in inbound) {
 	for _, list := range state.GetRevoked() {
 		i.handleRevocation(list)
 	}
-	for _, der := range state.GetCerts() {
-		i.importCert(der, in.at)
-	}
 	i.store.freezeSnapshot(true)
-	statuses := false
-	for _, h := range state.GetHeld() {
-		if i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, in.at), viaPushPull) {
-			statuses = true
-		}
-	}
+	statuses := i.importRecords(state, in.at, viaPushPull)
 	i.store.freezeSnapshot(false)
 	if statuses && state.GetWhole() {
 		now := i.now()
@@ -168,6 +162,17 @@ func (i *receiver) mergeState(in inbound) {
 	if statuses {
 		i.notifyChanged()
 	}
+}
+
+// importRecords handles the certificates and then the records of a state, and reports whether any was a valid status.
+func (i *receiver) importRecords(state *wire.State, at time.Time, by arrival) (statuses bool) {
+	for _, der := range state.GetCerts() {
+		i.importCert(der, at)
+	}
+	for _, h := range state.GetHeld() {
+		statuses = i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, at), by) || statuses
+	}
+	return statuses
 }
 
 // handleRelayed processes a single relayed record.
@@ -334,9 +339,7 @@ func (i *receiver) dispatchRecord(body *wire.Body, cert *fleet.Cert, received ti
 	case i.opts.OnRecord == nil:
 		return
 	}
-	select {
-	case i.records <- Received{Body: body, From: cert, Heard: received}:
-	default:
+	if !offer(i.records, Received{Body: body, From: cert, Heard: received}) {
 		i.metrics.dropped.WithLabelValues("records").Inc()
 	}
 }

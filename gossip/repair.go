@@ -151,11 +151,6 @@ func (i *receiver) handleStatusRequest(content []byte, now time.Time) {
 		i.metrics.wants.WithLabelValues("refused").Inc()
 		return
 	}
-	m, err := encodeRelayed(r.raw, now.Sub(r.received))
-	if err != nil {
-		i.log.Error("failed to encode status response", "origin", k.origin, "err", err)
-		return
-	}
 	i.metrics.wants.WithLabelValues("answered").Inc()
-	i.sendMessage(to, k.queueKey(), m)
+	i.sendMessage(to, k.queueKey(), encodeRelayed(r.raw, now.Sub(r.received)))
 }

@@ -88,9 +88,4 @@ func (i *receiver) joinRestarting(now time.Time) {
 }
 
 // requestJoin makes the rejoin loop join an address at once, unless its queue is full.
-func (n *Node) requestJoin(addr netip.AddrPort) {
-	select {
-	case n.resyncs <- addr:
-	default:
-	}
-}
+func (n *Node) requestJoin(addr netip.AddrPort) { offer(n.resyncs, addr) }

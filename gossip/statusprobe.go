@@ -53,24 +53,8 @@ func (n *Node) Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *
 		}
 		return false
 	})
-	select {
-	case n.inbox <- inbound{probeResponse: account, at: at}:
-	default:
+	if !offer(n.inbox, inbound{probeResponse: account, at: at}) {
 		n.metrics.dropped.WithLabelValues("inbox").Inc()
 	}
 	return behind
-}
-
-// handleProbeResponse verifies and stores the contents of a status probe response.
-func (i *receiver) handleProbeResponse(in inbound) {
-	for _, der := range in.probeResponse.GetCerts() {
-		i.importCert(der, in.at)
-	}
-	updated := false
-	for _, h := range in.probeResponse.GetHeld() {
-		updated = i.handleEnvelope(h.GetEnvelope(), i.receivedAt(h, in.at), viaProbe) || updated
-	}
-	if updated {
-		i.notifyChanged()
-	}
 }

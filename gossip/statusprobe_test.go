@@ -175,10 +175,7 @@ func TestRelayedStatusIsNeverFresh(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone, err := encodeRelayed(held.GetHeld()[0].GetEnvelope(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	alone := encodeRelayed(held.GetHeld()[0].GetEnvelope(), 0)
 	for name, hear := range map[string]func(*receiver){
 		"by push/pull": func(i *receiver) { i.mergeState(inbound{message: all.whole, at: start}) },
 		"passed on": func(i *receiver) {

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -242,11 +243,7 @@ func (s *store) prune(now time.Time, after time.Duration) {
 			signedStatus[r.keyID] = true
 		}
 	}
-	for id, c := range s.certs {
-		if now.After(c.NotAfter) && !signedStatus[id] {
-			delete(s.certs, id)
-		}
-	}
+	maps.DeleteFunc(s.certs, func(id fleet.KeyID, c *fleet.Cert) bool { return now.After(c.NotAfter) && !signedStatus[id] })
 }
 
 // freezeSnapshot freezes or unfreezes the snapshot so that a batch of updates appears atomically.
@@ -358,7 +355,7 @@ func (s *store) state(self *fleet.Cert, revoked []*fleet.Revoked, now time.Time,
 			sent[r.keyID] = true
 			out.Certs = append(out.Certs, cert.DER)
 		}
-		out.Held = append(out.Held, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.received).Milliseconds()))})
+		out.Held = append(out.Held, withAge(r.raw, now.Sub(r.received)))
 	}
 	return out
 }
@@ -373,7 +370,7 @@ func (s *store) signedBy(by fleet.KeyID, now time.Time) []*wire.Held {
 	var out []*wire.Held
 	for _, r := range s.records {
 		if r.keyID == by && r.raw != nil {
-			out = append(out, &wire.Held{Envelope: r.raw, AgeMs: uint64(max(0, now.Sub(r.received).Milliseconds()))})
+			out = append(out, withAge(r.raw, now.Sub(r.received)))
 		}
 	}
 	return out

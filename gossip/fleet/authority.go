@@ -34,7 +34,7 @@ func NewAuthority(name string, now time.Time, lifetime time.Duration) (*Authorit
 	if name == "" || lifetime <= 0 {
 		return nil, fmt.Errorf("create fleet CA %q: a name and a positive lifetime are required, got lifetime %v", name, lifetime)
 	}
-	pub, priv, err := newKey()
+	pub, priv, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("create fleet CA %q: %w", name, err)
 	}
@@ -74,7 +74,7 @@ type Request struct {
 
 // Issue generates a key pair and signs a certificate for it.
 func (a *Authority) Issue(r Request, now time.Time) (*Identity, error) {
-	pub, priv, err := newKey()
+	pub, priv, err := ed25519.GenerateKey(rand.Reader)
 	var cert *Cert
 	if err == nil {
 		cert, err = a.certify(r, pub, now)

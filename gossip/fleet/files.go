@@ -42,11 +42,7 @@ func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 // ParseRoots parses one or more PEM fleet CA certificates.
 func ParseRoots(certsPEM []byte) (*Roots, error) {
 	var all []*Authority
-	for rest := certsPEM; ; {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
+	for block, rest := pem.Decode(certsPEM); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != pemCert {
 			return nil, fmt.Errorf("read fleet certificates: unexpected PEM block of type %q; provide only the fleet CA certificate, never its key", block.Type)
 		}

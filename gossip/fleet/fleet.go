@@ -11,7 +11,6 @@ package fleet
 import (
 	"crypto/ed25519"
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -69,10 +68,7 @@ const MemberDomain Domain = "rhumb member v1"
 
 // input returns the bytes to sign: the domain, a NUL and the message.
 func (d Domain) input(message []byte) []byte {
-	in := make([]byte, 0, len(d)+1+len(message))
-	in = append(in, d...)
-	in = append(in, 0)
-	return append(in, message...)
+	return slices.Concat([]byte(d), []byte{0}, message)
 }
 
 // Cert is a verified fleet certificate. It is immutable.
@@ -272,14 +268,6 @@ func checkSubject(role Role, name string) error {
 		return fmt.Errorf("name %q of a %s is not a lower-case DNS label (a-z, 0-9, inner hyphens)", name, role)
 	}
 	return nil
-}
-
-func newKey() (ed25519.PublicKey, ed25519.PrivateKey, error) {
-	pub, priv, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return nil, nil, fmt.Errorf("generate ed25519 key: %w", err)
-	}
-	return pub, priv, nil
 }
 
 func containsAddr(prefixes []netip.Prefix, a netip.Addr) bool {

@@ -16,23 +16,18 @@ func Mutual(self func() *Identity, roots *Roots, now func() time.Time, allow fun
 		InsecureSkipVerify:     true, // VerifyConnection verifies the peer on both sides
 		SessionTicketsDisabled: true,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			c := self().TLS()
-			return &c, nil
+			return new(self().TLS()), nil
 		},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			c := self().TLS()
-			return &c, nil
+			return new(self().TLS()), nil
 		},
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
 				return fmt.Errorf("%w: no certificate", ErrRefused)
 			}
 			cert, err := roots.Verify(s.PeerCertificates[0].Raw, now())
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case roots.Revoked(cert):
-				return fmt.Errorf("%w: the certificate of %s %q was revoked", ErrRefused, cert.Role, cert.Name)
 			}
 			return allow(cert)
 		},

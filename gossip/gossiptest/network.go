@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,11 +70,7 @@ func (n *Network) Cut(f func(from, to netip.AddrPort) bool) {
 
 // Isolate partitions the given addresses from all others, in both directions.
 func (n *Network) Isolate(addrs ...netip.AddrPort) {
-	inside := map[netip.AddrPort]bool{}
-	for _, a := range addrs {
-		inside[a] = true
-	}
-	n.Cut(func(from, to netip.AddrPort) bool { return inside[from] != inside[to] })
+	n.Cut(func(from, to netip.AddrPort) bool { return slices.Contains(addrs, from) != slices.Contains(addrs, to) })
 }
 
 // Heal removes all partitions.
@@ -269,10 +266,8 @@ func (t *Transport) wait(d time.Duration) bool {
 	if d <= 0 {
 		return true
 	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	case <-t.done:
 		return false

@@ -8,11 +8,13 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -95,14 +97,8 @@ func New(o Options) *Mesh { return &Mesh{opts: o, sites: map[string]*siteSamples
 
 // Run measures and publishes RTTs until ctx is canceled.
 func (m *Mesh) Run(ctx context.Context) {
-	timer := time.NewTimer(rand.N(initialInterval)) // desynchronize members that start together
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
+	delay := rand.N(initialInterval) // desynchronize members that start together
+	for wakeup.Sleep(ctx, delay) {
 		peers := m.opts.Peers()
 		if to, found := m.choose(peers, m.opts.Now()); found {
 			if rtt, err := m.opts.Ping(ctx, to.Name); err == nil {
@@ -110,7 +106,7 @@ func (m *Mesh) Run(ctx context.Context) {
 			}
 		}
 		m.publish(m.opts.Now(), len(peers))
-		timer.Reset(m.nextDelay(peers))
+		delay = m.nextDelay(peers)
 	}
 }
 
@@ -143,11 +139,7 @@ func (m *Mesh) pruneSites(peers []Peer) {
 	for _, p := range peers {
 		alive[p.site()] = true
 	}
-	for name := range m.sites {
-		if !alive[name] {
-			delete(m.sites, name)
-		}
-	}
+	maps.DeleteFunc(m.sites, func(name string, _ *siteSamples) bool { return !alive[name] })
 }
 
 // nextDelay returns the delay before the next measurement.

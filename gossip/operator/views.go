@@ -59,8 +59,7 @@ func views(n *gossip.Node, now time.Time) []View {
 		for _, k := range v.Knows {
 			known := Known{Member: k.Member, State: string(stateNames[k.State])}
 			if k.Age >= 0 {
-				age := milliseconds(k.Age)
-				known.Age = &age
+				known.Age = new(milliseconds(k.Age))
 			}
 			entry.Knows = append(entry.Knows, known)
 		}

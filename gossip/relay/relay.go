@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -144,11 +145,7 @@ func (q *Queue) evict(to Class) bool {
 // The first message comes from each class in rotation, so a flood in one class cannot starve
 // the others. The rest are ordered by priority, then fewest transmissions, then age.
 func (q *Queue) Take(now time.Time, members, overhead, limit int) []Passed {
-	waiting := make([]*entry, 0, len(q.entries))
-	for _, e := range q.entries {
-		waiting = append(waiting, e)
-	}
-	slices.SortFunc(waiting, func(a, b *entry) int {
+	waiting := slices.SortedFunc(maps.Values(q.entries), func(a, b *entry) int {
 		return cmp.Or(cmp.Compare(a.Class, b.Class), cmp.Compare(a.sent, b.sent), cmp.Compare(a.number, b.number))
 	})
 	var out []Passed

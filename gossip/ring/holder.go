@@ -38,8 +38,6 @@ func NewHolder(r Ring) *Holder {
 // String returns the key IDs. Default struct formatting would print the secrets.
 func (h *Holder) String() string { return fmt.Sprint(h.Ring().IDs()) }
 
-func (h *Holder) notify() { wakeup.Notify(h.Changed) }
-
 // Ring returns the current keyring.
 func (h *Holder) Ring() Ring {
 	h.mu.Lock()
@@ -59,7 +57,7 @@ func (h *Holder) Keep(ids []ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.kept = ids
-	h.notify()
+	wakeup.Notify(h.Changed)
 }
 
 // Add installs a secret for decryption, unless it is already installed or was removed.
@@ -79,7 +77,7 @@ func (h *Holder) Add(s Secret) error {
 func (h *Holder) setLocked(r Ring) {
 	if !slices.Equal(r, h.ring) {
 		h.ring = r
-		h.notify()
+		wakeup.Notify(h.Changed)
 	}
 }
 

@@ -3,7 +3,6 @@ package ring
 import (
 	"crypto/ecdh"
 	"crypto/hpke"
-	"crypto/rand"
 	"fmt"
 )
 
@@ -14,11 +13,7 @@ type Box struct{ key hpke.PrivateKey }
 
 // NewBox generates a key pair.
 func NewBox() (*Box, error) {
-	private, err := ecdh.X25519().GenerateKey(rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("generate HPKE key pair: %w", err)
-	}
-	key, err := hpke.NewDHKEMPrivateKey(private)
+	key, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
 		return nil, fmt.Errorf("generate HPKE key pair: %w", err)
 	}
@@ -42,11 +37,7 @@ func (b *Box) Open(member string, sealed []byte) (Secret, error) {
 
 // Seal encrypts a secret to a member's public key with HPKE (RFC 9180).
 func Seal(s Secret, member string, public []byte) ([]byte, error) {
-	point, err := ecdh.X25519().NewPublicKey(public)
-	if err != nil {
-		return nil, fmt.Errorf("seal a key for %q: %w", member, err)
-	}
-	to, err := hpke.NewDHKEMPublicKey(point)
+	to, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(public)
 	if err != nil {
 		return nil, fmt.Errorf("seal a key for %q: %w", member, err)
 	}

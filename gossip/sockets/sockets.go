@@ -12,12 +12,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -69,14 +69,12 @@ type Sockets struct {
 
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	done    chan struct{} // closed by Shutdown
+	running context.Context    //nolint:containedctx // memberlist's Transport passes no context to dials
+	stop    context.CancelFunc // ends running; called with mu held
 	wg      sync.WaitGroup
 
-	mu       sync.Mutex
-	closed   bool
-	conns    map[*stream]struct{}
-	dials    map[int]context.CancelFunc
-	lastDial int
+	mu    sync.Mutex
+	conns map[*stream]struct{}
 }
 
 var _ memberlist.NodeAwareTransport = (*Sockets)(nil)
@@ -85,9 +83,9 @@ var _ memberlist.NodeAwareTransport = (*Sockets)(nil)
 func Bind(o Options) (*Sockets, error) {
 	s := &Sockets{
 		opts:    o,
-		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), done: make(chan struct{}),
-		conns: map[*stream]struct{}{}, dials: map[int]context.CancelFunc{},
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), conns: map[*stream]struct{}{},
 	}
+	s.running, s.stop = context.WithCancel(context.Background())
 	var err error
 	for range bindTries {
 		if err = s.listen(o.Bind); err == nil || o.Bind.Port() != 0 {
@@ -132,7 +130,7 @@ func (s *Sockets) listen(at netip.AddrPort) error {
 func (s *Sockets) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed { // Shutdown may already be waiting on wg
+	if s.running.Err() != nil { // Shutdown may already be waiting on wg
 		return
 	}
 	s.wg.Go(s.receive)
@@ -174,7 +172,7 @@ func (s *Sockets) receive() {
 		p := &memberlist.Packet{Buf: append([]byte(nil), buf[:size]...), From: net.UDPAddrFromAddrPort(from), Timestamp: at}
 		select {
 		case s.packets <- p:
-		case <-s.done:
+		case <-s.running.Done():
 			return
 		}
 	}
@@ -188,12 +186,8 @@ func (s *Sockets) accept() {
 			return
 		}
 		if err != nil {
-			select {
-			case <-time.After(pause):
-				continue
-			case <-s.done:
-				return
-			}
+			wakeup.Sleep(s.running, pause)
+			continue
 		}
 		peer, _ := netip.ParseAddrPort(c.RemoteAddr().String())
 		allowed := s.isAllowed(peer.Addr())
@@ -217,7 +211,7 @@ func (s *Sockets) track(c net.Conn, peer netip.Addr) (*stream, bool) {
 	x := &stream{Conn: c, s: s, peer: peer}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
+	if s.running.Err() != nil {
 		_ = c.Close()
 		return nil, false
 	}
@@ -268,23 +262,21 @@ func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, dialTimeout))
+	ctx, cancel := context.WithTimeout(s.running, min(timeout, dialTimeout))
 	defer cancel()
-	forget, ok := s.cancelOnShutdown(cancel)
-	if !ok {
+	if s.running.Err() != nil {
 		return nil, net.ErrClosed
 	}
-	defer forget()
 	link := s.impairment(to.Addr())
 	if link.Cut {
 		<-ctx.Done()
 		return nil, fmt.Errorf("connect to %s: %w", to, ctx.Err())
 	}
-	if !wait(ctx.Done(), 2*link.Delay) { // a round trip
+	if !wakeup.Sleep(ctx, 2*link.Delay) { // a round trip
 		return nil, fmt.Errorf("connect to %s: %w", to, ctx.Err())
 	}
 	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(to.Addr().String(), strconv.Itoa(int(to.Port()))))
+	c, err := d.DialContext(ctx, "tcp", to.String())
 	if err != nil {
 		return nil, err
 	}
@@ -303,38 +295,16 @@ func (s *Sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	return s.DialTimeout(a.Addr, timeout)
 }
 
-// cancelOnShutdown arranges for Shutdown to call cancel, and returns a function that undoes this.
-// ok is false if Shutdown has already been called.
-func (s *Sockets) cancelOnShutdown(cancel context.CancelFunc) (forget func(), ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return nil, false
-	}
-	s.lastDial++
-	id := s.lastDial
-	s.dials[id] = cancel
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.dials, id)
-	}, true
-}
-
 // Shutdown immediately closes the sockets and all streams. It is idempotent.
 func (s *Sockets) Shutdown() error {
 	s.mu.Lock()
-	if s.closed {
+	if s.running.Err() != nil {
 		s.mu.Unlock()
 		return nil
 	}
-	s.closed = true
-	close(s.done)
+	s.stop()
 	conns := s.conns
 	s.conns = nil
-	for _, cancel := range s.dials {
-		cancel()
-	}
 	s.mu.Unlock()
 	err := errors.Join(s.tcp.Close(), s.udp.Close())
 	for c := range conns {

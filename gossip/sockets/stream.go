@@ -5,17 +5,24 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // stream is a tracked connection that Shutdown closes.
 type stream struct {
 	net.Conn
-	s    *Sockets
-	peer netip.Addr
+	s      *Sockets
+	peer   netip.Addr
+	peeked []byte // read by demux, and not yet by the connection's user
 }
 
 // Read implements net.Conn and counts the bytes read.
 func (c *stream) Read(b []byte) (int, error) {
+	if n := copy(b, c.peeked); n > 0 {
+		c.peeked = c.peeked[n:]
+		return n, nil
+	}
 	got, err := c.Conn.Read(b)
 	c.s.opts.Count("received", "stream", got)
 	return got, err
@@ -28,7 +35,7 @@ func (c *stream) Write(b []byte) (int, error) {
 	if link.Cut {
 		return len(b), nil
 	}
-	if !wait(c.s.done, link.Delay) {
+	if link.Delay > 0 && !wakeup.Sleep(c.s.running, link.Delay) {
 		return 0, net.ErrClosed
 	}
 	put, err := c.Conn.Write(b)
@@ -47,21 +54,6 @@ func (c *stream) Close() error {
 	return c.Conn.Close()
 }
 
-// wait returns true after d, or false as soon as done is closed.
-func wait(done <-chan struct{}, d time.Duration) bool {
-	if d <= 0 {
-		return true
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-done:
-		return false
-	}
-}
-
 const (
 	// handshake is the first byte of a TLS connection (RFC 8446 section 5.1). memberlist streams
 	// start with one of 14 message types or the label marker, 244.
@@ -70,22 +62,6 @@ const (
 	// timeout.
 	firstByteTimeout = 5 * time.Second
 )
-
-// peekedStream is a stream whose first byte has already been read.
-type peekedStream struct {
-	*stream
-	first []byte
-}
-
-// Read returns the peeked byte before the rest of the stream.
-func (c *peekedStream) Read(b []byte) (int, error) {
-	if len(c.first) == 0 || len(b) == 0 {
-		return c.stream.Read(b)
-	}
-	n := copy(b, c.first)
-	c.first = c.first[n:]
-	return n, nil
-}
 
 // demux passes a connection to the TLS handler or to memberlist, based on its first byte.
 func (s *Sockets) demux(c *stream) {
@@ -100,18 +76,18 @@ func (s *Sockets) demux(c *stream) {
 		return
 	}
 	_ = c.SetReadDeadline(time.Time{})
-	x := &peekedStream{c, first}
+	c.peeked = first
 	if first[0] == handshake {
-		s.opts.Secure(x)
+		s.opts.Secure(c)
 		return
 	}
-	s.passToMemberlist(x)
+	s.passToMemberlist(c)
 }
 
 func (s *Sockets) passToMemberlist(c net.Conn) {
 	select {
 	case s.streams <- c:
-	case <-s.done:
+	case <-s.running.Done():
 		_ = c.Close()
 	}
 }

@@ -32,7 +32,7 @@ func (l *link) put(key string, m []byte) {
 	l.mu.Lock()
 	l.queue.Put(key, m)
 	l.mu.Unlock()
-	l.notify()
+	wakeup.Notify(l.wake)
 }
 
 // finish closes the stream after the queued messages are written.
@@ -40,10 +40,8 @@ func (l *link) finish() {
 	l.mu.Lock()
 	l.last = true
 	l.mu.Unlock()
-	l.notify()
+	wakeup.Notify(l.wake)
 }
-
-func (l *link) notify() { wakeup.Notify(l.wake) }
 
 // run serves the link until it closes or the peer's certificate becomes invalid.
 func (l *link) run(take func([]byte), certValid func() bool) error {

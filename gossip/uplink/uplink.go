@@ -134,23 +134,15 @@ func (h *Hub) Close() {
 	}
 }
 
-// tls returns the TLS configuration for either side. Fleet certificates name members rather
-// than hosts, so Roots.Verify replaces standard verification.
+// tls returns the TLS configuration for either side. The handshake stores the other side's certificate in peer.
 func (h *Hub) tls(want fleet.Role, peer **fleet.Cert) *tls.Config {
-	own := func() *tls.Certificate { c := h.opts.Identity().TLS(); return &c }
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true,
-		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own(), nil },
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own(), nil },
-		VerifyConnection: func(s tls.ConnectionState) error {
-			cert, err := h.opts.Roots.Verify(s.PeerCertificates[0].Raw, h.opts.Now())
-			if err == nil && cert.Role != want {
-				err = fmt.Errorf("%w: peer is %s %q, want role %s", fleet.ErrRefused, cert.Role, cert.Name, want)
-			}
-			*peer = cert
-			return err
-		},
-	}
+	return fleet.Mutual(h.opts.Identity, h.opts.Roots, h.opts.Now, func(cert *fleet.Cert) error {
+		if cert.Role != want {
+			return fmt.Errorf("%w: peer is %s %q, want role %s", fleet.ErrRefused, cert.Role, cert.Name, want)
+		}
+		*peer = cert
+		return nil
+	})
 }
 
 // Accept serves a connection from an agent. It returns when the link closes or the connection
@@ -166,11 +158,7 @@ func (h *Hub) accept(conn net.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	p := Peer{Addr: addrOf(conn)}
 	secure := tls.Server(conn, h.tls(fleet.RoleRegion, &p.Cert))
-	if err := secure.HandshakeContext(context.Background()); err != nil {
-		h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err)
-		return false
-	}
-	first, err := readFrame(secure, len(dialBackMarker)+wire.MaxOrigin)
+	first, err := readFrame(secure, len(dialBackMarker)+wire.MaxOrigin) // the first read does the handshake
 	name, second := strings.CutPrefix(string(first), dialBackMarker)
 	if err == nil && !p.Cert.Owns(name) {
 		err = fmt.Errorf("%w: name %q is not covered by the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)
@@ -214,12 +202,7 @@ func (h *Hub) Keep(ctx context.Context, address string, dial Dialer) {
 		if err != nil {
 			delay -= time.Since(began) // an attempt that timed out has already waited
 		}
-		timer := time.NewTimer(delay)
-		select {
-		case <-ctx.Done():
-		case <-timer.C:
-		}
-		timer.Stop()
+		wakeup.Sleep(ctx, delay)
 		wait = min(2*wait, maxBackoff)
 	}
 }

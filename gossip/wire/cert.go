@@ -9,17 +9,15 @@ func EncodeCertRequest(r *CertRequest) ([]byte, error) {
 
 // DecodeCertRequest reads a request for a certificate.
 func DecodeCertRequest(b []byte) (*CertRequest, error) {
-	r, err := decode("certificate request", b, &CertRequest{}, maxMessage)
-	if err != nil {
-		return nil, err
-	}
-	if len(r.GetKeyId()) != keyIDSize {
-		return nil, fmt.Errorf("decode certificate request: key id of %d bytes, want %d", len(r.GetKeyId()), keyIDSize)
-	}
-	if err := checkOrigin(r.GetFrom()); err != nil {
-		return nil, fmt.Errorf("decode certificate request: sender name: %w", err)
-	}
-	return r, nil
+	return decode("certificate request", b, &CertRequest{}, maxMessage, func(r *CertRequest) error {
+		if len(r.GetKeyId()) != keyIDSize {
+			return fmt.Errorf("key id of %d bytes, want %d", len(r.GetKeyId()), keyIDSize)
+		}
+		if err := checkOrigin(r.GetFrom()); err != nil {
+			return fmt.Errorf("sender name: %w", err)
+		}
+		return nil
+	})
 }
 
 // EncodeCertResponse encodes a certificate response.
@@ -29,12 +27,10 @@ func EncodeCertResponse(r *CertResponse) ([]byte, error) {
 
 // DecodeCertResponse decodes a certificate response without parsing the certificate.
 func DecodeCertResponse(b []byte) (*CertResponse, error) {
-	r, err := decode("certificate response", b, &CertResponse{}, MaxCert+16)
-	if err != nil {
-		return nil, err
-	}
-	if len(r.GetCert()) == 0 || len(r.GetCert()) > MaxCert {
-		return nil, fmt.Errorf("decode certificate response: certificate of %d bytes, want 1 to %d", len(r.GetCert()), MaxCert)
-	}
-	return r, nil
+	return decode("certificate response", b, &CertResponse{}, MaxCert+16, func(r *CertResponse) error {
+		if len(r.GetCert()) == 0 || len(r.GetCert()) > MaxCert {
+			return fmt.Errorf("certificate of %d bytes, want 1 to %d", len(r.GetCert()), MaxCert)
+		}
+		return nil
+	})
 }

@@ -60,11 +60,7 @@ var errEntry = errors.New("an entry refers to a region, model or cell that is no
 func (c *Control) checkEntries() error {
 	regions, models, cells := uint32(len(c.GetRegions())), uint32(len(c.GetModels())), uint32(len(c.GetCells()))
 	good := func(region, model uint32, figures ...uint64) bool {
-		ok := region < regions && model < models
-		for _, f := range figures {
-			ok = ok && f < maxFigure
-		}
-		return ok
+		return region < regions && model < models && !slices.ContainsFunc(figures, func(f uint64) bool { return f >= maxFigure })
 	}
 	all := true
 	for _, m := range c.GetCommon() {

@@ -86,14 +86,12 @@ const HeldOverhead = 1 + 2 + 1 + 5
 // DecodeHeld decodes a relayed record without parsing its envelope.
 func DecodeHeld(b []byte) (*Held, error) {
 	const most = MaxEnvelope + 32
-	h, err := decode("record", b, &Held{}, most)
-	if err != nil {
-		return nil, err
-	}
-	if len(h.GetEnvelope()) == 0 || len(h.GetEnvelope()) > MaxEnvelope {
-		return nil, fmt.Errorf("decode record: envelope of %d bytes, want 1 to %d", len(h.GetEnvelope()), MaxEnvelope)
-	}
-	return h, nil
+	return decode("record", b, &Held{}, most, func(h *Held) error {
+		if len(h.GetEnvelope()) == 0 || len(h.GetEnvelope()) > MaxEnvelope {
+			return fmt.Errorf("envelope of %d bytes, want 1 to %d", len(h.GetEnvelope()), MaxEnvelope)
+		}
+		return nil
+	})
 }
 
 // EncodeWant encodes a status request.
@@ -103,15 +101,13 @@ func EncodeWant(w *Want) ([]byte, error) {
 
 // DecodeWant reads a request for a status.
 func DecodeWant(b []byte) (*Want, error) {
-	w, err := decode("status request", b, &Want{}, maxMessage)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkOrigin(w.GetOrigin()); err != nil {
-		return nil, fmt.Errorf("decode status request: %w", err)
-	}
-	if err := checkOrigin(w.GetFrom()); err != nil {
-		return nil, fmt.Errorf("decode status request: sender name: %w", err)
-	}
-	return w, nil
+	return decode("status request", b, &Want{}, maxMessage, func(w *Want) error {
+		if err := checkOrigin(w.GetOrigin()); err != nil {
+			return err
+		}
+		if err := checkOrigin(w.GetFrom()); err != nil {
+			return fmt.Errorf("sender name: %w", err)
+		}
+		return nil
+	})
 }

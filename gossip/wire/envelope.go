@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -89,10 +90,8 @@ func checkOrigin(s string) error {
 	if s == "" || len(s) > MaxOrigin {
 		return fmt.Errorf("member name of %d bytes, want 1 to %d", len(s), MaxOrigin)
 	}
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] > '~' {
-			return fmt.Errorf("member name %q contains a byte outside of visible ASCII", s)
-		}
+	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return fmt.Errorf("member name %q contains a byte outside of visible ASCII", s)
 	}
 	return nil
 }
@@ -102,10 +101,8 @@ func checkText(field, s string) error {
 	if !utf8.ValidString(s) {
 		return fmt.Errorf("%s %q is not UTF-8", field, s)
 	}
-	for _, r := range s {
-		if unicode.IsControl(r) {
-			return fmt.Errorf("%s %q contains a control character", field, s)
-		}
+	if strings.ContainsFunc(s, unicode.IsControl) {
+		return fmt.Errorf("%s %q contains a control character", field, s)
 	}
 	return nil
 }

@@ -29,25 +29,23 @@ func EncodeState(s *State) ([]byte, error) {
 // DecodeState decodes push/pull state. It checks counts and sizes but does not parse envelopes
 // or certificates.
 func DecodeState(b []byte) (*State, error) {
-	s, err := decode("state", b, &State{}, MaxState)
-	if err != nil {
-		return nil, err
-	}
-	if len(s.GetRevoked()) > maxRevoked {
-		return nil, fmt.Errorf("decode state: %d lists of revoked certificates, at most %d allowed", len(s.GetRevoked()), maxRevoked)
-	}
-	if len(s.GetHeld()) > maxHeld || len(s.GetCerts()) > maxCerts {
-		return nil, fmt.Errorf("decode state: %d records and %d certificates, at most %d and %d allowed", len(s.GetHeld()), len(s.GetCerts()), maxHeld, maxCerts)
-	}
-	for _, c := range s.GetCerts() {
-		if len(c) > MaxCert {
-			return nil, fmt.Errorf("decode state: certificate of %d bytes, at most %d allowed", len(c), MaxCert)
+	return decode("state", b, &State{}, MaxState, func(s *State) error {
+		if len(s.GetRevoked()) > maxRevoked {
+			return fmt.Errorf("%d lists of revoked certificates, at most %d allowed", len(s.GetRevoked()), maxRevoked)
 		}
-	}
-	for _, h := range s.GetHeld() {
-		if len(h.GetEnvelope()) > MaxEnvelope {
-			return nil, fmt.Errorf("decode state: envelope of %d bytes, at most %d allowed", len(h.GetEnvelope()), MaxEnvelope)
+		if len(s.GetHeld()) > maxHeld || len(s.GetCerts()) > maxCerts {
+			return fmt.Errorf("%d records and %d certificates, at most %d and %d allowed", len(s.GetHeld()), len(s.GetCerts()), maxHeld, maxCerts)
 		}
-	}
-	return s, nil
+		for _, c := range s.GetCerts() {
+			if len(c) > MaxCert {
+				return fmt.Errorf("certificate of %d bytes, at most %d allowed", len(c), MaxCert)
+			}
+		}
+		for _, h := range s.GetHeld() {
+			if len(h.GetEnvelope()) > MaxEnvelope {
+				return fmt.Errorf("envelope of %d bytes, at most %d allowed", len(h.GetEnvelope()), MaxEnvelope)
+			}
+		}
+		return nil
+	})
 }

@@ -38,10 +38,7 @@ func EncodeUsage(m *quota.Message) ([]byte, error) {
 	if p := m.Page; p != nil {
 		u.Page = &UsagePage{Id: p.ID, Next: p.Next}
 	}
-	if err := checkUsage(u); err != nil {
-		return nil, fmt.Errorf("encode usage: %w", err)
-	}
-	return deterministic.Marshal(u)
+	return encode("usage", u, unlimited, checkUsage)
 }
 
 // DecodeUsage decodes and validates the payload of a USAGE record.
