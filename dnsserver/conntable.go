@@ -23,10 +23,7 @@ func sourceOf(addr netip.Addr) netip.Prefix {
 	if addr.Is6() {
 		bits = 64
 	}
-	prefix, err := addr.Prefix(bits)
-	if err != nil {
-		return netip.Prefix{} // non-IP sources share one entry
-	}
+	prefix, _ := addr.Prefix(bits) // non-IP sources share the zero prefix
 	return prefix
 }
 

@@ -67,10 +67,8 @@ func (s *Server) beginDelay() bool {
 
 // finishDelay waits until the delay has passed or the server stops.
 func (s *Server) finishDelay(delay time.Duration) {
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(delay):
 	case <-s.done:
 	}
 	<-s.delayed

@@ -42,26 +42,18 @@ func parseECS(data []byte) (ecs, error) {
 		return ecs{}, errFormat
 	}
 	var full [16]byte
+	copy(full[:], address)
 	var addr netip.Addr
 	switch binary.BigEndian.Uint16(data) {
 	case familyNone:
-		if source != 0 {
-			return ecs{}, errFormat
-		}
-		return ecs{raw: data}, nil
 	case familyIPv4:
-		if source > 32 {
-			return ecs{}, errFormat
-		}
-		copy(full[:4], address)
 		addr = netip.AddrFrom4([4]byte(full[:4]))
 	case familyIPv6:
-		if source > 128 {
-			return ecs{}, errFormat
-		}
-		copy(full[:], address)
 		addr = netip.AddrFrom16(full)
 	default:
+		return ecs{}, errFormat
+	}
+	if source > addr.BitLen() {
 		return ecs{}, errFormat
 	}
 	if source == 0 {

@@ -105,9 +105,11 @@ func FuzzCopies(f *testing.F) {
 }
 
 func panicked(h *handler) int {
-	h.panics.mu.Lock()
-	defer h.panics.mu.Unlock()
-	return len(h.panics.seen)
+	n := 0
+	for range h.panics.seen.Range {
+		n++
+	}
+	return n
 }
 
 // isPanicQuery reports whether the query may be for a name at which the test's

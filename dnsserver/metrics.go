@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -144,12 +145,7 @@ func (m *metrics) answered(via transport, qtype uint16, rcode int) {
 func (m *metrics) replyCounter(via transport, qtype uint16, rcode int) prometheus.Counter {
 	reply := &m.replies[via][min(qtype, numTypes)][rcode]
 	if reply.Load() == nil {
-		label, ok := qtypeLabels[qtype]
-		if !ok {
-			label = "other"
-		}
-		counter := m.queries.WithLabelValues(via.String(), label, rcodeLabels[rcode])
-		reply.Store(&counter)
+		reply.Store(new(m.queries.WithLabelValues(via.String(), cmp.Or(qtypeLabels[qtype], "other"), rcodeLabels[rcode])))
 	}
 	return *reply.Load()
 }
@@ -165,8 +161,7 @@ func (m *metrics) countAnswer(a *Answer, subnet bool) {
 		at, label = &a.counters[1], "yes"
 	}
 	if at.Load() == nil {
-		counter := m.places.WithLabelValues(a.Place, label)
-		at.Store(&counter)
+		at.Store(new(m.places.WithLabelValues(a.Place, label)))
 	}
 	(*at.Load()).Inc()
 }

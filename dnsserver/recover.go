@@ -14,22 +14,14 @@ import (
 // panicLogger logs each panic location only once, because a client can repeat the offending query
 // thousands of times per second.
 type panicLogger struct {
-	mu   sync.Mutex
-	seen map[string]bool // keyed by code location; guarded by mu
+	seen sync.Map // keyed by code location
 }
 
 // log logs the location of a panic. The panic value may contain query data or a secret, so it is
 // included only for runtime errors, whose text has just types and indices.
 func (p *panicLogger) log(log *slog.Logger, fault any) {
 	location := panicLocation()
-	p.mu.Lock()
-	again := p.seen[location]
-	if p.seen == nil {
-		p.seen = make(map[string]bool)
-	}
-	p.seen[location] = true
-	p.mu.Unlock()
-	if again {
+	if _, again := p.seen.LoadOrStore(location, true); again {
 		return
 	}
 	what := fmt.Sprintf("%T", fault)

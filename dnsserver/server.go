@@ -1,6 +1,7 @@
 package dnsserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,11 +73,7 @@ func New(opts Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	log := opts.Logger
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	log = log.With("component", "dns")
+	log := cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("component", "dns")
 	if len(opts.Zone.NS) == 1 {
 		log.Warn("zone has only one name server, a single point of failure; run two in different networks", "zone", z.name)
 	}
@@ -107,8 +104,7 @@ func New(opts Options) (*Server, error) {
 	// with the epoch, a version number, of the server that built it. Starting from a random epoch keeps
 	// one server from using the templates of another.
 	s.handler.epoch.Store(rand.Uint64() >> 1)
-	secrets := cookie.Random()
-	s.handler.cookies.Store(&secrets)
+	s.handler.cookies.Store(new(cookie.Random()))
 	s.applyOptions(z, &opts)
 	return s, nil
 }
@@ -320,7 +316,9 @@ func (s *Server) Run(ctx context.Context) error {
 		children.Go(func() { s.handler.tap.Run(serving) })
 	}
 	for _, socket := range sockets {
-		children.Go(func() { s.serveUDP(serving, socket.packets) })
+		for shard := range s.limits.UDPWorkers {
+			children.Go(func() { s.udpWorker(serving, socket.packets[shard%len(socket.packets)], shard) })
+		}
 		children.Go(func() { s.serveTCP(serving, socket.listener, overTCP) })
 		s.log.Info("serving DNS", "address", socket.addr, "zone", s.handler.zone.Load().name)
 	}

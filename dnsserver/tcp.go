@@ -2,6 +2,7 @@ package dnsserver
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -121,10 +122,7 @@ func (c *tcpConn) serve() string {
 	_ = c.conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reason != "" {
-		return c.reason
-	}
-	return reason
+	return cmp.Or(c.reason, reason)
 }
 
 // readProxyHeader sets c.client from the PROXY header. It returns a close reason on failure.
@@ -147,9 +145,7 @@ func (c *tcpConn) readProxyHeader(reader *bufio.Reader) (reason string) {
 	if err != nil {
 		return closedProxy
 	}
-	if client.IsValid() {
-		c.client = client
-	}
+	c.client = cmp.Or(client, c.client)
 	_, _ = reader.Discard(size) // cannot fail after Peek
 	return ""
 }
@@ -287,9 +283,7 @@ func (c *tcpConn) failedLocked(err error) {
 func (c *tcpConn) end(reason string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reason == "" {
-		c.reason = reason
-	}
+	c.reason = cmp.Or(c.reason, reason)
 	_ = c.conn.Close()
 }
 

@@ -1,9 +1,9 @@
 package dnsserver
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/datagram"
@@ -39,16 +39,7 @@ func (s *Server) listenUDP(ctx context.Context, want netip.AddrPort) ([]*datagra
 	return []*datagram.Socket{datagram.Of(conn, want.Addr())}, nil
 }
 
-// serveUDP runs the workers for one address until the server stops. Each worker reads, answers and
-// sends without a user-space queue, so under overload the kernel drops the excess.
-func (s *Server) serveUDP(ctx context.Context, sockets []*datagram.Socket) {
-	var workers sync.WaitGroup
-	for shard := range s.limits.UDPWorkers {
-		workers.Go(func() { s.udpWorker(ctx, sockets[shard%len(sockets)], shard) })
-	}
-	workers.Wait()
-}
-
+// It has no user-space queue, so under overload the kernel drops the excess.
 func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard int) {
 	batch, worker := socket.Batch(), newWorkerState(shard)
 	for {
@@ -68,9 +59,10 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard i
 		s.handler.prefetch(worker, messages)
 		for i := range messages {
 			m := &messages[i]
-			client, proxied := m.From.Addr(), false
-			if s.proxied(client) {
-				client, proxied = s.stripProxyHeader(m)
+			client := m.From.Addr()
+			proxied := s.proxied(client)
+			if proxied {
+				client = stripProxyHeader(m)
 			}
 			switch {
 			case m.From.Port() == 0:
@@ -96,27 +88,19 @@ func (s *Server) udpWorker(ctx context.Context, socket *datagram.Socket, shard i
 	}
 }
 
-// stripProxyHeader strips the PROXY header from m.Data and returns the client's address. It sets m.Data to
-// nil if the header is missing or invalid.
-func (s *Server) stripProxyHeader(m *datagram.Message) (client netip.Addr, proxied bool) {
-	client, rest, err := proxy.Read(m.Data)
-	if err != nil {
-		rest = nil
-	}
-	if m.Data = rest; !client.IsValid() {
-		client = m.From.Addr()
-	}
-	return client, true
+// stripProxyHeader removes the PROXY header from a datagram and returns the client's address. Without a valid header,
+// it sets m.Data to nil.
+func stripProxyHeader(m *datagram.Message) (client netip.Addr) {
+	client, m.Data, _ = proxy.Read(m.Data)
+	return cmp.Or(client, m.From.Addr())
 }
 
 // pause sleeps for d. It returns false if ctx is canceled first.
 func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	}
 }

@@ -99,8 +99,11 @@ func Listen(ctx context.Context, address netip.AddrPort, readers int) ([]*Socket
 	if readers == 1 || !canShare {
 		return all, nil
 	}
-	failed := share(all[0].udp)
-	config.Control = func(_, _ string, raw syscall.RawConn) error { return shareRaw(raw) }
+	raw, failed := all[0].udp.SyscallConn()
+	if failed == nil {
+		failed = share(raw)
+	}
+	config.Control = func(_, _ string, raw syscall.RawConn) error { return share(raw) }
 	for failed == nil && len(all) < readers {
 		var next net.PacketConn
 		if next, failed = config.ListenPacket(ctx, network, first.LocalAddr().String()); failed == nil {
@@ -116,16 +119,8 @@ func Listen(ctx context.Context, address netip.AddrPort, readers int) ([]*Socket
 	return all, nil
 }
 
-func share(conn *net.UDPConn) error {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return err
-	}
-	return shareRaw(raw)
-}
-
-// shareRaw lets other sockets of the same user bind the same address.
-func shareRaw(raw syscall.RawConn) error {
+// share lets other sockets of the same user bind the same address.
+func share(raw syscall.RawConn) error {
 	var failed error
 	err := raw.Control(func(fd uintptr) { failed = reusePort(int(fd)) })
 	return errors.Join(err, os.NewSyscallError("setsockopt", failed))

@@ -1,6 +1,7 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -52,9 +53,6 @@ func (cl *dnsClient) gatherRegions(ctx context.Context, o *Options, obs *observa
 // inspectCert resolves the region's name through the zone's servers and fetches its certificate.
 func (cl *dnsClient) inspectCert(ctx context.Context, o *Options, obs *observations, r *region) {
 	port, _ := strconv.ParseUint(r.at, 10, 16)
-	if port == 0 {
-		port = 443
-	}
 	name := r.name + ".region." + o.Zone
 	r.at = name
 	var at netip.AddrPort
@@ -64,7 +62,7 @@ func (cl *dnsClient) inspectCert(ctx context.Context, o *Options, obs *observati
 		}
 		reply, err := cl.query(ctx, netip.AddrPortFrom(obs.children[i].addr, dnsPort), question{name: name, qtype: dns.TypeA})
 		if err == nil && len(addrsOf(reply.Answer)) > 0 {
-			at = netip.AddrPortFrom(addrsOf(reply.Answer)[0], uint16(port))
+			at = netip.AddrPortFrom(addrsOf(reply.Answer)[0], cmp.Or(uint16(port), 443))
 		}
 	}
 	if !at.IsValid() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/miekg/dns"
@@ -107,9 +108,9 @@ func (cl *dnsClient) addresses(ctx context.Context, host string) (out []netip.Ad
 	return nil, err
 }
 
-// parents returns the closest ancestor of zone that has NS records, and its name servers.
-func (cl *dnsClient) parents(ctx context.Context, zone string) (name string, servers []string, err error) {
-	for name = zone; name != "."; {
+// parents returns the name servers of the closest ancestor of zone that has any.
+func (cl *dnsClient) parents(ctx context.Context, zone string) (servers []string, err error) {
+	for name := zone; name != "."; {
 		if next, end := dns.NextLabel(name, 0); end {
 			name = "."
 		} else {
@@ -117,26 +118,21 @@ func (cl *dnsClient) parents(ctx context.Context, zone string) (name string, ser
 		}
 		set, err := cl.resolve(ctx, name, dns.TypeNS)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		for _, rr := range set {
 			servers = append(servers, dns.CanonicalName(rr.(*dns.NS).Ns))
 		}
 		if len(servers) > 0 {
-			return name, servers, nil
+			return servers, nil
 		}
 	}
-	return "", nil, fmt.Errorf("resolver %s found no name server for any parent of %s", cl.resolver, zone)
+	return nil, fmt.Errorf("resolver %s found no name server for any parent of %s", cl.resolver, zone)
 }
 
 // recordsOfType returns the records of a type.
-func recordsOfType(rrs []dns.RR, rtype uint16) (out []dns.RR) {
-	for _, rr := range rrs {
-		if rr.Header().Rrtype == rtype {
-			out = append(out, rr)
-		}
-	}
-	return out
+func recordsOfType(rrs []dns.RR, rtype uint16) []dns.RR {
+	return slices.DeleteFunc(slices.Clone(rrs), func(rr dns.RR) bool { return rr.Header().Rrtype != rtype })
 }
 
 func addrsOf(rrs []dns.RR) (out []netip.Addr) {

@@ -202,16 +202,8 @@ func differences(zone string, want, have hosts) (add, remove []string) {
 		return out
 	}
 	wanted, there := lines(want), lines(have)
-	for _, l := range slices.Sorted(maps.Keys(wanted)) {
-		if !there[l] {
-			add = append(add, l)
-		}
-	}
-	for _, l := range slices.Sorted(maps.Keys(there)) {
-		if !wanted[l] {
-			remove = append(remove, l)
-		}
-	}
+	add = slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(line string) bool { return there[line] })
+	remove = slices.DeleteFunc(slices.Sorted(maps.Keys(there)), func(line string) bool { return wanted[line] })
 	return add, remove
 }
 

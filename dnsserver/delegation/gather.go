@@ -1,6 +1,7 @@
 package delegation
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -32,8 +33,7 @@ func (h hosts) add(name string, addrs ...netip.Addr) {
 // observations holds the responses collected from all servers.
 type observations struct {
 	zone      string
-	parent    string // name of the parent zone
-	parentErr error  // error from looking up the parent's servers
+	parentErr error // error from looking up the parent's servers
 	parents   []parent
 	expected  hosts // configured name servers, or nil
 	children  []child
@@ -44,7 +44,6 @@ type observations struct {
 type parent struct {
 	server string
 	err    error
-	rcode  int
 	found  hosts // the delegation; empty if the zone is not delegated
 	other  []string
 	ds     []*dns.DS
@@ -96,28 +95,20 @@ func (cl *dnsClient) gather(ctx context.Context, o *Options) *observations {
 			targets.add(name, addrs...)
 		}
 	}
-	var all sync.WaitGroup
-	var mu sync.Mutex
 	for _, name := range targets.names() {
 		if len(targets[name]) == 0 && !dns.IsSubDomain(o.Zone, name) {
-			targets[name], _ = cl.addresses(ctx, name) // a server that does not resolve is not queried
+			addrs, _ := cl.addresses(ctx, name) // a server that does not resolve is not queried
+			targets.add(name, addrs...)
 		}
 		for _, addr := range targets[name] {
-			all.Go(func() {
-				c := cl.queryChild(ctx, o.Zone, name, addr)
-				mu.Lock()
-				defer mu.Unlock()
-				obs.children = append(obs.children, c)
-			})
+			obs.children = append(obs.children, child{name: name, addr: addr})
 		}
 	}
+	var all sync.WaitGroup
+	for i, c := range obs.children {
+		all.Go(func() { obs.children[i] = cl.queryChild(ctx, o.Zone, c.name, c.addr) })
+	}
 	all.Wait()
-	slices.SortFunc(obs.children, func(x, y child) int {
-		if x.name != y.name {
-			return strings.Compare(x.name, y.name)
-		}
-		return x.addr.Compare(y.addr)
-	})
 	obs.regions = cl.gatherRegions(ctx, o, obs)
 	return obs
 }
@@ -135,19 +126,16 @@ func (cl *dnsClient) gatherParents(ctx context.Context, o *Options, obs *observa
 		return
 	}
 	var names []string
-	obs.parent, names, obs.parentErr = cl.parents(ctx, o.Zone)
+	names, obs.parentErr = cl.parents(ctx, o.Zone)
 	obs.parents = make([]parent, len(names))
 	for i, name := range names {
 		all.Go(func() {
 			addrs, err := cl.addresses(ctx, name)
-			switch {
-			case len(addrs) > 0:
-				obs.parents[i] = cl.queryParent(ctx, o.Zone, bare(name), netip.AddrPortFrom(addrs[0], dnsPort))
+			if len(addrs) == 0 {
+				obs.parents[i] = parent{server: bare(name), err: cmp.Or(err, errors.New("host name has no address"))}
 				return
-			case err == nil:
-				err = errors.New("host name has no address")
 			}
-			obs.parents[i] = parent{server: bare(name), err: err, found: hosts{}}
+			obs.parents[i] = cl.queryParent(ctx, o.Zone, bare(name), netip.AddrPortFrom(addrs[0], dnsPort))
 		})
 	}
 	all.Wait()
@@ -160,7 +148,7 @@ func (cl *dnsClient) queryParent(ctx context.Context, zone, subject string, at n
 		p.err = err
 		return p
 	}
-	p.rcode, p.found = reply.Rcode, delegated(zone, reply)
+	p.found = delegated(zone, reply)
 	if ds, err := cl.query(ctx, at, question{name: zone, qtype: dns.TypeDS}); err == nil {
 		for _, rr := range recordsOfType(ds.Answer, dns.TypeDS) {
 			p.ds = append(p.ds, rr.(*dns.DS))

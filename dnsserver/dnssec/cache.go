@@ -1,6 +1,7 @@
 package dnssec
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -100,10 +101,7 @@ func (j *job) fallback() *signatures {
 	s, key := j.cache(), j.latestKey()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	found := s.young[key]
-	if found == nil {
-		found = s.old[key]
-	}
+	found := cmp.Or(s.young[key], s.old[key])
 	if found == nil || !found.usable(j.now) {
 		return nil
 	}
@@ -121,11 +119,7 @@ func (s *cache) get(key []byte, now time.Time) *signatures {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range []map[string]*signatures{s.young, s.old} {
-		if found == nil {
-			found = m[string(key)]
-		}
-	}
+	found = cmp.Or(s.young[string(key)], s.old[string(key)])
 	if found == nil {
 		if !s.budget.take(now) {
 			return nil

@@ -3,6 +3,7 @@
 package dnstest
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -88,11 +89,7 @@ func Ask(ctx context.Context, q Query) (Reply, error) {
 
 // pack encodes the query in wire format.
 func (q Query) pack() ([]byte, error) {
-	mnemonic := q.Type
-	if mnemonic == "" {
-		mnemonic = "A"
-	}
-	qtype, ok := dns.StringToType[mnemonic]
+	qtype, ok := dns.StringToType[cmp.Or(q.Type, "A")]
 	if !ok {
 		return nil, fmt.Errorf("unknown record type %q", q.Type)
 	}

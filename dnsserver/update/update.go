@@ -96,8 +96,8 @@ func Answer(ctx context.Context, keys []Key, zone string, wire []byte, apply App
 	if err != nil {
 		return refusal(&m, key, fault), Refused, err
 	}
-	rcode, result := dns.RcodeSuccess, Done
-	changes, err := parseChanges(&m, zone, &rcode)
+	result = Done
+	changes, rcode, err := parseChanges(&m, zone)
 	if err == nil {
 		err = apply(ctx, changes)
 	}
@@ -190,41 +190,30 @@ func refusal(m *dns.Msg, key *Key, fault uint16) []byte {
 	if fault != dns.RcodeBadTime {
 		// Pack the reply directly. TsigGenerate would leave out the time of signing, and clients would
 		// then report clock skew instead of the real error.
-		reply, err := out.Pack()
-		if err != nil {
-			return nil
-		}
+		reply, _ := out.Pack() // nil after an error
 		return reply
 	}
 	tsig.TimeSigned, tsig.OtherLen, tsig.OtherData = t.TimeSigned, 6, fmt.Sprintf("%012x", now)
-	reply, _, err := dns.TsigGenerate(out, key.secret, t.MAC, false)
-	if err != nil {
-		return nil
-	}
+	reply, _, _ := dns.TsigGenerate(out, key.secret, t.MAC, false) // nil after an error
 	return reply
 }
 
-// parseChanges extracts the changes from an update. It sets *rcode if the update is invalid.
-func parseChanges(m *dns.Msg, zone string, rcode *int) ([]Change, error) {
+// parseChanges extracts the changes from an update. rcode is not 0 if the update is invalid.
+func parseChanges(m *dns.Msg, zone string) (changes []Change, rcode int, err error) {
 	if len(m.Question) != 1 || m.Question[0].Qtype != dns.TypeSOA || m.Question[0].Qclass != dns.ClassINET {
-		*rcode = dns.RcodeFormatError
-		return nil, errors.New("update: zone section must contain exactly one IN SOA entry")
+		return nil, dns.RcodeFormatError, errors.New("update: zone section must contain exactly one IN SOA entry")
 	}
 	if dns.CanonicalName(m.Question[0].Name) != zone {
-		*rcode = dns.RcodeNotAuth
-		return nil, fmt.Errorf("update: not authoritative for zone %s", m.Question[0].Name)
+		return nil, dns.RcodeNotAuth, fmt.Errorf("update: not authoritative for zone %s", m.Question[0].Name)
 	}
 	if len(m.Answer) > 0 {
-		*rcode = dns.RcodeNotImplemented
-		return nil, errors.New("update: prerequisites are not supported")
+		return nil, dns.RcodeNotImplemented, errors.New("update: prerequisites are not supported")
 	}
-	var changes []Change
 	for _, rr := range m.Ns {
 		h := rr.Header()
 		c := Change{Name: dns.CanonicalName(h.Name), Remove: h.Class != dns.ClassINET}
 		if !dns.IsSubDomain(zone, c.Name) {
-			*rcode = dns.RcodeNotZone
-			return nil, fmt.Errorf("update: %s is outside of the zone", c.Name)
+			return nil, dns.RcodeNotZone, fmt.Errorf("update: %s is outside of the zone", c.Name)
 		}
 		txt, isTXT := rr.(*dns.TXT)
 		switch {
@@ -232,9 +221,9 @@ func parseChanges(m *dns.Msg, zone string, rcode *int) ([]Change, error) {
 			c.Value = strings.Join(txt.Txt, "")
 		case h.Class == dns.ClassANY && (h.Rrtype == dns.TypeANY || h.Rrtype == dns.TypeTXT) && h.Rdlength == 0:
 		default:
-			return nil, fmt.Errorf("update of %s %s: %w", c.Name, dns.Type(h.Rrtype), ErrRefused)
+			return nil, 0, fmt.Errorf("update of %s %s: %w", c.Name, dns.Type(h.Rrtype), ErrRefused)
 		}
 		changes = append(changes, c)
 	}
-	return changes, nil
+	return changes, 0, nil
 }
