@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -51,10 +52,8 @@ func (m *Monitor) certificates() (all []Certificate) {
 
 // Run logs the certificates that have expired or are due for renewal, until ctx is canceled.
 func (m *Monitor) Run(ctx context.Context, log *slog.Logger) error {
-	tick := time.NewTicker(checkEvery)
-	defer tick.Stop()
 	warned := map[string]time.Time{}
-	for {
+	for range wakeup.Every(ctx, checkEvery) {
 		now := time.Now()
 		for _, c := range m.certificates() {
 			attrs := []any{"certificate", c.Name, "setting", c.Setting, "expires", c.NotAfter, "remedy", c.Remedy}
@@ -66,10 +65,6 @@ func (m *Monitor) Run(ctx context.Context, log *slog.Logger) error {
 				log.Warn("certificate expires soon", attrs...)
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }

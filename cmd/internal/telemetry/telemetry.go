@@ -75,10 +75,7 @@ func ReadBuild() Build {
 }
 
 func buildOf(info *debug.BuildInfo) Build {
-	b := Build{Version: "unknown", Revision: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
-	if info.Main.Version != "" {
-		b.Version = info.Main.Version
-	}
+	b := Build{Version: cmp.Or(info.Main.Version, "unknown"), Revision: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	dirty := ""
 	for _, s := range info.Settings {
 		switch {
