@@ -1,6 +1,7 @@
 package crowd
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -58,7 +59,7 @@ func (a *addresses) next(at string, resolver bool) (*place, netip.Prefix, error)
 		which, first = 1, half
 	}
 	if b.taken[which] == half || b.index == maxPlaces {
-		return nil, netip.Prefix{}, errFull(at)
+		return nil, netip.Prefix{}, fmt.Errorf("location %s has more than %d client prefixes; lower clients.prefixes or --scale", at, half)
 	}
 	n := first + b.taken[which]
 	b.taken[which]++

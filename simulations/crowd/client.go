@@ -60,13 +60,14 @@ var (
 func (q *request) run(ctx context.Context) {
 	sdk := &q.crowd.opts.Drill.Clients.SDK
 	q.server = -1
-	err := q.attempt(ctx)
+	err := q.try(ctx)
 	for tries := 0; err != nil && !q.begun && tries < sdk.Retries; tries++ {
+		q.crowd.countError(err)
 		q.disconnect()
 		pause := sdk.Backoff << tries
 		client.Pause(ctx, pause+rand.N(pause/2+1))
 		q.fresh, q.forwarded = true, false
-		err = q.attempt(ctx)
+		err = q.try(ctx)
 	}
 	if ctx.Err() != nil {
 		return // the drill was canceled
@@ -76,19 +77,11 @@ func (q *request) run(ctx context.Context) {
 		Resumed: q.resumed, Forwarded: q.forwarded, Away: q.server != q.place.near, Sent: q.sent,
 	}
 	if err != nil {
+		q.crowd.countError(err)
 		q.disconnect()
 		out.Region = -1
 	}
 	q.crowd.record(out)
-}
-
-// attempt calls try and counts its error.
-func (q *request) attempt(ctx context.Context) error {
-	err := q.try(ctx)
-	if err != nil {
-		q.crowd.countError(err)
-	}
-	return err
 }
 
 // try sends the request once, on a keep-alive connection or after looking up a region.
@@ -186,5 +179,3 @@ func (p *clientNet) disconnect() {
 		p.http.CloseIdleConnections()
 	}
 }
-
-func (p *clientNet) close() { p.disconnect() }

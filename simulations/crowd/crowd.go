@@ -56,7 +56,8 @@ type Crowd struct {
 	inFlight  []atomic.Int64 // requests in flight, by region index
 
 	pending sync.WaitGroup
-	mu      sync.Mutex // guards errors and calls to Record
+	mu      sync.Mutex // guards the fields below and calls to Record
+	surges  []*surge
 	errors  map[string]int
 }
 
@@ -66,6 +67,7 @@ type place struct {
 	at      regions.Location
 	near    int   // index of the nearest region
 	servers []int // indexes of the directors, the nearest first
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // New creates a drill's clients and resolvers without starting them.
@@ -103,7 +105,7 @@ func (c *Crowd) Run(ctx context.Context, began time.Time) {
 	all.Wait()
 	c.pending.Wait()
 	for _, p := range c.clients {
-		p.close()
+		p.disconnect()
 	}
 }
 
@@ -154,6 +156,9 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 		return nil, err
 	}
 	p := &place{name: name, at: at}
+	p.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		return c.opts.Dial(ctx, name, network, address)
+	}
 	far := make([]regions.Micros, len(d.World.Regions))
 	for i := range d.World.Regions {
 		if far[i], err = c.rtt(at, d.World.Regions[i].At); err != nil {
@@ -215,13 +220,8 @@ func (c *Crowd) populate() error {
 		if err != nil {
 			return err
 		}
-		c.clients = append(c.clients, &clientNet{crowd: c, place: p, prefix: prefix, resolver: caches[x.Cache], region: -1})
+		c.clients = append(c.clients, &clientNet{crowd: c, place: p, prefix: prefix, resolver: caches[x.Cache], region: -1, routes: map[regions.ModelName]route{}})
 	}
 	c.overrides = allocator.overrides()
 	return nil
-}
-
-// errFull returns the error for a location that has run out of addresses.
-func errFull(at string) error {
-	return fmt.Errorf("location %s has more than %d client prefixes; lower clients.prefixes or --scale", at, half)
 }

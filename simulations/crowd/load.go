@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
@@ -25,14 +24,12 @@ type load struct {
 	rate      float64
 	maxFactor float64 // upper bound on the result of the factor method
 
-	mu     sync.Mutex
-	surges []*surge
 }
 
 // surge is a temporary load multiplier for a set of locations.
 type surge struct {
-	near map[string]bool
-	by   float64
+	near  map[string]bool
+	fault *simulations.Fault
 }
 
 func (c *Crowd) newLoad(i int) (*load, error) {
@@ -80,11 +77,12 @@ func (l *load) length(of simulations.Lengths, most int) int {
 // factor returns the current ratio of a location's load to its mean.
 func (l *load) factor(p *place) float64 {
 	f := workload.Diurnal(l.spec, l.crowd.since(), p.at)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, s := range l.surges {
-		if s.near[p.name] {
-			f *= s.by
+	l.crowd.mu.Lock()
+	defer l.crowd.mu.Unlock()
+	for _, s := range l.crowd.surges {
+		ofModel := s.fault.Model == "" || s.fault.Model == l.spec.Model
+		if ofModel && s.near[p.name] {
+			f *= s.fault.By
 		}
 	}
 	return f
@@ -92,7 +90,7 @@ func (l *load) factor(p *place) float64 {
 
 // Surge starts the surge described by f and returns a function that ends it.
 func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
-	s := &surge{near: map[string]bool{}, by: f.By}
+	s := &surge{near: map[string]bool{}, fault: f}
 	var closest *place
 	for name, p := range c.places {
 		if f.Near == "" {
@@ -111,19 +109,12 @@ func (c *Crowd) Surge(f *simulations.Fault) (func(), error) {
 	if closest != nil {
 		s.near[closest.name] = true
 	}
-	of := slices.DeleteFunc(slices.Clone(c.loads), func(l *load) bool { return f.Model != "" && f.Model != l.spec.Model })
-	for _, l := range of {
-		l.set(func() { l.surges = append(l.surges, s) })
-	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.surges = append(c.surges, s)
 	return func() {
-		for _, l := range of {
-			l.set(func() { l.surges = slices.DeleteFunc(l.surges, func(x *surge) bool { return x == s }) })
-		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.surges = slices.DeleteFunc(c.surges, func(x *surge) bool { return x == s })
 	}, nil
-}
-
-func (l *load) set(do func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	do()
 }

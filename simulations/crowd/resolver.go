@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -91,7 +90,7 @@ func TellsNetwork(kind *simulations.Resolver) bool {
 func (r *resolver) relay(ctx context.Context, name string, subnet netip.Prefix) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(ctx, simulations.StubTimeout)
 	defer cancel()
-	q := dnstest.Query{Server: r.server, Name: name, Recurse: true, Dial: r.dial}
+	q := dnstest.Query{Server: r.server, Name: name, Recurse: true, Dial: r.place.dial}
 	if TellsNetwork(r.spec) {
 		q.Subnet = subnet
 	}
@@ -100,11 +99,6 @@ func (r *resolver) relay(ctx context.Context, name string, subnet netip.Prefix) 
 		err = fmt.Errorf("resolve %s: %s response has no addresses", name, reply.Rcode)
 	}
 	return reply.Addrs, err
-}
-
-// dial connects from the resolver's location.
-func (r *resolver) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	return r.crowd.opts.Dial(ctx, r.place.name, network, address)
 }
 
 // find returns the cached answer with the narrowest matching scope, or nil.
@@ -123,10 +117,8 @@ func (r *resolver) find(name string, subnet netip.Prefix) *entry {
 // fetch queries the name servers in turn and caches the first answer.
 func (r *resolver) fetch(ctx context.Context, name string, subnet netip.Prefix) ([]netip.Addr, error) {
 	last := errResolve
-	for i, ns := range simulations.Servers(r.place.servers, rand.IntN) {
-		if i == simulations.LastServer {
-			break
-		}
+	servers := simulations.Servers(r.place.servers, rand.IntN)
+	for _, ns := range servers[:min(len(servers), simulations.LastServer)] {
 		reply, err := r.query(ctx, r.crowd.opts.Directors[ns].DNS, name, subnet)
 		if err != nil {
 			last = err
@@ -145,7 +137,7 @@ func (r *resolver) query(ctx context.Context, at netip.AddrPort, name string, su
 	ctx, cancel := context.WithTimeout(ctx, simulations.NextServer)
 	defer cancel()
 	begun := time.Now()
-	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: at, Name: name, Subnet: subnet, Dial: r.dial})
+	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: at, Name: name, Subnet: subnet, Dial: r.place.dial})
 	if err != nil {
 		// A closed port fails at once. Wait out the rest of the timeout, so that a stopped name
 		// server delays the resolver as long as an unreachable one would.
@@ -156,11 +148,9 @@ func (r *resolver) query(ctx context.Context, at netip.AddrPort, name string, su
 
 // store caches an answer, applying the resolver's TTL limits.
 func (r *resolver) store(name string, subnet netip.Prefix, reply dnstest.Reply) {
-	var scope netip.Prefix
+	scope := netip.PrefixFrom(subnet.Addr(), 0).Masked()
 	if r.spec.ECS && reply.HasSubnet {
 		scope = netip.PrefixFrom(subnet.Addr(), int(min(reply.Scope, regions.UnitBits4))).Masked()
-	} else {
-		scope = netip.PrefixFrom(subnet.Addr(), 0).Masked()
 	}
 	now := time.Now()
 	r.mu.Lock()

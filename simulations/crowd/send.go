@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -37,7 +36,7 @@ func (p *clientNet) transport() *http.Transport {
 			DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, sdk.Connect)
 				defer cancel()
-				conn, err := p.crowd.opts.Dial(ctx, p.place.name, network, address)
+				conn, err := p.place.dial(ctx, network, address)
 				if err != nil {
 					return nil, dialError{err}
 				}
@@ -159,25 +158,20 @@ func (q *request) read(body io.Reader, late *time.Timer) error {
 
 // queryRedirector returns the region that the nearest available redirector points to.
 func (q *request) queryRedirector(ctx context.Context) (to []int, err error) {
-	err = q.tryDirectors(ctx, func(ctx context.Context, base string) error {
-		req, err := q.newCompletion(ctx, base)
-		if err != nil {
-			return err
-		}
-		res, err := q.directorTransport().RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		_ = res.Body.Close()
+	err = q.tryDirectors(ctx, q.newCompletion, func(res *http.Response) error {
 		if res.StatusCode != http.StatusTemporaryRedirect {
 			return fmt.Errorf("redirector returned %s, want 307 Temporary Redirect", res.Status)
 		}
-		u, err := url.Parse(res.Header.Get("Location"))
+		u, err := res.Location()
 		if err != nil {
 			return err
 		}
-		to, err = q.regionOfURL(u)
-		return err
+		i := slices.IndexFunc(q.crowd.opts.Regions, func(r Region) bool { return r.Gateway.String() == u.Host })
+		if i < 0 {
+			return fmt.Errorf("redirect target %s is not a region's endpoint", u)
+		}
+		to = []int{i}
+		return nil
 	})
 	return to, err
 }
@@ -190,16 +184,10 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 			Region regions.ID `json:"region"`
 		} `json:"endpoints"`
 	}
-	err := q.tryDirectors(ctx, func(ctx context.Context, base string) error {
-		req, err := q.newHTTPRequest(ctx, http.MethodGet, base+"/v1/route?model="+url.QueryEscape(string(q.load.spec.Model)), http.NoBody)
-		if err != nil {
-			return err
-		}
-		res, err := q.directorTransport().RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = res.Body.Close() }()
+	newRequest := func(ctx context.Context, base string) (*http.Request, error) {
+		return q.newHTTPRequest(ctx, http.MethodGet, base+"/v1/route?model="+url.QueryEscape(string(q.load.spec.Model)), http.NoBody)
+	}
+	err := q.tryDirectors(ctx, newRequest, func(res *http.Response) error {
 		return json.NewDecoder(io.LimitReader(res.Body, 1<<20)).Decode(&got)
 	})
 	if err != nil || len(got.Endpoints) == 0 {
@@ -211,41 +199,31 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.routes == nil {
-		q.routes = map[regions.ModelName]route{}
-	}
 	q.routes[q.load.spec.Model] = r
 	return r.to, nil
 }
 
-// tryDirectors calls do for each director, nearest first, until it succeeds.
-func (q *request) tryDirectors(ctx context.Context, do func(ctx context.Context, base string) error) error {
-	var last error
+// tryDirectors sends a request to each director's base URL, nearest first, until read accepts the response. It uses no
+// keep-alive. The extra handshakes do not matter, because drills test the directors' availability, not their latency.
+func (q *request) tryDirectors(ctx context.Context, newRequest func(context.Context, string) (*http.Request, error), read func(*http.Response) error) (last error) {
+	sender := http.Client{
+		Timeout:       q.crowd.opts.Drill.Clients.SDK.Connect,
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: q.place.dial},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	for _, d := range q.place.servers[:min(simulations.LastServer, len(q.place.servers))] {
-		ctx, cancel := context.WithTimeout(ctx, q.crowd.opts.Drill.Clients.SDK.Connect)
-		last = do(ctx, "http://"+q.crowd.opts.Directors[d].Redirect.String())
-		cancel()
-		if last == nil {
+		req, err := newRequest(ctx, "http://"+q.crowd.opts.Directors[d].Redirect.String())
+		if err != nil {
+			return err
+		}
+		res, err := sender.Do(req)
+		if err == nil {
+			err = errors.Join(read(res), res.Body.Close())
+		}
+		if err == nil {
 			return nil
 		}
+		last = err
 	}
 	return last
-}
-
-// directorTransport returns a transport without keep-alive. The extra handshakes do not matter,
-// because drills test the directors' availability, not their latency.
-func (q *request) directorTransport() *http.Transport {
-	return &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-		return q.crowd.opts.Dial(ctx, q.place.name, network, address)
-	}}
-}
-
-// regionOfURL returns the region whose gateway u points to.
-func (q *request) regionOfURL(u *url.URL) ([]int, error) {
-	at, err := netip.ParseAddrPort(u.Host)
-	i := slices.IndexFunc(q.crowd.opts.Regions, func(r Region) bool { return r.Gateway == at })
-	if err != nil || i < 0 {
-		return nil, fmt.Errorf("redirect target %s is not a region's endpoint: %w", u, err)
-	}
-	return []int{i}, nil
 }

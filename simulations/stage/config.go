@@ -8,6 +8,7 @@ import (
 	"text/template"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/crowd"
 )
@@ -19,7 +20,7 @@ const zone = "inference.test"
 const commonConfig = `
 log: {level: info}
 admin: {listen: "{{.Admin}}"}
-gossip: {bind: "{{.Gossip}}", label: drill, key_file: gossip.key, seeds: [{{range .Seeds}}"{{.}}", {{end}}]}
+gossip: {bind: "{{.Gossip}}", label: drill, key_file: gossip.key, seeds: [{{range .NS}}{{if ne .Name $.Name}}"{{.Gossip}}", {{end}}{{end}}]}
 fleet: {ca_file: fleet.pem, cert_file: {{.Name}}.pem, key_file: {{.Name}}.key}
 # All traffic is local, so clients state their simulated address in a header.
 trusted_proxies: [127.0.0.0/8, 198.18.0.0/16]
@@ -33,9 +34,9 @@ var agentTemplate = template.Must(template.New("agent").Parse(commonConfig + `
 agent:
   name: agent-1
   region: {{.Name}}
-  location: {lat: {{.Lat}}, lon: {{.Lon}}}
-  endpoints: [{url: "http://{{.Gateway}}", addresses: [{{.Gateway.Addr}}]}]
-  listen: ["{{.Gateway}}"]
+  location: {lat: {{.Degrees .At.Lat}}, lon: {{.Degrees .At.Lon}}}
+  endpoints: [{url: "http://{{.HTTP}}", addresses: [{{.HTTP.Addr}}]}]
+  listen: ["{{.HTTP}}"]
   models:
 {{- range .Models}}
     - {name: {{.Name}}, slots: {{.Slots}}, profile: vllm, resume: {{if $.Resume}}on{{else}}off{{end}}}
@@ -52,11 +53,11 @@ zone:
   ttl: {{.TTL}}
   ns:
 {{- range .NS}}
-    - {name: {{.Name}}, addresses: [{{.Addr}}]}
+    - {name: {{.Name}}, addresses: [{{.Gossip.Addr}}]}
 {{- end}}
 director:
   dns: {listen: ["{{.DNS}}"], rate: {answers: 0, denials: 0}}
-  redirect: {listen: ["{{.Redirect}}"], location: endpoint}
+  redirect: {listen: ["{{.HTTP}}"], location: endpoint}
   state_file: {{.Name}}.state
 {{- if .NoHoldDown}}
   hold: 0s
@@ -64,90 +65,57 @@ director:
   geo:
     overrides:
 {{- range .Overrides}}
-      - {cidr: {{.CIDR}}, {{if .Country}}country: "{{.Country}}"{{else}}lat: {{.Lat}}, lon: {{.Lon}}{{end}}}
+      - {cidr: {{.CIDR}}, {{if .Country}}country: "{{.Country}}"{{else}}lat: {{$.Degrees .Location.Lat}}, lon: {{$.Degrees .Location.Lon}}{{end}}}
 {{- end}}
 `))
 
 // configData is the input of the configuration templates.
 type configData struct {
+	*simulations.World
 	Name, Zone    string
+	At            regions.Location
 	Admin, Gossip netip.AddrPort
-	Seeds         []netip.AddrPort
-	Lat, Lon      string
-
-	Gateway netip.AddrPort
-	Models  []simulations.Model
-	Resume  bool
-
-	TTL           string
-	NoHoldDown    bool
+	HTTP          netip.AddrPort // of the gateway or redirector
+	DNS           netip.AddrPort
 	NS            []nameServer
-	DNS, Redirect netip.AddrPort
-	Overrides     []override
+	Models        []simulations.Model
+	Overrides     []crowd.Override
+	NoHoldDown    bool
 }
 
 type nameServer struct {
-	Name string
-	Addr netip.Addr
+	Name   string
+	Gossip netip.AddrPort
 }
 
-type override struct {
-	crowd.Override
-	Lat, Lon string
-}
-
-func degrees(microdegrees int32) string { return fmt.Sprintf("%.6f", float64(microdegrees)/1e6) }
+// Degrees formats a latitude or longitude.
+func (configData) Degrees(micro int32) string { return fmt.Sprintf("%.6f", float64(micro)/1e6) }
 
 // at returns a site's first address with the given port.
 func (w *deployment) at(site string, port uint16) netip.AddrPort {
 	return netip.AddrPortFrom(w.network.addr(site, 1), port)
 }
 
-// configData returns the template input shared by agents and directors.
-func (w *deployment) configData(name, at string) (configData, error) {
-	where, err := w.drill.Locate(at)
-	if err != nil {
-		return configData{}, err
-	}
-	s := configData{
-		Name: name, Zone: zone, Admin: w.network.admin(name), Gossip: w.at(name, gossipPort),
-		Lat: degrees(where.Lat), Lon: degrees(where.Lon), Resume: w.drill.World.Resume, TTL: w.drill.World.TTL.String(), NoHoldDown: w.opts.noHoldDown,
-	}
-	for i := range w.drill.World.Directors {
-		d := &w.drill.World.Directors[i]
-		s.NS = append(s.NS, nameServer{d.Name, w.network.addr(d.Name, 1)})
-		if d.Name != name {
-			s.Seeds = append(s.Seeds, w.at(d.Name, gossipPort))
-		}
-	}
-	return s, nil
-}
-
 // writeConfigs writes the configuration of each daemon.
 func (w *deployment) writeConfigs(clients []crowd.Override) error {
-	for i := range w.drill.World.Regions {
-		r := &w.drill.World.Regions[i]
-		s, err := w.configData(string(r.Name), r.At)
+	for _, site := range daemonSites(w.drill) {
+		where, err := w.drill.Locate(site.at)
 		if err != nil {
 			return err
 		}
-		s.Gateway, s.Models = w.at(s.Name, gatewayPort), r.Models
-		if err := w.cluster.WriteConfig(s.Name, agentTemplate, s); err != nil {
-			return err
+		s := configData{
+			World: &w.drill.World, Name: site.name, Zone: zone, At: where, Overrides: clients, NoHoldDown: w.opts.noHoldDown,
+			Admin: w.network.admin(site.name), Gossip: w.at(site.name, gossipPort),
+			HTTP: w.at(site.name, gatewayPort), DNS: w.at(site.name, dnsPort),
 		}
-	}
-	var overrides []override
-	for _, o := range clients {
-		overrides = append(overrides, override{o, degrees(o.Location.Lat), degrees(o.Location.Lon)})
-	}
-	for i := range w.drill.World.Directors {
-		d := &w.drill.World.Directors[i]
-		s, err := w.configData(d.Name, d.At)
-		if err != nil {
-			return err
+		for _, d := range w.directors {
+			s.NS = append(s.NS, nameServer{d.Name, w.at(d.Name, gossipPort)})
 		}
-		s.DNS, s.Redirect, s.Overrides = w.at(s.Name, dnsPort), w.at(s.Name, gatewayPort), overrides
-		if err := w.cluster.WriteConfig(s.Name, directorTemplate, s); err != nil {
+		text := directorTemplate
+		if r := w.region(regions.ID(site.name)); r != nil {
+			text, s.Models = agentTemplate, r.spec.Models
+		}
+		if err := w.cluster.WriteConfig(s.Name, text, s); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package stage
 import (
 	"context"
 	"net"
+	"net/http"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,7 @@ type deployment struct {
 	stack     routingStack
 	regions   []*site
 	directors []*process.Process
+	daemons   map[string]*process.Process // agents and directors, by site
 	caches    *caches
 	resolvers []*process.Process
 	cluster   *cluster.Cluster
@@ -66,18 +68,16 @@ func newDeployment(o Options, d *simulations.Drill, g network, c *crowd.Crowd) *
 	if o.Rival != nil {
 		w.stack = &thirdPartyStack{rhumbStack: rhumbStack{w}, rival: o.Rival}
 	}
-	daemon := func(site string) *process.Process {
-		bin, args := w.stack.command(site)
-		return w.process(site, site, bin, args...)
+	w.daemons = map[string]*process.Process{}
+	for _, s := range daemonSites(d) {
+		bin, args := w.stack.command(s.name)
+		w.daemons[s.name] = w.process(s.name, s.name, bin, args...)
 	}
-	for i := range d.World.Regions {
-		spec := &d.World.Regions[i]
-		r := &site{deployment: w, name: string(spec.Name), spec: spec}
-		r.agent = daemon(r.name)
-		w.regions = append(w.regions, r)
+	for i, r := range d.World.Regions {
+		w.regions = append(w.regions, &site{deployment: w, name: string(r.Name), spec: &d.World.Regions[i], agent: w.daemons[string(r.Name)]})
 	}
-	for i := range d.World.Directors {
-		w.directors = append(w.directors, daemon(d.World.Directors[i].Name))
+	for _, director := range d.World.Directors {
+		w.directors = append(w.directors, w.daemons[director.Name])
 	}
 	return w
 }
@@ -85,6 +85,11 @@ func newDeployment(o Options, d *simulations.Drill, g network, c *crowd.Crowd) *
 // call calls an API from inside a site; see [jsonapi.Client.Call].
 func (w *deployment) call(ctx context.Context, site, method string, at netip.AddrPort, path string, in, out any) error {
 	return jsonapi.Client{Timeout: 2 * time.Second, Dial: w.dialerFrom(site)}.Call(ctx, method, "http://"+at.String()+path, in, out)
+}
+
+// get reads from the admin API of a site's daemon.
+func (w *deployment) get(ctx context.Context, site, path string, out any) error {
+	return w.call(ctx, site, http.MethodGet, w.network.admin(site), path, nil, out)
 }
 
 // dialerFrom returns a dial function that connects from inside a site.
@@ -121,16 +126,6 @@ func (w *deployment) start(ctx context.Context) error {
 	if err := w.cluster.WaitReady(ctx, readyTimeout, w.stack.checkReady); err != nil {
 		return err
 	}
-	if err := w.applyInitialDrains(ctx); err != nil {
-		return err
-	}
-	return w.startCaches() // last, so that resolvers do not cache startup failures
-}
-
-const readyTimeout = 60 * time.Second
-
-// applyInitialDrains drains the regions that the drill marks as initially drained.
-func (w *deployment) applyInitialDrains(ctx context.Context) error {
 	for _, r := range w.regions {
 		if r.spec.Drained {
 			if err := w.stack.drain(ctx, r, true); err != nil {
@@ -138,19 +133,19 @@ func (w *deployment) applyInitialDrains(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return w.startCaches() // last, so that resolvers do not cache startup failures
 }
+
+const readyTimeout = 60 * time.Second
 
 // killAll kills every process. None has state that needs a graceful stop.
 func (w *deployment) killAll() {
 	all := slices.Concat(w.directors, w.resolvers)
 	for _, r := range w.regions {
 		all = append(all, r.agent)
-		r.mu.Lock()
-		for _, p := range r.pods {
+		for _, p := range r.targetPods(&simulations.Fault{}) {
 			all = append(all, p.process)
 		}
-		r.mu.Unlock()
 	}
 	cluster.KillAll(all)
 	triton.Sweep(w.shmPrefix())

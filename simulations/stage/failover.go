@@ -3,7 +3,6 @@ package stage
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -110,48 +109,28 @@ func (s sample) sentToVictim() bool { return s.toVictim }
 
 // trial is a fault whose impact is timed.
 type trial struct {
-	name     string
-	gateway  bool // the fault takes down the gateway
-	moves    bool // directors are expected to route to another region
-	needsWAN bool
-	watch    time.Duration
-	inject   func(context.Context, *deployment) (revertFunc, error)
+	name    string
+	gateway bool // the fault takes down the gateway
+	moves   bool // directors are expected to route to another region
+	watch   time.Duration
+	faults  []simulations.Fault
 }
 
 // trials returns the faults to time. The DNS TTL determines how long the loss of a region
 // must be observed.
-func trials(ttl time.Duration) []trial {
+func trials(d *simulations.Drill) []trial {
 	const short = 4 * time.Second
-	fault := func(f simulations.Fault) func(context.Context, *deployment) (revertFunc, error) {
-		return func(ctx context.Context, w *deployment) (revertFunc, error) { return w.inject(ctx, &f) }
+	var partitions []simulations.Fault // clients can still reach the region
+	for _, director := range d.World.Directors {
+		partitions = append(partitions, simulations.Fault{Do: simulations.Partition, Region: victim, To: director.Name})
 	}
 	return []trial{
-		{name: "a pod crashes", watch: short, inject: fault(simulations.Fault{Do: simulations.Crash, Region: victim, Pods: 1})},
-		{name: "all pods of a model crash", moves: true, watch: short, inject: fault(simulations.Fault{Do: simulations.Crash, Region: victim})},
-		{name: "a region is killed", gateway: true, moves: true, watch: ttl + short, inject: fault(simulations.Fault{Do: simulations.LoseRegion, Region: victim})},
-		{name: "directors are cut off from a region", moves: true, needsWAN: true, watch: 2 * short, inject: partitionDirectors},
-		{name: "a director is killed", watch: short, inject: fault(simulations.Fault{Do: simulations.LoseDirector, Director: "ns1"})},
+		{name: "a pod crashes", watch: short, faults: []simulations.Fault{{Do: simulations.Crash, Region: victim, Pods: 1}}},
+		{name: "all pods of a model crash", moves: true, watch: short, faults: []simulations.Fault{{Do: simulations.Crash, Region: victim}}},
+		{name: "a region is killed", gateway: true, moves: true, watch: d.World.TTL + short, faults: []simulations.Fault{{Do: simulations.LoseRegion, Region: victim}}},
+		{name: "directors are cut off from a region", moves: true, watch: 2 * short, faults: partitions},
+		{name: "a director is killed", watch: short, faults: []simulations.Fault{{Do: simulations.LoseDirector, Director: "ns1"}}},
 	}
-}
-
-// partitionDirectors cuts the links between all directors and the victim region. Clients can still
-// reach the region.
-func partitionDirectors(_ context.Context, w *deployment) (revertFunc, error) {
-	var ends []revertFunc
-	for i := range w.drill.World.Directors {
-		end, err := w.network.(faultInjector).inject(&simulations.Fault{Do: simulations.Partition, Region: victim, To: w.drill.World.Directors[i].Name})
-		if err != nil {
-			return nil, err
-		}
-		ends = append(ends, end)
-	}
-	return func(ctx context.Context) error {
-		var errs []error
-		for _, end := range ends {
-			errs = append(errs, end(ctx))
-		}
-		return errors.Join(errs...)
-	}, nil
 }
 
 // failoverRun is the state of one FailoverTimes call.
@@ -220,8 +199,7 @@ func failoverDrill(ttl time.Duration, x routingMethod) *simulations.Drill {
 	return d
 }
 
-// createClients creates a client group for each routing method.
-func (t *failoverRun) createClients() error {
+func (t *failoverRun) run(ctx context.Context) error {
 	for _, x := range routingMethods {
 		l := &clientGroup{routingMethod: x}
 		c, err := newCrowd(&caches{drill: failoverDrill(t.TTL, x), network: t.deployment.network}, l.record)
@@ -230,13 +208,6 @@ func (t *failoverRun) createClients() error {
 		}
 		l.crowd = c
 		t.groups = append(t.groups, l)
-	}
-	return nil
-}
-
-func (t *failoverRun) run(ctx context.Context) error {
-	if err := t.createClients(); err != nil {
-		return err
 	}
 	t.began = time.Now()
 	loadCtx, stop := context.WithCancel(ctx)
@@ -248,11 +219,11 @@ func (t *failoverRun) run(ctx context.Context) error {
 	defer stop()
 	client.Pause(ctx, t.TTL)
 	_, _ = fmt.Fprintf(t.out, "seconds from the fault to the last request that failed or took over %v, at 20 requests/s: min, median, p99 of %d runs; TTL %v\n", slowThreshold, t.Runs, t.TTL)
-	for _, x := range trials(t.TTL) {
+	for _, x := range trials(t.deployment.drill) {
 		if !strings.Contains(x.name, t.Only) {
 			continue
 		}
-		if _, has := t.deployment.network.(faultInjector); x.needsWAN && !has {
+		if slices.Contains(wanFaults, x.faults[0].Do) && t.deployment.opts.Net != "wan" {
 			_, _ = fmt.Fprintf(t.out, "\n%s: skipped, requires --net wan\n", x.name)
 			continue
 		}
@@ -271,17 +242,23 @@ func (t *failoverRun) runTrial(ctx context.Context, x trial) error {
 			return err
 		}
 		at := time.Since(t.began)
-		end, err := x.inject(ctx, t.deployment)
-		if err != nil {
-			return err
+		var reverts []revertFunc
+		for _, f := range x.faults {
+			revert, err := t.deployment.inject(ctx, &f)
+			if err != nil {
+				return err
+			}
+			reverts = append(reverts, revert)
 		}
 		client.Pause(ctx, x.watch)
 		for i, l := range t.groups {
 			took[i] = append(took[i], l.last(at, sample.isBad))
 		}
 		took[len(t.groups)] = append(took[len(t.groups)], t.groups[1].last(at, sample.sentToVictim))
-		if err := end(ctx); err != nil {
-			return err
+		for _, revert := range reverts {
+			if err := revert(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	_, _ = fmt.Fprintf(t.out, "\n%s\n", x.name)
@@ -308,29 +285,20 @@ func (t *failoverRun) print(name string, last []sample) {
 // then sleeps for a random fraction of a second, so that the next fault is not in step with the
 // agents' status reports.
 func (t *failoverRun) waitRecovered(ctx context.Context) error {
-	const most, still = 90 * time.Second, 2 * time.Second
-	begun := time.Now()
-	for time.Since(begun) < most {
-		client.Pause(ctx, 200*time.Millisecond)
-		if err := errors.Join(ctx.Err(), t.deployment.cluster.PollExit()); err != nil {
-			return err
-		}
-		if t.deployment.stack.checkReady(ctx) == nil && t.recoveredSince(time.Since(t.began)-still) {
-			return client.OutOfStep(ctx)
-		}
+	if err := t.deployment.cluster.WaitReady(ctx, 90*time.Second, t.checkRecovered); err != nil {
+		return err
 	}
-	return fmt.Errorf("clients have not recovered %v after the last fault", most)
+	return client.OutOfStep(ctx)
 }
 
-// recoveredSince reports whether the victim has served every request promptly since the given
-// time.
-func (t *failoverRun) recoveredSince(since time.Duration) bool {
+// checkRecovered returns an error unless the cluster is ready and the victim has served every recent request promptly.
+func (t *failoverRun) checkRecovered(ctx context.Context) error {
+	const recent, enough = 2 * time.Second, 10
 	for _, l := range t.groups {
-		seen := l.since(since)
-		const enough = 10
+		seen := l.since(time.Since(t.began) - recent)
 		if len(seen) < enough || slices.ContainsFunc(seen, func(s sample) bool { return s.bad || !s.byVictim }) {
-			return false
+			return fmt.Errorf("clients (%s) have not recovered from the last fault", l.name)
 		}
 	}
-	return true
+	return t.deployment.stack.checkReady(ctx)
 }

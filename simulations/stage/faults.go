@@ -18,7 +18,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // revertFunc reverts a fault. It is nil if there is nothing to revert.
@@ -29,7 +28,7 @@ type revertFunc func(context.Context) error
 func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFunc, error) {
 	switch f.Do {
 	case simulations.LoseDirector:
-		p := w.daemon(f.Director)
+		p := w.daemons[f.Director]
 		return func(context.Context) error { return p.Start() }, p.Kill()
 	case simulations.LoseResolver:
 		w.crowd.Lose(f.Resolver, true)
@@ -40,9 +39,10 @@ func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFu
 	case simulations.BadConfig:
 		return nil, w.breakConfig(string(f.Region) + f.Director)
 	case simulations.Upgrade:
-		return nil, w.upgrade(ctx, string(f.Region)+f.Director)
+		p := w.daemons[string(f.Region)+f.Director]
+		return nil, errors.Join(p.Stop(ctx), p.Start())
 	case simulations.HideRegion, simulations.Weather, simulations.Partition:
-		return w.network.(faultInjector).inject(f)
+		return w.network.(*wanNetwork).inject(f)
 	}
 	r := w.region(f.Region)
 	switch f.Do {
@@ -54,8 +54,12 @@ func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFu
 	return r.inject(ctx, f)
 }
 
+// region returns the named region, or nil if the name is a director's.
 func (w *deployment) region(id regions.ID) *site {
-	return w.regions[slices.IndexFunc(w.regions, func(r *site) bool { return r.name == string(id) })]
+	if i := slices.IndexFunc(w.regions, func(r *site) bool { return r.spec.Name == id }); i >= 0 {
+		return w.regions[i]
+	}
+	return nil
 }
 
 // forEachPod calls do for all pods concurrently.
@@ -191,20 +195,4 @@ func (w *deployment) breakConfig(name string) error {
 		return err
 	}
 	return os.WriteFile(file, append(text, "\nno_such_key: [\n"...), 0o600)
-}
-
-// upgrade restarts a daemon gracefully.
-func (w *deployment) upgrade(ctx context.Context, name string) error {
-	p := w.daemon(name)
-	return errors.Join(p.Stop(ctx), p.Start())
-}
-
-// daemon returns the agent of the named region, or the named director.
-func (w *deployment) daemon(name string) *process.Process {
-	for _, r := range w.regions {
-		if r.name == name {
-			return r.agent
-		}
-	}
-	return w.directors[slices.IndexFunc(w.drill.World.Directors, func(d simulations.Director) bool { return d.Name == name })]
 }

@@ -43,14 +43,16 @@ const (
 	lastPod  = 254
 )
 
-// sites returns the names of a drill's regions and directors.
-func sites(d *simulations.Drill) []string {
-	var out []string
-	for i := range d.World.Regions {
-		out = append(out, string(d.World.Regions[i].Name))
+// sitePlace is a site's name and its location, as written in the drill.
+type sitePlace struct{ name, at string }
+
+// daemonSites returns the sites of a drill's regions and directors.
+func daemonSites(d *simulations.Drill) (out []sitePlace) {
+	for _, r := range d.World.Regions {
+		out = append(out, sitePlace{string(r.Name), r.At})
 	}
-	for i := range d.World.Directors {
-		out = append(out, d.World.Directors[i].Name)
+	for _, director := range d.World.Directors {
+		out = append(out, sitePlace{director.Name, director.At})
 	}
 	return out
 }
@@ -61,13 +63,13 @@ type loopback struct {
 	index map[string]byte
 }
 
-func newLoopback(names []string) (*loopback, error) {
+func newLoopback(sites []sitePlace) (*loopback, error) {
 	l := &loopback{net: layout.Random().Net.Addr().As4()[1], index: map[string]byte{}}
-	if len(names) > 250 {
-		return nil, fmt.Errorf("drill has %d sites (regions, directors and resolver locations); loopback supports at most 250", len(names))
+	if len(sites) > 250 {
+		return nil, fmt.Errorf("drill has %d sites (regions, directors and resolver locations); loopback supports at most 250", len(sites))
 	}
-	for i, name := range names {
-		l.index[name] = byte(i + 1)
+	for i, s := range sites {
+		l.index[s.name] = byte(i + 1)
 	}
 	return l, nil
 }

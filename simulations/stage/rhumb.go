@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,21 +36,15 @@ func (o rhumbStack) drain(ctx context.Context, r *site, on bool) error {
 
 func (o rhumbStack) checkReady(ctx context.Context) error {
 	w := o.deployment
-	for i := range w.drill.World.Directors {
-		name := w.drill.World.Directors[i].Name
+	for _, d := range w.directors {
 		var have []adminapi.Region
 		// A starting director lists regions before it answers queries, so check its health too.
-		err := w.call(ctx, name, http.MethodGet, w.network.admin(name), "/healthz", nil, nil)
-		if err == nil {
-			err = w.call(ctx, name, http.MethodGet, w.network.admin(name), "/api/v1/regions", nil, &have)
+		err := cmp.Or(w.get(ctx, d.Name, "/healthz", nil), w.get(ctx, d.Name, "/api/v1/regions", &have))
+		for _, r := range w.regions {
+			err = cmp.Or(err, checkPods(r.spec, have))
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		for k := range w.drill.World.Regions {
-			if err := checkPods(&w.drill.World.Regions[k], have); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
+			return fmt.Errorf("%s: %w", d.Name, err)
 		}
 	}
 	return nil
@@ -75,12 +70,6 @@ func checkPods(r *simulations.Region, have []adminapi.Region) error {
 	return nil
 }
 
-// modelStatus is an entry of the agent's /api/v1/models.
-type modelStatus struct {
-	Name   string `json:"name"`
-	Queued int    `json:"queued"`
-}
-
 // podStatus is an entry of the agent's /api/v1/pods.
 type podStatus struct {
 	ID       string `json:"id"`
@@ -92,10 +81,9 @@ type podStatus struct {
 // unreachable. Requests on terminating pods are left out of the load, because those pods' slots are
 // not counted either.
 func (o rhumbStack) capacity(ctx context.Context, r *site) (load, slots float64) {
-	var models []modelStatus
+	var models []struct{ Queued int }
 	var pods []podStatus
-	at := o.deployment.network.admin(r.name)
-	if r.deployment.call(ctx, r.name, http.MethodGet, at, "/api/v1/models", nil, &models) != nil || r.deployment.call(ctx, r.name, http.MethodGet, at, "/api/v1/pods", nil, &pods) != nil {
+	if o.deployment.get(ctx, r.name, "/api/v1/models", &models) != nil || o.deployment.get(ctx, r.name, "/api/v1/pods", &pods) != nil {
 		return 0, 0
 	}
 	for _, m := range models {

@@ -2,7 +2,6 @@ package stage
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -22,7 +21,9 @@ func (s *drillRun) sampleRegion(ctx context.Context, i int) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		n := r.retryCount(ctx)
+		var metrics []byte
+		_ = s.deployment.get(ctx, r.name, "/metrics", &metrics) // an agent that is down counts no retries
+		n := cluster.Retries(metrics)
 		at := time.Since(s.began)
 		s.record(func(to *simulations.Recorder) {
 			to.Load(at, i, load, slots)
@@ -45,11 +46,4 @@ func (r *site) activePod(name string) *pod {
 		}
 	}
 	return nil
-}
-
-// retryCount returns the agent's retry count since it started, or 0 if unavailable.
-func (r *site) retryCount(ctx context.Context) int {
-	var page []byte
-	_ = r.deployment.call(ctx, r.name, http.MethodGet, r.deployment.network.admin(r.name), "/metrics", nil, &page)
-	return cluster.Retries(page)
 }

@@ -5,6 +5,7 @@
 package stage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,11 +103,7 @@ func Check(o Options, d *simulations.Drill) error {
 
 // plan validates and scales the drill, and selects its network.
 func (o Options) plan(d *simulations.Drill) (*simulations.Drill, string, error) {
-	by := o.Scale
-	if by == 0 {
-		by = size.Affordable(d)
-	}
-	scaled, err := size.Scaled(d, by)
+	scaled, err := size.Scaled(d, cmp.Or(o.Scale, size.Affordable(d)))
 	if err != nil {
 		return nil, "", err
 	}
@@ -181,9 +178,8 @@ func newCrowd(resolvers *caches, record func(simulations.Request)) (*crowd.Crowd
 	for i := range d.World.Regions {
 		o.Regions = append(o.Regions, crowd.Region{Gateway: w.at(string(d.World.Regions[i].Name), gatewayPort)})
 	}
-	for i := range d.World.Directors {
-		name := d.World.Directors[i].Name
-		o.Directors = append(o.Directors, crowd.Director{DNS: w.at(name, dnsPort), Redirect: w.at(name, gatewayPort)})
+	for _, ns := range d.World.Directors {
+		o.Directors = append(o.Directors, crowd.Director{DNS: w.at(ns.Name, dnsPort), Redirect: w.at(ns.Name, gatewayPort)})
 	}
 	return crowd.New(o)
 }

@@ -104,11 +104,7 @@ func (o *thirdPartyStack) writeProxy(r *site) error {
 	for i := range r.spec.Models[0].Pods {
 		p.Pods = append(p.Pods, netip.AddrPortFrom(o.deployment.network.addr(r.name, firstPod+i), podPort))
 	}
-	here, err := o.deployment.drill.Locate(r.spec.At)
-	if err != nil {
-		return err
-	}
-	p.Others = o.regionsByDistance(here)[1:]
+	p.Others = o.regionsByDistance(o.at[slices.Index(o.deployment.regions, r)])[1:]
 	return o.rival.Proxy.Write(&p)
 }
 
@@ -117,8 +113,7 @@ func (o *thirdPartyStack) writeProxy(r *site) error {
 // exactly.
 func (o *thirdPartyStack) groupClients() error {
 	d := o.deployment.drill
-	for i := range d.World.Regions {
-		r := &d.World.Regions[i]
+	for _, r := range d.World.Regions {
 		at, err := d.Locate(r.At)
 		if err != nil {
 			return err
@@ -155,10 +150,9 @@ func (o *thirdPartyStack) regionsByDistance(from regions.Location) []*rival.Regi
 
 // writeNameServers writes the files of all name servers.
 func (o *thirdPartyStack) writeNameServers() error {
-	for i := range o.deployment.drill.World.Directors {
-		name := o.deployment.drill.World.Directors[i].Name
+	for _, d := range o.deployment.directors {
 		if err := o.rival.Names.Write(&rival.Place{
-			Dir: o.deployment.cluster.Path(name), Listen: o.deployment.at(name, dnsPort), Health: healthPath,
+			Dir: o.deployment.cluster.Path(d.Name), Listen: o.deployment.at(d.Name, dnsPort), Health: healthPath,
 			Zone: zone, Model: o.model(), Regions: o.regions, Groups: o.groups,
 		}); err != nil {
 			return err
@@ -187,15 +181,14 @@ func (o *thirdPartyStack) checkReady(ctx context.Context) error {
 			return err
 		}
 	}
-	for i := range o.deployment.drill.World.Directors {
-		name := o.deployment.drill.World.Directors[i].Name
+	for _, d := range o.deployment.directors {
 		for _, g := range o.groups {
-			got, err := o.resolve(ctx, name, g.Nets[0])
+			got, err := o.resolve(ctx, d.Name, g.Nets[0])
 			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
+				return fmt.Errorf("%s: %w", d.Name, err)
 			}
 			if want := g.Open()[0]; !slices.Contains(got, want.Gateway.Addr()) {
-				return fmt.Errorf("%s returned %v for client subnet %v, want the gateway of %s", name, got, g.Nets[0], want.Name)
+				return fmt.Errorf("%s returned %v for client subnet %v, want the gateway of %s", d.Name, got, g.Nets[0], want.Name)
 			}
 		}
 	}
@@ -219,21 +212,16 @@ func (o *thirdPartyStack) model() regions.ModelName {
 func (o *thirdPartyStack) drain(ctx context.Context, r *site, on bool) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, x := range o.regions {
-		if string(x.Name) == r.name {
-			x.Drained = on
-		}
-	}
+	o.regions[slices.Index(o.deployment.regions, r)].Drained = on
 	if err := o.writeNameServers(); err != nil {
 		return err
 	}
-	for i, p := range o.deployment.directors {
-		name := o.deployment.drill.World.Directors[i].Name
-		if o.rival.Names.Reload == nil || p.PID() == 0 {
+	for _, d := range o.deployment.directors {
+		if o.rival.Names.Reload == nil || d.PID() == 0 {
 			continue
 		}
-		bin, args := o.rival.Names.Reload.In(o.deployment.cluster.Path(name))
-		bin, args = o.deployment.network.command(name, bin, args)
+		bin, args := o.rival.Names.Reload.In(o.deployment.cluster.Path(d.Name))
+		bin, args = o.deployment.network.command(d.Name, bin, args)
 		if err := process.Run(ctx, o.deployment.opts.Dir, bin, args...); err != nil {
 			return err
 		}

@@ -142,13 +142,7 @@ func (w *deployment) unboundConfig(c cache) (string, error) {
 
 // startCaches starts the Unbound processes, if there are any.
 func (w *deployment) startCaches() error {
-	if len(w.caches.all) == 0 {
-		return nil
-	}
-	bin, err := findUnbound()
-	if err != nil {
-		return err
-	}
+	bin, _ := process.Find(unbound) // checkResolvers has reported a missing one
 	for i, c := range w.caches.all {
 		name, site := fmt.Sprintf("resolver-%d", i), placeSite(w.drill, c.Place)
 		text, err := w.unboundConfig(c)

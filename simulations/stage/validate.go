@@ -72,7 +72,7 @@ func validate(d *simulations.Drill, o Options, net string) error {
 			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods have no prompt cache")
 		}
 	}
-	if n := len(clientPlaces(d)); net == "wan" && n > maxLocations {
+	if n := len(clientSites(d)); net == "wan" && n > maxLocations {
 		refuse("clients.places", fmt.Sprintf("%d client locations exceed the WAN limit of %d; run with --net loopback", n, maxLocations))
 	}
 	if d.Clients.SDK.By == "connect" {
@@ -90,7 +90,7 @@ func chooseNet(net string, d *simulations.Drill) (string, error) {
 	case "loopback", "wan":
 		return net, nil
 	case "auto":
-		if os.Geteuid() == 0 && len(clientPlaces(d)) <= maxLocations {
+		if os.Geteuid() == 0 && len(clientSites(d)) <= maxLocations {
 			if _, err := os.Stat("/dev/net/tun"); err == nil {
 				return "wan", nil
 			}
@@ -105,13 +105,11 @@ func openNetwork(ctx context.Context, o Options, d *simulations.Drill) (network,
 	if o.Net == "wan" {
 		return openWAN(ctx, d)
 	}
-	names := sites(d)
+	sites := daemonSites(d)
 	if o.Resolvers == unbound { // resolvers run at their clients' locations
-		for _, at := range clientPlaces(d) {
-			names = append(names, placeSite(d, at))
-		}
+		sites = append(sites, clientSites(d)...)
 	}
-	return newLoopback(names)
+	return newLoopback(sites)
 }
 
 // notes returns report notes on how a live run differs from virtual time.

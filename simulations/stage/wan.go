@@ -6,68 +6,53 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	virtual "github.com/rhumb-lb/rhumb/simulations/engine/network"
 	"github.com/rhumb-lb/rhumb/simulations/wan"
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
-// faultInjector is implemented by networks that support network faults.
-type faultInjector interface {
-	inject(f *simulations.Fault) (revertFunc, error)
-}
-
 // maxLocations limits the client locations on a WAN. Each is a namespace with a link to
 // every other site.
 const maxLocations = 40
 
-// clientPlaces returns the distinct locations of a drill's clients and resolvers.
-func clientPlaces(d *simulations.Drill) []string {
-	var out []string
+// clientSites returns a site for each distinct location of a drill's clients and resolvers.
+func clientSites(d *simulations.Drill) (out []sitePlace) {
 	for _, p := range d.Clients.Places {
-		if !slices.Contains(out, p.At) {
-			out = append(out, p.At)
+		if indexOfPlace(out, p.At) < 0 {
+			out = append(out, sitePlace{fmt.Sprintf("clients-%d", len(out)), p.At})
 		}
 	}
 	return out
 }
 
+func indexOfPlace(sites []sitePlace, at string) int {
+	return slices.IndexFunc(sites, func(s sitePlace) bool { return s.at == at })
+}
+
 // placeSite returns the site name of a client location.
 func placeSite(d *simulations.Drill, place string) string {
-	return fmt.Sprintf("clients-%d", slices.Index(clientPlaces(d), place))
+	return fmt.Sprintf("clients-%d", indexOfPlace(clientSites(d), place))
 }
 
 // wanNetwork runs each site in a network namespace, with latencies derived from the drill's
 // locations.
 type wanNetwork struct {
 	*wan.WAN
-	drill *simulations.Drill
-	base  map[[2]string]link.Shape
+	drill   *simulations.Drill
+	initial []wan.LinkState
 }
 
 func openWAN(ctx context.Context, d *simulations.Drill) (*wanNetwork, error) {
-	clients := clientPlaces(d)
 	o := wan.DefaultOptions()
 	o.Seed = d.Seed
-	add := func(name, at string) error {
-		where, err := d.Locate(at)
-		o.Sites = append(o.Sites, wan.Place{Name: name, Code: codeOf(d, at), At: &where})
-		return err
-	}
-	for i := range d.World.Regions {
-		if err := add(string(d.World.Regions[i].Name), d.World.Regions[i].At); err != nil {
+	for _, s := range slices.Concat(daemonSites(d), clientSites(d)) {
+		where, err := d.Locate(s.at)
+		if err != nil {
 			return nil, err
 		}
-	}
-	for i := range d.World.Directors {
-		if err := add(d.World.Directors[i].Name, d.World.Directors[i].At); err != nil {
-			return nil, err
-		}
-	}
-	for _, at := range clients {
-		if err := add(placeSite(d, at), at); err != nil {
-			return nil, err
-		}
+		o.Sites = append(o.Sites, wan.Place{Name: s.name, Code: codeOf(d, s.at), At: &where})
 	}
 	var err error
 	if o.Matrix, err = measuredRTTs(d.World.Network.Matrix, o.Sites); err != nil {
@@ -78,20 +63,16 @@ func openWAN(ctx context.Context, d *simulations.Drill) (*wanNetwork, error) {
 	// Network.Jitter is the median RTT of a client's access network (its last mile). Each direction
 	// adds a uniformly random delay below that value, so the two together have that median.
 	lastMile := d.World.Network.Jitter
-	for _, at := range clients {
-		for _, to := range sites(d) {
-			o.Links = append(o.Links, wan.Override{From: placeSite(d, at), To: to, Change: link.Change{Jitter: &lastMile}})
+	for _, from := range clientSites(d) {
+		for _, to := range daemonSites(d) {
+			o.Links = append(o.Links, wan.Override{From: from.name, To: to.name, Change: link.Change{Jitter: &lastMile}})
 		}
 	}
 	w, err := wan.Open(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	g := &wanNetwork{WAN: w, drill: d, base: map[[2]string]link.Shape{}}
-	for _, l := range w.Links() {
-		g.base[[2]string{l.From, l.To}] = l.Shape
-	}
-	return g, nil
+	return &wanNetwork{WAN: w, drill: d, initial: w.Links()}, nil
 }
 
 // measuredRTTs reads a drill's matrix and returns, by site name, the RTTs that a virtual run would
@@ -144,46 +125,33 @@ func (g *wanNetwork) command(site, bin string, args []string) (string, []string)
 
 // inject applies a network fault and returns the function that reverts it.
 func (g *wanNetwork) inject(f *simulations.Fault) (revertFunc, error) {
-	from, to := string(f.Region)+f.Director, ""
-	if f.Do == simulations.Partition {
-		to = f.To
+	from := string(f.Region) + f.Director
+	heal := func(context.Context) error {
+		_, err := g.Apply(wan.Order{Do: "heal", From: from, To: f.To})
+		return err
 	}
 	if f.Do != simulations.Weather {
-		_, err := g.Apply(wan.Order{Do: "cut", From: from, To: to})
-		return func(context.Context) error { return g.heal(from, to) }, err
+		_, err := g.Apply(wan.Order{Do: "cut", From: from, To: f.To})
+		return heal, err
 	}
-	for pair, base := range g.base {
-		if !g.touchesRegion(pair, string(f.Region)) {
+	for _, l := range g.initial {
+		if !g.touchesRegion(l, f.Region) {
 			continue
 		}
-		loss := base.Loss + link.Share(int64(f.Loss)*int64(link.Whole)/1000)
-		delay := base.Delay + f.Delay
-		if err := g.set(pair, link.Change{Loss: &loss, Delay: &delay}); err != nil {
+		loss := l.Shape.Loss + link.Share(int64(f.Loss)*int64(link.Whole)/1000)
+		delay := l.Shape.Delay + f.Delay
+		if _, err := g.Apply(wan.Order{Do: "shape", From: l.From, To: l.To, OneWay: true, Change: link.Change{Loss: &loss, Delay: &delay}}); err != nil {
 			return nil, err
 		}
 	}
-	return func(context.Context) error { return g.heal(from, "") }, nil
+	return heal, nil
 }
 
 // touchesRegion reports whether a link starts or ends at the region, or at any region if
 // region is empty.
-func (g *wanNetwork) touchesRegion(pair [2]string, region string) bool {
-	for i := range g.drill.World.Regions {
-		name := string(g.drill.World.Regions[i].Name)
-		if (region == "" || region == name) && slices.Contains(pair[:], name) {
-			return true
-		}
-	}
-	return false
-}
-
-func (g *wanNetwork) set(pair [2]string, to link.Change) error {
-	_, err := g.Apply(wan.Order{Do: "shape", From: pair[0], To: pair[1], OneWay: true, Change: to})
-	return err
-}
-
-// heal restores links to their initial settings.
-func (g *wanNetwork) heal(from, to string) error {
-	_, err := g.Apply(wan.Order{Do: "heal", From: from, To: to})
-	return err
+func (g *wanNetwork) touchesRegion(l wan.LinkState, region regions.ID) bool {
+	return slices.ContainsFunc(g.drill.World.Regions, func(r simulations.Region) bool {
+		selected := region == "" || region == r.Name
+		return selected && slices.Contains([]string{l.From, l.To}, string(r.Name))
+	})
 }

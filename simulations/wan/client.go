@@ -37,14 +37,7 @@ func (c Client) Site(ctx context.Context, name string) (Site, error) {
 	if err != nil {
 		return Site{}, err
 	}
-	var names []string
-	for _, site := range s.Sites {
-		if site.Name == name {
-			return site, nil
-		}
-		names = append(names, site.Name)
-	}
-	return Site{}, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(names, ", "))
+	return findSite(s.Sites, name)
 }
 
 // Do sends a command. The error wraps [ErrRefused] if the WAN rejects it.

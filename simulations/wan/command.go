@@ -3,8 +3,6 @@ package wan
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
@@ -38,8 +36,8 @@ type LinkState struct {
 // nothing changes and the error wraps [ErrRefused].
 func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	for _, name := range [...]string{o.From, o.To} {
-		if _, known := w.index[name]; !known && name != "" {
-			return nil, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(w.names(), ", "))
+		if _, err := w.Site(name); err != nil && name != "" {
+			return nil, err
 		}
 	}
 	if o.From == o.To && o.From != "" {
@@ -49,8 +47,7 @@ func (w *WAN) Apply(o Order) ([]LinkState, error) {
 	switch o.Do {
 	case "shape", "heal":
 	case "cut":
-		yes := true
-		change = link.Change{Cut: &yes}
+		change = link.Change{Cut: new(true)}
 	default:
 		return nil, fmt.Errorf("%w: unknown command %q: must be shape, cut or heal", ErrRefused, o.Do)
 	}
@@ -109,12 +106,4 @@ func (w *WAN) Links() []LinkState {
 func (w *WAN) stateLocked(i, j int) LinkState {
 	l := w.links[i][j]
 	return LinkState{From: w.sites[i].Name, To: w.sites[j].Name, Shape: l.Shape(), Counts: l.Counts()}
-}
-
-func (w *WAN) names() []string {
-	names := make([]string, 0, len(w.sites))
-	for _, s := range w.sites {
-		names = append(names, s.Name)
-	}
-	return slices.Clip(names)
 }

@@ -1,7 +1,9 @@
 package wan
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -19,10 +21,7 @@ func (w *WAN) Do(site string, f func() error) error {
 	i, known := w.index[site]
 	if !known || i >= len(w.fabric.namespaces) {
 		_, err := w.Site(site)
-		if err == nil {
-			err = fmt.Errorf("wan: site %s: %w", site, os.ErrClosed)
-		}
-		return err
+		return cmp.Or(err, fmt.Errorf("wan: site %s: %w", site, os.ErrClosed))
 	}
 	return inNamespace(func() error {
 		if err := unix.Setns(int(w.fabric.namespaces[i].Fd()), unix.CLONE_NEWNET); err != nil {
@@ -97,13 +96,8 @@ func mountResolvConf(resolver netip.Addr) error {
 		return err
 	}
 	defer func() { _ = os.Remove(own.Name()) }() // the bind mount keeps the file alive
-	if _, err := fmt.Fprintf(own, "nameserver %s\n", resolver); err != nil {
-		return err
-	}
-	if err := own.Chmod(0o644); err != nil {
-		return err
-	}
-	if err := own.Close(); err != nil {
+	_, err = fmt.Fprintf(own, "nameserver %s\n", resolver)
+	if err := errors.Join(err, own.Chmod(0o644), own.Close()); err != nil {
 		return err
 	}
 	const conf = "/etc/resolv.conf"

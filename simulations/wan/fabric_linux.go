@@ -43,21 +43,20 @@ func Open(ctx context.Context, o Options) (*WAN, error) {
 
 // createSite creates a site's namespace and TUN device.
 func (w *WAN) createSite(ctx context.Context, i int) error {
-	var tun *os.File
-	space, err := newNamespace(func() (err error) {
-		if tun, err = openTUN(); err == nil {
-			err = configureNetwork(ctx, w.sites, i)
+	return inNamespace(enterNewNamespace, func() error {
+		space, err := os.Open(threadNamespace)
+		if err != nil {
+			return err
 		}
-		return err
-	})
-	if space != nil {
 		w.fabric.namespaces = append(w.fabric.namespaces, space)
 		w.sites[i].Namespace = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), space.Fd())
-	}
-	if tun != nil {
+		tun, err := openTUN()
+		if err != nil {
+			return err
+		}
 		w.fabric.tuns = append(w.fabric.tuns, tun)
-	}
-	return err
+		return configureNetwork(ctx, w.sites, i)
+	})
 }
 
 // Close removes the sites. Call it after Run has returned. A process still in a site

@@ -2,13 +2,11 @@ package wan
 
 import (
 	"fmt"
-	"math"
 	"net/netip"
 	"path/filepath"
-	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 	"github.com/rhumb-lb/rhumb/simulations/internal/rttfile"
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
@@ -97,25 +95,14 @@ func (s FileSite) place(fail Fail) Place {
 		}
 		p.Networks = append(p.Networks, n)
 	}
-	lat, lon, two := strings.Cut(s.At, ",")
-	if !two {
+	if !strings.Contains(s.At, ",") {
 		p.Code = s.At
 		return p
 	}
-	y, okY := microdegrees(lat, 90)
-	x, okX := microdegrees(lon, 180)
-	if !okY || !okX {
+	at, err := places.Lookup(s.At)
+	if err != nil {
 		fail("at", fmt.Sprintf("%q is not a valid location", s.At), `use latitude and longitude in degrees, such as "53.35,-6.26", or a location name from the matrix`)
 	}
-	p.At = &regions.Location{Lat: y, Lon: x}
+	p.At = &at
 	return p
-}
-
-// microdegrees parses an angle in degrees whose magnitude must not exceed limit.
-func microdegrees(text string, limit float64) (int32, bool) {
-	f, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
-	if err != nil || !(math.Abs(f) <= limit) {
-		return 0, false
-	}
-	return int32(math.Round(f * 1e6)), true
 }

@@ -46,20 +46,12 @@ func inNamespace(enter, f func() error) error {
 	return <-done
 }
 
-// newNamespace creates a network namespace and runs f in it.
-func newNamespace(f func() error) (space *os.File, err error) {
-	err = inNamespace(func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return remedy("create network namespace", err)
-		}
-		return nil
-	}, func() (err error) {
-		if space, err = os.Open(threadNamespace); err == nil {
-			err = f()
-		}
-		return err
-	})
-	return space, err
+// enterNewNamespace moves the current thread to a new network namespace.
+func enterNewNamespace() error {
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return remedy("create network namespace", err)
+	}
+	return nil
 }
 
 // remedy wraps err with advice if it indicates a missing privilege, device or kernel

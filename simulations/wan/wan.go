@@ -85,12 +85,17 @@ func newWAN(o Options) (*WAN, error) {
 }
 
 // Site returns the named site.
-func (w *WAN) Site(name string) (Site, error) {
-	i, known := w.index[name]
-	if !known {
-		return Site{}, fmt.Errorf("wan: unknown site %q: must be one of %s", name, strings.Join(w.names(), ", "))
+func (w *WAN) Site(name string) (Site, error) { return findSite(w.sites, name) }
+
+func findSite(sites []Site, name string) (Site, error) {
+	var names []string
+	for _, site := range sites {
+		if site.Name == name {
+			return site, nil
+		}
+		names = append(names, site.Name)
 	}
-	return w.sites[i], nil
+	return Site{}, fmt.Errorf("%w: unknown site %q: must be one of %s", ErrRefused, name, strings.Join(names, ", "))
 }
 
 // Sites returns all sites in the order of Options.Sites.

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"math/bits"
 	"math/rand/v2"
 	"time"
@@ -100,12 +101,8 @@ func (l *Link) transmit(size int, now time.Duration) (sent time.Duration, ok boo
 	if l.shape.Rate == 0 {
 		return now, true
 	}
-	limit := l.shape.Queue
-	if limit == 0 {
-		limit = DefaultQueue
-	}
 	begin := max(now, l.free)
-	if begin-now > limit {
+	if begin-now > cmp.Or(l.shape.Queue, DefaultQueue) {
 		return 0, false
 	}
 	const bitsPerByte = 8
