@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 
@@ -145,12 +146,7 @@ func (l Layout) GatewayURL(region int) string { return "http://" + l.Gateway(reg
 
 // hasIPv6 reports whether this machine has ::1.
 func hasIPv6() bool {
-	l, err := new(net.ListenConfig).ListenPacket(context.Background(), "udp6", "[::1]:0")
-	if err != nil {
-		return false
-	}
-	_ = l.Close()
-	return true
+	return tryBind(context.Background(), netip.AddrPortFrom(netip.IPv6Loopback(), 0), "udp") == nil
 }
 
 // ErrTaken indicates that an address of the layout is already in use.
@@ -159,53 +155,50 @@ var ErrTaken = errors.New("address in use")
 // TryAll briefly binds every address of the layout and reports those in use, so that a
 // cluster does not fail halfway through startup.
 func (l Layout) TryAll(ctx context.Context) error {
-	type use struct {
-		at       netip.AddrPort
-		what     string
-		udp, tcp bool
-	}
-	uses := []use{{l.Control(), "demo control API", false, true}}
-	for d := range Directors {
-		name := DirectorName(d)
-		uses = append(uses, use{l.DNS(d), name + " DNS", true, true}, use{l.Redirect(d), name + " redirect", false, true},
-			use{l.Admin(d), name + " admin", false, true}, use{l.DirectorGossip(d), name + " gossip", true, true})
-	}
-	if at, ok := l.DNS6(); ok {
-		uses = append(uses, use{at, DirectorName(0) + " DNS", true, true})
-	}
-	for r, p := range Places {
-		uses = append(uses, use{l.Gateway(r), string(p.ID) + " gateway", false, true},
-			use{l.AgentAdmin(r), string(p.ID) + " admin", false, true}, use{l.AgentGossip(r), string(p.ID) + " gossip", true, true})
-		for k := range PodsPerRegion {
-			name := PodName(p.ID, k)
-			uses = append(uses, use{l.PodHTTP(r, k), "pod " + name, false, true}, use{l.PodMetrics(r, k), "pod " + name + " metrics", false, true},
-				use{l.PodGRPC(r, k), "pod " + name + " gRPC", false, true}, use{l.PodOpenAI(r, k), "pod " + name + " OpenAI", false, true})
+	var errs []error
+	try := func(at netip.AddrPort, what string, networks ...string) {
+		if err := tryBind(ctx, at, networks...); err != nil {
+			errs = append(errs, fmt.Errorf("%w: %s (%s): %w; stop the process using it, or move the demo with --net 127.9.0.0/16 or --port 18080", ErrTaken, at, what, err))
 		}
 	}
-	var errs []error
-	for _, u := range uses {
-		if err := tryBind(ctx, u.at, u.udp, u.tcp); err != nil {
-			errs = append(errs, fmt.Errorf("%w: %s (%s): %w; stop the process using it, or move the demo with --net 127.9.0.0/16 or --port 18080", ErrTaken, u.at, u.what, err))
+	try(l.Control(), "demo control API", "tcp")
+	for d := range Directors {
+		name := DirectorName(d)
+		try(l.DNS(d), name+" DNS", "udp", "tcp")
+		try(l.Redirect(d), name+" redirect", "tcp")
+		try(l.Admin(d), name+" admin", "tcp")
+		try(l.DirectorGossip(d), name+" gossip", "udp", "tcp")
+	}
+	if at, ok := l.DNS6(); ok {
+		try(at, DirectorName(0)+" DNS", "udp", "tcp")
+	}
+	for r, p := range Places {
+		try(l.Gateway(r), string(p.ID)+" gateway", "tcp")
+		try(l.AgentAdmin(r), string(p.ID)+" admin", "tcp")
+		try(l.AgentGossip(r), string(p.ID)+" gossip", "udp", "tcp")
+		for k := range PodsPerRegion {
+			name := "pod " + PodName(p.ID, k)
+			try(l.PodHTTP(r, k), name, "tcp")
+			try(l.PodMetrics(r, k), name+" metrics", "tcp")
+			try(l.PodGRPC(r, k), name+" gRPC", "tcp")
+			try(l.PodOpenAI(r, k), name+" OpenAI", "tcp")
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func tryBind(ctx context.Context, at netip.AddrPort, udp, tcp bool) error {
-	var lc net.ListenConfig
-	if udp {
-		c, err := lc.ListenPacket(ctx, "udp", at.String())
+func tryBind(ctx context.Context, at netip.AddrPort, networks ...string) (err error) {
+	for _, network := range networks {
+		var socket io.Closer
+		if network == "udp" {
+			socket, err = new(net.ListenConfig).ListenPacket(ctx, network, at.String())
+		} else {
+			socket, err = new(net.ListenConfig).Listen(ctx, network, at.String())
+		}
 		if err != nil {
 			return err
 		}
-		_ = c.Close()
-	}
-	if tcp {
-		c, err := lc.Listen(ctx, "tcp", at.String())
-		if err != nil {
-			return err
-		}
-		_ = c.Close()
+		_ = socket.Close()
 	}
 	return nil
 }

@@ -166,10 +166,5 @@ func (w *World) End(ctx context.Context) error {
 
 // regionIndex returns the index of a region in layout.Places.
 func regionIndex(id regions.ID) int {
-	for r, p := range layout.Places {
-		if p.ID == id {
-			return r
-		}
-	}
-	panic("unknown region " + id)
+	return slices.IndexFunc(layout.Places, func(p layout.Place) bool { return p.ID == id })
 }

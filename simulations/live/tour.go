@@ -1,11 +1,13 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -15,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // Check runs the smoke test and prints each step's result and duration to out. It returns
@@ -26,10 +27,10 @@ func (w *World) Check(ctx context.Context, out io.Writer) error {
 		{Name: "clients on three continents query both directors over UDP and TCP", Run: w.check.GeoRouting},
 		{Name: "a streamed completion follows the redirect", Run: w.checkStreaming},
 		{Name: "kill -9 a pod during ten streams, then restart it", Run: w.killPod},
-		{Name: "kill -9 an agent, then restart it", Run: w.killAgent},
-		{Name: "SIGSTOP an agent, then SIGCONT", Run: w.pauseAgent},
+		{Name: "kill -9 an agent, then restart it", Run: w.failAndRestore(w.agents[regionIndex(client.Victim)].Kill)},
+		{Name: "SIGSTOP an agent, then SIGCONT", Run: w.failAndRestore(w.freezeAgent)},
 		{Name: "SIGTERM an agent during a stream, then restart it", Run: w.terminateAgent},
-		{Name: "kill -9 a region, then restart it", Run: w.killRegion},
+		{Name: "kill -9 a region, then restart it", Run: w.failAndRestore(func() error { return w.Kill(client.Victim) })},
 		{Name: "kill -9 a director, then restart it", Run: w.killDirector},
 		{Name: "kill -9 all agents and directors, then start one director from its state file", Run: w.restartFromState},
 		{Name: "restart one director without its state file", Run: w.restartWithoutState},
@@ -120,45 +121,29 @@ func (w *World) busiestPod(ctx context.Context, r int) (pod, inFlight int, err e
 			}
 		}
 	}
-	for k, n := range sum {
-		if n > inFlight {
-			pod, inFlight = k, n
-		}
-	}
+	inFlight = slices.Max(sum)
 	if inFlight == 0 {
 		return 0, 0, errors.New("no pod has a request in flight")
 	}
-	return pod, inFlight, nil
+	return slices.Index(sum, inFlight), inFlight, nil
 }
 
-// failAndRestore injects a fault, times the failover and restores the cluster.
-func (w *World) failAndRestore(ctx context.Context, inject func() error) (string, error) {
-	summary, err := w.check.Failover(ctx, inject)
-	if err != nil {
-		return "", err
+// failAndRestore returns a step that injects a fault, times the failover and restores the cluster.
+func (w *World) failAndRestore(inject func() error) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		summary, err := w.check.Failover(ctx, inject)
+		if err != nil {
+			return "", err
+		}
+		at := time.Now()
+		err = w.restore(ctx)
+		return summary + fmt.Sprintf("\nrecovered after %.2f s", time.Since(at).Seconds()), err
 	}
-	at := time.Now()
-	if err := w.restore(ctx); err != nil {
-		return "", err
-	}
-	return summary + fmt.Sprintf("\nrecovered after %.2f s", time.Since(at).Seconds()), nil
-}
-
-func (w *World) killAgent(ctx context.Context) (string, error) {
-	return w.failAndRestore(ctx, w.agents[regionIndex(client.Victim)].Kill)
-}
-
-func (w *World) pauseAgent(ctx context.Context) (string, error) {
-	return w.failAndRestore(ctx, w.freezeAgent)
 }
 
 func (w *World) freezeAgent() error {
 	_, err := w.agents[regionIndex(client.Victim)].Signal(syscall.SIGSTOP, false)
 	return err
-}
-
-func (w *World) killRegion(ctx context.Context) (string, error) {
-	return w.failAndRestore(ctx, func() error { return w.Kill(client.Victim) })
 }
 
 func (w *World) terminateAgent(ctx context.Context) (string, error) {
@@ -181,11 +166,6 @@ func (w *World) terminateAgent(ctx context.Context) (string, error) {
 	return fmt.Sprintf("the in-flight stream completed; the agent exited after %.1f s", took.Seconds()), w.restore(ctx)
 }
 
-// query sends an A query to director d and returns the reply unchecked.
-func (w *World) query(ctx context.Context, d int, name string) (dnstest.Reply, error) {
-	return dnstest.Ask(ctx, dnstest.Query{Server: w.opts.Layout.DNS(d), Name: name, Subnet: regions.Unit(client.Homes[0].Addr)})
-}
-
 // waitResolves waits until director d resolves name and returns the time that took.
 func (w *World) waitResolves(ctx context.Context, d int, name string) (time.Duration, error) {
 	at := time.Now()
@@ -200,8 +180,8 @@ func (w *World) killDirector(ctx context.Context) (string, error) {
 	if err := w.directors[0].Kill(); err != nil {
 		return "", err
 	}
-	if err := w.checkRoute(ctx, 1); err != nil {
-		return "", err
+	if got, err := w.client.Ask(ctx, 1, false, layout.Zone, client.Homes[0]); got != client.Victim {
+		return "", cmp.Or(err, fmt.Errorf("%s routes London to %s, want %s", layout.DirectorName(1), got, client.Victim))
 	}
 	if err := w.directors[0].Start(); err != nil {
 		return "", err
@@ -213,19 +193,10 @@ func (w *World) killDirector(ctx context.Context) (string, error) {
 	return fmt.Sprintf("the other director kept answering; the restarted one answered after %.2f s", took.Seconds()), w.restore(ctx)
 }
 
-// checkRoute checks that director d routes London to its nearest region.
-func (w *World) checkRoute(ctx context.Context, d int) error {
-	got, err := w.client.Ask(ctx, d, false, layout.Zone, client.Homes[0])
-	if err == nil && got != client.Victim {
-		err = fmt.Errorf("%s routes London to %s, want %s", layout.DirectorName(d), got, client.Victim)
-	}
-	return err
-}
-
 // restartFromState restarts one director while no other director or agent is running. It must
 // resolve model names that it can know only from its state file.
 func (w *World) restartFromState(ctx context.Context) (string, error) {
-	for _, p := range append(append([]*process.Process{}, w.directors...), w.agents...) {
+	for _, p := range slices.Concat(w.directors, w.agents) {
 		if err := p.Kill(); err != nil {
 			return "", err
 		}
@@ -260,7 +231,7 @@ func (w *World) restartWithoutState(ctx context.Context) (string, error) {
 	err := client.Until(polling, func() error {
 		short, cancel := context.WithTimeout(polling, 200*time.Millisecond)
 		defer cancel()
-		reply, err := w.query(short, 1, "mistral."+layout.Zone)
+		reply, err := dnstest.Ask(short, dnstest.Query{Server: w.opts.Layout.DNS(1), Name: "mistral." + layout.Zone, Subnet: regions.Unit(client.Homes[0].Addr)})
 		switch {
 		case err != nil:
 			unready++

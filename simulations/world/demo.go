@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,13 @@ import (
 // commands to try, then each state change. If check is set, it runs the smoke test
 // instead and returns.
 func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
+	if check {
+		w, err := New(ctx, o)
+		if err != nil {
+			return err
+		}
+		return w.runWhile(ctx, func(ctx context.Context) error { return w.Check(ctx, out) })
+	}
 	var mu sync.Mutex
 	begun := time.Now()
 	report := func(line string) {
@@ -29,14 +37,12 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 		defer mu.Unlock()
 		_, _ = fmt.Fprintf(out, "%8.2f s  %s\n", time.Since(begun).Seconds(), line)
 	}
-	var tokens background.Tokens
-	if !check {
-		o.Tell = func(e Event) { report(e.Line()) }
-		var err error
-		if o.keys, tokens, err = background.NewKeys(); err != nil {
-			return err
-		}
+	o.Tell = func(e Event) { report(e.Line()) }
+	keys, tokens, err := background.NewKeys()
+	if err != nil {
+		return err
 	}
+	o.keys = keys
 	dir, err := os.MkdirTemp("", "rhumb-demo-")
 	if err != nil {
 		return err
@@ -46,32 +52,31 @@ func Demo(ctx context.Context, o Options, check bool, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if !check {
-		if err := w.saveOperator(dir); err != nil {
-			w.killDirectors()
-			return err
-		}
-		w.Welcome(out)
+	if err := w.saveOperator(dir); err != nil {
+		w.killDirectors()
+		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	g, parts := errgroup.WithContext(ctx)
-	g.Go(func() error { return w.Run(parts) })
-	g.Go(func() error {
-		if !check {
-			if err := w.Ready(parts); err == nil {
-				report("both directors are ready")
-				if !o.Idle {
-					g.Go(func() error { return background.Run(parts, o.Layout, tokens) })
-				}
-			}
-			w.Watch(parts, report)
-			return nil
+	w.Welcome(out)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return w.Run(ctx) })
+	if w.Ready(ctx) == nil {
+		report("both directors are ready")
+		if !o.Idle {
+			g.Go(func() error { return background.Run(ctx, o.Layout, tokens) })
 		}
-		defer cancel()
-		return w.Check(parts, out)
-	})
+	}
+	w.Watch(ctx, report)
 	return g.Wait()
+}
+
+// runWhile runs the cluster until task returns.
+func (w *World) runWhile(ctx context.Context, task func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return w.Run(ctx) })
+	err := task(ctx)
+	cancel()
+	return errors.Join(g.Wait(), err)
 }
 
 // Welcome prints the cluster's addresses and some commands to try.
@@ -128,19 +133,15 @@ const watchEvery = 200 * time.Millisecond
 // Watch reports every change in the number of serving pods, as seen by the first
 // director, until ctx is canceled.
 func (w *World) Watch(ctx context.Context, report func(string)) {
-	seen := map[regions.ID]map[regions.ModelName]int{}
+	was := map[[2]string]int{} // by region and model
 	for range wakeup.Every(ctx, watchEvery) {
 		for _, r := range w.directors[0].Regions() {
-			was := seen[r.ID]
-			if was == nil {
-				was = map[regions.ModelName]int{}
-				seen[r.ID] = was
-			}
 			for _, m := range r.Models {
-				if n, known := was[m.Name]; known && n != m.Pods.Taking() {
+				key := [2]string{string(r.ID), string(m.Name)}
+				if n, known := was[key]; known && n != m.Pods.Taking() {
 					report(fmt.Sprintf("%s: serving pods for %s in %s: %d (was %d)", layout.DirectorName(0), m.Name, r.ID, m.Pods.Taking(), n))
 				}
-				was[m.Name] = m.Pods.Taking()
+				was[key] = m.Pods.Taking()
 			}
 		}
 	}

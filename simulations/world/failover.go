@@ -2,7 +2,6 @@ package world
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -12,13 +11,13 @@ import (
 // scenario describes one way in which a region fails.
 type scenario struct {
 	lossy  bool // add 100 ms of delay and 10% loss to gossip links
-	inject func(*World) error
+	inject func(w *World, region string) error
 }
 
 var scenarios = client.Losses{
-	{Name: "killed", Run: scenario{false, func(w *World) error { return w.Kill(client.Victim) }}.run},
-	{Name: "black hole", Run: scenario{false, func(w *World) error { return w.Darken(client.Victim) }}.run},
-	{Name: "black hole, lossy gossip", Run: scenario{true, func(w *World) error { return w.Darken(client.Victim) }}.run},
+	{Name: "killed", Run: scenario{false, (*World).Kill}.run},
+	{Name: "black hole", Run: scenario{false, (*World).Darken}.run},
+	{Name: "black hole, lossy gossip", Run: scenario{true, (*World).Darken}.run},
 }
 
 // Failover injects each of three region faults runs times, each time in a new cluster,
@@ -27,18 +26,16 @@ func Failover(ctx context.Context, runs int, out io.Writer) error {
 	return scenarios.Table(ctx, runs, out)
 }
 
-func (x scenario) run(ctx context.Context) ([]client.Measurement, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+func (x scenario) run(ctx context.Context) (all []client.Measurement, err error) {
 	w, err := NewAnywhere(ctx, Options{noHoldDown: true}) // the region never recovers from the fault
 	if err != nil {
 		return nil, err
 	}
-	running := make(chan error, 1)
-	go func() { running <- w.Run(ctx) }()
-	all, err := x.measure(ctx, w)
-	cancel()
-	return all, errors.Join(err, <-running)
+	err = w.runWhile(ctx, func(ctx context.Context) (err error) {
+		all, err = x.measure(ctx, w)
+		return err
+	})
+	return all, err
 }
 
 func (x scenario) measure(ctx context.Context, w *World) ([]client.Measurement, error) {
@@ -61,5 +58,5 @@ func (x scenario) measure(ctx context.Context, w *World) ([]client.Measurement, 
 		// either remaining region is a valid fallback.
 		fallbacks = append(fallbacks, "ap-northeast")
 	}
-	return c.Failover(ctx, func() error { return x.inject(w) }, fallbacks...)
+	return c.Failover(ctx, func() error { return x.inject(w, client.Victim) }, fallbacks...)
 }

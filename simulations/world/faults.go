@@ -13,15 +13,13 @@ import (
 
 // Crash crashes one pod of a region, counting from 0.
 func (w *World) Crash(region string, pod int) error {
-	s, err := w.site(region)
-	if err != nil {
-		return err
-	}
-	if pod < 0 || pod >= len(s.pods) {
-		return fmt.Errorf("no pod %d in %s: index must be 0 to %d", pod, region, len(s.pods)-1)
-	}
-	s.pods[pod].Crash()
-	return nil
+	return w.atSite(region, func(s *site) error {
+		if pod < 0 || pod >= len(s.pods) {
+			return fmt.Errorf("no pod %d in %s: index must be 0 to %d", pod, region, len(s.pods)-1)
+		}
+		s.pods[pod].Crash()
+		return nil
+	})
 }
 
 func (w *World) atSite(region string, do func(*site) error) error {
@@ -44,12 +42,10 @@ func (w *World) Darken(region string) error {
 
 // Mute partitions a region from gossip. The region keeps serving requests.
 func (w *World) Mute(region string) error {
-	s, err := w.site(region)
-	if err != nil {
-		return err
-	}
-	s.gate.mute.Store(true)
-	return nil
+	return w.atSite(region, func(s *site) error {
+		s.gate.mute.Store(true)
+		return nil
+	})
 }
 
 // Heal clears a region's faults and undoes [World.Drain].

@@ -146,17 +146,7 @@ func (c *gatedConn) Close() error {
 }
 
 // SetLinger forwards to the TCP connection, so that callers can close with a reset.
-func (c *gatedConn) SetLinger(seconds int) error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
-		return tcp.SetLinger(seconds)
-	}
-	return errors.ErrUnsupported
-}
+func (c *gatedConn) SetLinger(seconds int) error { return c.Conn.(*net.TCPConn).SetLinger(seconds) }
 
-// CloseWrite half-closes the connection, or closes it if that is unsupported.
-func (c *gatedConn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return c.Close()
-}
+// CloseWrite half-closes the TCP connection.
+func (c *gatedConn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }

@@ -12,12 +12,11 @@ import (
 
 // Ready waits until both directors see every region as ready.
 func (w *World) Ready(ctx context.Context) error {
-	return tour.WaitRecovery(ctx, func() error { return w.checkStates(allReady) })
+	return tour.WaitRecovery(ctx, w.checkReady)
 }
 
-// checkStates checks that every director sees each region in the wanted state, and that ready
-// regions have pods for all their models.
-func (w *World) checkStates(want func(regions.ID) director.State) error {
+// checkReady checks that every director sees each region as ready, with pods for all its models.
+func (w *World) checkReady() error {
 	for d, n := range w.directors {
 		if err := n.Ready(); err != nil {
 			return fmt.Errorf("%s: %w", layout.DirectorName(d), err)
@@ -25,11 +24,11 @@ func (w *World) checkStates(want func(regions.ID) director.State) error {
 		t := n.Table()
 		for _, p := range layout.Places {
 			have := t.Place(p.ID)
-			if have == nil || have.Verdict.State != want(p.ID) {
-				return fmt.Errorf("%s does not see %s as %s", layout.DirectorName(d), p.ID, want(p.ID))
+			if have == nil || have.Verdict.State != director.Ready {
+				return fmt.Errorf("%s does not see %s as %s", layout.DirectorName(d), p.ID, director.Ready)
 			}
 			for _, m := range p.Models {
-				if want(p.ID) == director.Ready && !servesModel(t, regions.ModelName(m), p.ID) {
+				if !servesModel(t, regions.ModelName(m), p.ID) {
 					return fmt.Errorf("%s sees no serving pod in %s for model %s", layout.DirectorName(d), p.ID, m)
 				}
 			}
@@ -47,5 +46,3 @@ func servesModel(t *director.Table, m regions.ModelName, id regions.ID) bool {
 	}
 	return false
 }
-
-func allReady(regions.ID) director.State { return director.Ready }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
@@ -59,7 +60,7 @@ type site struct {
 	world    *Options
 	epochs   *epochs
 	listen   func(ctx context.Context, network, address string) (net.Listener, error) // opens the gateway's listener
-	failed   chan error                                                               // buffers one unexpected agent exit
+	failed   chan error                                                               // see World.failed
 
 	mu      sync.Mutex   // held during start and stop; guards the fields below
 	closed  bool         // shut down; cannot be restarted
@@ -137,16 +138,6 @@ func (s *site) start(ctx context.Context) error {
 		stopped <- err
 	}()
 	return nil
-}
-
-// watch blocks until the agent fails, returning its error, or until ctx is canceled.
-func (s *site) watch(ctx context.Context) error {
-	select {
-	case err := <-s.failed:
-		return err
-	case <-ctx.Done():
-		return nil
-	}
 }
 
 func (s *site) options() agent.Options {
@@ -255,22 +246,13 @@ func (s *site) slowPods(factor int) {
 // epochs stores an agent's gossip epoch: a counter that increases with each restart, so that peers
 // can tell new records from those of an earlier run. It keeps in memory what a real agent keeps in
 // a file.
-type epochs struct {
-	mu  sync.Mutex
-	now uint64
-}
+type epochs struct{ current atomic.Uint64 }
 
 // Load implements gossip.EpochStore.
-func (e *epochs) Load() (uint64, error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.now, nil
-}
+func (e *epochs) Load() (uint64, error) { return e.current.Load(), nil }
 
 // Save implements gossip.EpochStore.
 func (e *epochs) Save(n uint64) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.now = n
+	e.current.Store(n)
 	return nil
 }

@@ -20,12 +20,14 @@ type smokeTest struct {
 	l      layout.Layout
 	client *client.Client
 	check  tour.Checker
+	victim *site
 }
 
 // Check runs the smoke test on a running cluster and prints each step's result and
 // duration to out. It returns the joined errors of the failed steps.
 func (w *World) Check(ctx context.Context, out io.Writer) error {
 	t := &smokeTest{w: w, l: w.opts.Layout, client: client.New(w.opts.Layout)}
+	t.victim, _ = w.site(client.Victim) // it is one of layout.Places
 	defer t.client.Close()
 	t.check = tour.Checker{Client: t.client, Layout: t.l}
 	return tour.Run(ctx, out, []tour.Step{
@@ -55,10 +57,7 @@ func (t *smokeTest) checkReady(ctx context.Context) (string, error) {
 func (t *smokeTest) checkStreaming(ctx context.Context) (string, error) {
 	// 50 tokens take at least 1 s, so that a scheduling delay is not mistaken for buffering.
 	const tokens = 50
-	s, err := t.w.site(client.Victim)
-	if err != nil {
-		return "", err
-	}
+	s := t.victim
 	fresh := client.New(t.l)
 	defer fresh.Close()
 	for _, again := range []bool{false, true} {

@@ -76,7 +76,7 @@ func (w *World) countStatuses(period context.Context) (statusCounter, error) {
 		for d, n := range w.directors {
 			each[d].read(n)
 		}
-		if err := w.checkStates(allReady); err != nil {
+		if err := w.checkReady(); err != nil {
 			return all, err
 		}
 	}

@@ -76,19 +76,15 @@ func (t *smokeTest) waitRecovered(ctx context.Context) error {
 // crashAllPods crashes all pods of one region at once. Its gateway stays up and must spill
 // over from the very first request.
 func (t *smokeTest) crashAllPods(ctx context.Context) (string, error) {
-	s, err := t.w.site(client.Victim)
-	if err != nil {
-		return "", err
-	}
 	forwarded := make(chan error, 1)
 	summary, err := t.check.Failover(ctx, func() error {
 		var crashes sync.WaitGroup
-		for _, p := range s.pods {
+		for _, p := range t.victim.pods {
 			crashes.Go(p.Crash)
 		}
 		crashes.Wait()
 		go func() {
-			forwarded <- t.check.Completion(ctx, t.l.GatewayURL(s.index), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Heir)
+			forwarded <- t.check.Completion(ctx, t.l.GatewayURL(t.victim.index), client.Question{Model: "llama", Tokens: 8, From: client.Homes[0]}, client.Heir)
 		}()
 		return nil
 	})
@@ -107,15 +103,11 @@ func (t *smokeTest) crashAllPods(ctx context.Context) (string, error) {
 }
 
 func (t *smokeTest) drainRegion(ctx context.Context) (string, error) {
-	victim, err := t.w.site(client.Victim)
-	if err != nil {
-		return "", err
-	}
 	// On the slowed pods, 100 tokens take 20 s, which is the timeout for a failover. The stream is
 	// therefore still running when the drain takes effect.
 	const tokens = 100
-	victim.slowPods(podSlowdown)
-	defer victim.slowPods(1)
+	t.victim.slowPods(podSlowdown)
+	defer t.victim.slowPods(1)
 	s, err := t.client.Open(ctx, t.l.RedirectURL(1), client.Question{Model: "llama", Tokens: tokens, From: client.Homes[0]})
 	if err != nil {
 		return "", err
@@ -127,7 +119,7 @@ func (t *smokeTest) drainRegion(ctx context.Context) (string, error) {
 	if !s.Under() {
 		return "", errors.New("in-flight stream ended before the drain took effect")
 	}
-	victim.slowPods(1)
+	t.victim.slowPods(1)
 	if err := s.Wait(ctx); err != nil {
 		return "", err
 	}

@@ -5,6 +5,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -75,6 +76,7 @@ type World struct {
 	opts        Options
 	sites       []*site
 	directors   []*node.Node
+	failed      chan error                        // buffers one unexpected agent exit
 	impairment  atomic.Pointer[gossip.Impairment] // applies to all gossip links
 	authority   *fleet.Authority
 	operator    *fleet.Identity // signs the demo's drains and the user's overrides
@@ -91,10 +93,8 @@ func New(ctx context.Context, o Options) (*World, error) {
 	if err := o.Layout.TryAll(ctx); err != nil {
 		return nil, err
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	w := &World{opts: o}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	w := &World{opts: o, failed: make(chan error, 1)}
 	w.impairment.Store(&gossip.Impairment{})
 	now := time.Now()
 	authority, err := fleet.NewAuthority("demo", now, certLifetime)
@@ -147,7 +147,7 @@ func (w *World) gossipOptions(authority *fleet.Authority) gossip.Options {
 func (w *World) makeSites(authority *fleet.Authority, common gossip.Options, now time.Time) error {
 	for i, p := range layout.Places {
 		s := &site{Place: p, index: i, where: w.opts.Layout, gate: newGate(), gossip: common, epochs: &epochs{},
-			world: &w.opts, log: w.opts.Logger.With("region", p.ID), failed: make(chan error, 1)}
+			world: &w.opts, log: w.opts.Logger.With("region", p.ID), failed: w.failed}
 		s.listen = s.gate.listen
 		var err error
 		s.identity, err = authority.Issue(fleet.Request{
@@ -249,10 +249,15 @@ func (w *World) Run(ctx context.Context) error {
 			return nil
 		})
 	}
-	for _, s := range w.sites {
-		g.Go(func() error { return s.watch(parts) })
-	}
 	g.Go(func() error { return w.start(parts) })
+	g.Go(func() error {
+		select {
+		case err := <-w.failed:
+			return err
+		case <-parts.Done():
+			return nil
+		}
+	})
 	g.Go(func() error {
 		<-parts.Done()
 		return w.shutdown()
