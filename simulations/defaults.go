@@ -116,8 +116,7 @@ var kinds = map[string]Resolver{
 
 // Kinds returns the sorted names of the resolver presets.
 func Kinds() []string {
-	names := slices.Sorted(maps.Keys(kinds))
-	return names
+	return slices.Sorted(maps.Keys(kinds))
 }
 
 // given is a function that reports whether the drill's file sets a key.

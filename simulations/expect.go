@@ -1,6 +1,7 @@
 package simulations
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"time"
@@ -18,23 +19,16 @@ type bound struct {
 // bounds returns the bounds that are set, in field order.
 func (e *Expectation) bounds() []bound {
 	var all []bound
-	v := reflect.ValueOf(*e)
-	for i := range v.NumField() {
-		if b, ok := v.Field(i).Interface().(Bound); ok && b.Op != "" {
-			tag := v.Type().Field(i).Tag
-			all = append(all, bound{tag.Get("yaml"), tag.Get("unit"), b})
+	for field, value := range reflect.ValueOf(*e).Fields() {
+		if b, ok := reflect.TypeAssert[Bound](value); ok && b.Op != "" {
+			all = append(all, bound{field.Tag.Get("yaml"), field.Tag.Get("unit"), b})
 		}
 	}
 	return all
 }
 
 // end returns the end of the expectation's window.
-func (e *Expectation) end(d *Drill) time.Duration {
-	if e.To == 0 {
-		return d.For
-	}
-	return e.To
-}
+func (e *Expectation) end(d *Drill) time.Duration { return cmp.Or(e.To, d.For) }
 
 // expectation checks an expectation's window, bounds and region.
 func (c *checker) expectation(path string, e *Expectation) {

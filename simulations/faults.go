@@ -64,9 +64,8 @@ func Dos() []string {
 // String describes the fault, like "slow region eu by 3 for 20s".
 func (f *Fault) String() string {
 	words := []string{string(f.Do)}
-	v := reflect.ValueOf(*f)
-	for i := range v.NumField() {
-		key, field := v.Type().Field(i).Tag.Get("yaml"), v.Field(i)
+	for declared, field := range reflect.ValueOf(*f).Fields() {
+		key := declared.Tag.Get("yaml")
 		if key == "at" || key == "do" || key == "for" || field.IsZero() && !(key == "resolver" && f.Do == LoseResolver) {
 			continue
 		}
@@ -107,10 +106,9 @@ func (c *checker) fault(path string, f *Fault) {
 // fields checks for missing and inapplicable keys.
 func (c *checker) fields(path string, f *Fault, takes Takes) {
 	has := map[string]bool{}
-	v := reflect.ValueOf(*f)
-	for i := range v.NumField() {
-		key := v.Type().Field(i).Tag.Get("yaml")
-		has[key] = c.given(path+"."+key, !v.Field(i).IsZero())
+	for field, value := range reflect.ValueOf(*f).Fields() {
+		key := field.Tag.Get("yaml")
+		has[key] = c.given(path+"."+key, !value.IsZero())
 		if has[key] && key != "at" && key != "do" && !takes.has(key) {
 			c.fail(path+"."+key, "does not apply to "+string(f.Do), "remove it; valid keys are "+strings.Join(slices.Concat(takes.Needs, takes.May), ", "))
 		}

@@ -138,7 +138,8 @@ func open(ctx context.Context, o Options, progress io.Writer) (*region, error) {
 			"--inter-token", o.InterToken.String(), "--exit-timeout", o.Drain.String()))
 	}
 	r.agent = r.cluster.Daemon("agent", "agent")
-	if err := r.writeFiles(ctx, c); err != nil {
+	keysErr := r.cluster.GenerateKeys(ctx, nil, map[string]netip.AddrPort{"here": c.Gateway})
+	if err := errors.Join(keysErr, r.cluster.WriteConfig("agent", config, c)); err != nil {
 		return nil, err
 	}
 	if err := cluster.StartAll(append(r.pods, r.agent)); err != nil {
@@ -184,14 +185,6 @@ agent:
   linger: 0s
   limits: {drain_timeout: 1s, header_timeout: 30s}
 `))
-
-// writeFiles generates the keys and the agent's configuration.
-func (r *region) writeFiles(ctx context.Context, c configData) error {
-	if err := r.cluster.GenerateKeys(ctx, nil, map[string]netip.AddrPort{"here": c.Gateway}); err != nil {
-		return err
-	}
-	return r.cluster.WriteConfig("agent", config, c)
-}
 
 // interruptionLog matches the proxy's warnings about a request by their attribute keys,
 // which are more stable than their wording.

@@ -50,19 +50,6 @@ func newLoad(o Options, gateway netip.AddrPort) (load, error) {
 	return l, err
 }
 
-func (l load) close() {
-	l.streams.requester.Close()
-	l.short.requester.Close()
-}
-
-// run sends requests until sending ends, then waits for those in flight.
-func (l load) run(ctx, sending context.Context) {
-	var all sync.WaitGroup
-	all.Go(func() { l.streams.run(ctx, sending) })
-	all.Go(func() { l.short.run(ctx, sending) })
-	all.Wait()
-}
-
 // clients is a group of clients that repeat the same kind of request.
 type clients struct {
 	name       string
@@ -75,8 +62,9 @@ type clients struct {
 	tally Tally // guarded by mu until run has returned
 }
 
-// run runs the group's clients until sending ends, then waits for their last requests.
+// run runs the group's clients until sending ends, waits for their last requests, and closes their connections.
 func (c *clients) run(ctx, sending context.Context) {
+	defer c.requester.Close()
 	var all sync.WaitGroup
 	for i := range c.n {
 		all.Go(func() {

@@ -38,11 +38,11 @@ func (r *region) run(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	defer c.close()
 	faults, stop := context.WithTimeout(ctx, r.opts.For)
 	defer stop()
 	g, loadCtx := errgroup.WithContext(ctx)
-	g.Go(func() error { c.run(loadCtx, faults); return nil })
+	g.Go(func() error { c.streams.run(loadCtx, faults); return nil })
+	g.Go(func() error { c.short.run(loadCtx, faults); return nil })
 	gone := 0
 	g.Go(func() (err error) {
 		gone, err = r.churnPods(faults)

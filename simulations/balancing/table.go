@@ -106,19 +106,17 @@ func Merge(runs []Result) Merged {
 
 // Compare runs a scenario with every selection policy and returns the merged results by policy.
 func Compare(s Scenario, seeds int, o pool.Options) (map[string]Merged, error) {
-	runs := map[string][]Result{}
-	for seed := range seeds {
-		for _, name := range balance.Names() {
+	out := map[string]Merged{}
+	for _, name := range balance.Names() {
+		var runs []Result
+		for seed := range seeds {
 			r, err := Run(s, name, uint64(seed+1), o)
 			if err != nil {
 				return nil, err
 			}
-			runs[name] = append(runs[name], r)
+			runs = append(runs, r)
 		}
-	}
-	out := map[string]Merged{}
-	for name, all := range runs {
-		out[name] = Merge(all)
+		out[name] = Merge(runs)
 	}
 	return out, nil
 }

@@ -17,7 +17,7 @@ var policies = []struct {
 }{
 	{"rhumb-dns", "Rhumb's directors with DNS only: no spillover, TTL 5 s", func() engine.Policy { return &engine.Rhumb{Alone: true} }},
 	{"rhumb-connect", "Rhumb with rhumb connect beside every client", func() engine.Policy { return &engine.Rhumb{Connect: true} }},
-	{"round-robin", "round-robin DNS, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: roundRobin()} }},
+	{"round-robin", "round-robin DNS, no health checks, TTL 60 s", func() engine.Policy { return &dns{name: "round-robin", ttl: time.Minute, choose: roundRobin} }},
 	{"geo", "DNS by distance only, like the geoip modules of Knot and CoreDNS, TTL 60 s", func() engine.Policy { return &dns{name: "geo", ttl: time.Minute, choose: byDistance, scoped: true} }},
 	{"route53", "DNS by measured latency, health checks every 10 s, down after 3 failures, TTL 60 s", route53},
 	{"gdnsd", "DNS by distance, health checks every second, down after 1 failure, TTL 5 s", gdnsd},

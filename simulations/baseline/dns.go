@@ -1,6 +1,7 @@
 package baseline
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -38,10 +39,7 @@ func (d *dns) Begin(w *engine.World) {
 	for i, c := range w.Cells() {
 		d.cells[c.ID] = i
 	}
-	d.healthy = make([]bool, len(d.places))
-	for i := range d.healthy {
-		d.healthy[i] = true // initially healthy, as in Route 53 and Azure
-	}
+	d.healthy = slices.Repeat([]bool{true}, len(d.places)) // initially healthy, as in Route 53 and Azure
 	if d.startChecks != nil {
 		d.startChecks(d)
 	}
@@ -50,13 +48,9 @@ func (d *dns) Begin(w *engine.World) {
 // Answer implements engine.Policy. It fails open when no region is healthy.
 func (d *dns) Answer(_ int, q engine.Question) (engine.Answer, bool) {
 	var among []int
+	failOpen := !slices.Contains(d.healthy, true)
 	for i, healthy := range d.healthy {
-		if healthy {
-			among = append(among, i)
-		}
-	}
-	if len(among) == 0 {
-		for i := range d.healthy {
+		if healthy || failOpen {
 			among = append(among, i)
 		}
 	}
@@ -73,13 +67,11 @@ func (d *dns) ChoosePod(_ int, _ engine.Job, pods []engine.Pod) (int, bool) {
 	return leastConn(d.w, pods)
 }
 
-// roundRobin returns a chooser that rotates through the regions.
-func roundRobin() func(*dns, engine.Question, []int) []int {
-	return func(d *dns, _ engine.Question, among []int) []int {
-		d.rotation++
-		k := d.rotation % len(among)
-		return append(slices.Clone(among[k:]), among[:k]...)
-	}
+// roundRobin rotates through the regions.
+func roundRobin(d *dns, _ engine.Question, among []int) []int {
+	d.rotation++
+	k := d.rotation % len(among)
+	return slices.Concat(among[k:], among[:k])
 }
 
 // byDistance orders by the distance between a client's country and the regions.
@@ -96,54 +88,33 @@ func byDistance(d *dns, q engine.Question, among []int) []int {
 // byLatency orders by measured latency between a client's country and the regions.
 func byLatency(d *dns, q engine.Question, among []int) []int {
 	cell := d.cell(q)
-	return sortedBy(among, func(r int) int64 { return int64(d.w.RTT(cell, r)) })
+	return sortedBy(among, func(r int) time.Duration { return d.w.RTT(cell, r) })
 }
 
 func (d *dns) cell(q engine.Question) int { return d.cells[q.Client.Cell] }
 
 // sortedBy returns the regions in order of increasing cost.
-func sortedBy(among []int, cost func(int) int64) []int {
-	out := slices.Clone(among)
-	slices.SortStableFunc(out, func(a, b int) int { return int(min(1, max(-1, cost(a)-cost(b)))) })
-	return out
+func sortedBy[T cmp.Ordered](among []int, cost func(int) T) []int {
+	return slices.SortedStableFunc(slices.Values(among), func(a, b int) int { return cmp.Compare(cost(a), cost(b)) })
 }
 
-// healthChecks probes each region from the next region in the list. fall is the number of
-// consecutive failures that mark a region down, and rise the number of consecutive successes that
-// mark it up.
-func healthChecks(every, timeout time.Duration, fall, rise int) func(*dns) {
+// healthChecks probes each region from the next region in the list. threshold is the number of
+// consecutive results that mark a region down or up.
+func healthChecks(every, timeout time.Duration, threshold int) func(*dns) {
 	return func(d *dns) {
-		streaks := make([]streak, len(d.places))
 		for r := range d.places {
 			from := (r + 1) % len(d.places)
+			contrary := 0 // consecutive results that differ from the region's state
 			d.w.Every(every, func() {
 				d.w.Check(from, r, timeout, func(healthy bool) {
-					d.healthy[r] = streaks[r].record(healthy, d.healthy[r], fall, rise)
+					contrary++
+					if healthy == d.healthy[r] || contrary == threshold {
+						d.healthy[r] = healthy
+						contrary = 0
+					}
 				})
 			})
 		}
-	}
-}
-
-// streak counts consecutive equal check results.
-type streak struct {
-	healthy bool
-	n       int
-}
-
-// record adds a check result and returns the new health state.
-func (s *streak) record(healthy, was bool, fall, rise int) bool {
-	if s.healthy != healthy {
-		s.healthy, s.n = healthy, 0
-	}
-	s.n++
-	switch {
-	case !healthy && s.n >= fall:
-		return false
-	case healthy && s.n >= rise:
-		return true
-	default:
-		return was
 	}
 }
 
@@ -152,14 +123,14 @@ func (s *streak) record(healthy, was bool, fall, rise int) bool {
 // all regions if none is healthy. It uses the fast check interval (10 s), the default threshold (3)
 // and the advised TTL (60 s).
 func route53() engine.Policy {
-	return &dns{name: "route53", ttl: time.Minute, scoped: true, choose: byLatency, startChecks: healthChecks(10*time.Second, 4*time.Second, 3, 3)}
+	return &dns{name: "route53", ttl: time.Minute, scoped: true, choose: byLatency, startChecks: healthChecks(10*time.Second, 4*time.Second, 3)}
 }
 
 // gdnsd models the geoip plugin with the fastest http_status checks: a 1 s interval and thresholds of 1.
 // gdnsd sets the TTL to the time until a region's health could next change, but at least min_ttl, so here
 // the TTL is always min_ttl (5 s).
 func gdnsd() engine.Policy {
-	return &dns{name: "gdnsd", ttl: 5 * time.Second, scoped: true, choose: byDistance, startChecks: healthChecks(time.Second, time.Second, 1, 1)}
+	return &dns{name: "gdnsd", ttl: 5 * time.Second, scoped: true, choose: byDistance, startChecks: healthChecks(time.Second, time.Second, 1)}
 }
 
 // k8gb models the geoip strategy over clusters that had a ready endpoint at the last reconcile.
@@ -184,7 +155,7 @@ func ns1() engine.Policy {
 	const low, high = 0.8, 1.0
 	d := &dns{name: "ns1-shed", ttl: 5 * time.Second, scoped: true, shed: map[regions.ModelName][]float64{}}
 	d.startChecks = func(d *dns) {
-		healthChecks(time.Second, time.Second, 2, 2)(d)
+		healthChecks(time.Second, time.Second, 2)(d)
 		d.w.Every(time.Second, func() {
 			for _, m := range d.w.Models() {
 				shed := make([]float64, len(d.places))

@@ -16,13 +16,12 @@ func nearFirst(w *engine.World) [][]int {
 		for j := range n {
 			out[i] = append(out[i], j)
 		}
-		cost := func(j int) time.Duration {
+		out[i] = sortedBy(out[i], func(j int) time.Duration {
 			if j == i {
 				return -1
 			}
 			return w.Between(i, j)
-		}
-		slices.SortStableFunc(out[i], func(a, b int) int { return int(min(1, max(-1, cost(a)-cost(b)))) })
+		})
 	}
 	return out
 }
@@ -31,7 +30,7 @@ func nearFirst(w *engine.World) [][]int {
 // priority level. Its share of the traffic is 1.4 times its fraction of healthy pods, and the
 // remainder goes to the next level. Shares that sum to less than 1 are scaled up. Load is ignored.
 type envoy struct {
-	noDNS
+	edgeProxy
 	w      *engine.World
 	order  [][]int
 	health map[regions.ModelName][]float64
@@ -93,16 +92,13 @@ func (e *envoy) ChoosePod(_ int, _ engine.Job, pods []engine.Pod) (int, bool) {
 	return leastRequest(e.w, pods), true
 }
 
-// Ended implements engine.Router.
-func (*envoy) Ended(int, int, regions.ModelName) {}
-
 // waterfall models Google's WATERFALL_BY_REGION with IN_FLIGHT capacity
 // (cloud.google.com/load-balancing/docs/service-lb-policy). Each edge proxy fills regions in order
 // of distance. Regions report their load every second, and the proxy adds the requests it has sent
 // since the last report. Capacity includes unhealthy pods, and a region with under 25% of its pods
 // healthy is drained.
 type waterfall struct {
-	noDNS
+	edgeProxy
 	w        *engine.World
 	order    [][]int
 	healthy  []bool
@@ -120,7 +116,7 @@ func (g *waterfall) Begin(w *engine.World) {
 	g.load, g.capacity, g.sent = map[regions.ModelName][]float64{}, map[regions.ModelName][]float64{}, map[[2]int]float64{}
 	d := &dns{}
 	d.Begin(w)
-	healthChecks(time.Second, time.Second, 2, 2)(d)
+	healthChecks(time.Second, time.Second, 2)(d)
 	g.healthy = d.healthy
 	w.Every(time.Second, g.refresh)
 }
@@ -176,15 +172,12 @@ func (g *waterfall) ChoosePod(_ int, _ engine.Job, pods []engine.Pod) (int, bool
 	return leastRequest(g.w, pods), true
 }
 
-// Ended implements engine.Router.
-func (*waterfall) Ended(int, int, regions.ModelName) {}
-
 // oracle is a greedy edge proxy that sees every region's request count without delay. It sends each request
 // to the region with the lowest sum of RTT and estimated queueing time. It shows what up-to-date request
 // counts alone can achieve. Other policies can still beat it, because it knows nothing of GPU memory,
 // caches or future load.
 type oracle struct {
-	noDNS
+	edgeProxy
 	w      *engine.World
 	places []engine.Place
 }
@@ -228,13 +221,13 @@ func (o *oracle) ChoosePod(_ int, _ engine.Job, pods []engine.Pod) (int, bool) {
 	return leastConn(o.w, pods)
 }
 
-// Ended implements engine.Router.
-func (*oracle) Ended(int, int, regions.ModelName) {}
-
-// noDNS is embedded by policies that proxy requests and answer no queries.
-type noDNS struct{}
+// edgeProxy is embedded by policies that proxy requests and answer no queries.
+type edgeProxy struct{}
 
 // Answer implements engine.Policy.
-func (noDNS) Answer(int, engine.Question) (engine.Answer, bool) {
+func (edgeProxy) Answer(int, engine.Question) (engine.Answer, bool) {
 	return engine.Answer{}, false
 }
+
+// Ended implements engine.Router.
+func (edgeProxy) Ended(int, int, regions.ModelName) {}

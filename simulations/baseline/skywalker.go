@@ -47,7 +47,7 @@ func (*skywalker) Name() string { return "skywalker" }
 
 // Begin implements engine.Policy.
 func (s *skywalker) Begin(w *engine.World) {
-	s.dns = dns{ttl: 5 * time.Second, scoped: true, choose: byDistance, startChecks: healthChecks(time.Second, time.Second, 1, 1)}
+	s.dns = dns{ttl: 5 * time.Second, scoped: true, choose: byDistance, startChecks: healthChecks(time.Second, time.Second, 1)}
 	s.dns.Begin(w)
 	s.nearest, s.balancers = nearFirst(w), map[regions.ModelName][]regionalBalancer{}
 	for _, m := range w.Models() {

@@ -3,6 +3,7 @@
 package histogram
 
 import (
+	"math"
 	"math/bits"
 	"time"
 )
@@ -53,10 +54,7 @@ func (h *Histogram) Count() uint64 { return h.count }
 // Quantile returns the q-quantile to within 1.6%: the midpoint of the bucket that holds rank
 // ⌈q·n⌉. It returns 0 if the histogram is empty.
 func (h *Histogram) Quantile(q float64) time.Duration {
-	rank := uint64(q * float64(h.count))
-	if float64(rank) < q*float64(h.count) || rank == 0 {
-		rank++
-	}
+	rank := max(1, uint64(math.Ceil(q*float64(h.count))))
 	var below uint64
 	for i, n := range &h.counts {
 		if below += uint64(n); n > 0 && below >= rank {

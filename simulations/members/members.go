@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -106,7 +107,7 @@ func (w *Fleet) connect(o *Options) {
 		w.t.Fatal(err)
 	}
 	var locations []network.Spot
-	for _, code := range append(append([]string{}, o.Directors...), o.Regions...) {
+	for _, code := range slices.Concat(o.Directors, o.Regions) {
 		at, err := places.Lookup(code)
 		if err != nil {
 			w.t.Fatal(err)
@@ -242,28 +243,14 @@ func (m *Member) Of(agent *Member) regions.Report {
 // status.
 func (w *Fleet) Settle() {
 	w.t.Helper()
-	all := append(append([]*Member{}, w.Directors...), w.Agents...)
-	settled := func() bool {
-		for _, m := range all {
-			alive := 0
-			for _, x := range m.Members() {
-				if x.State == gossip.MemberAlive {
-					alive++
-				}
-			}
-			if alive != len(all) {
-				return false
-			}
-		}
-		for _, d := range w.Directors {
-			if len(d.Snapshot().Reports) != len(w.Agents) {
-				return false
-			}
-		}
-		return true
+	all := slices.Concat(w.Directors, w.Agents)
+	lacksMember := func(m *Member) bool {
+		alive := slices.DeleteFunc(m.Members(), func(x gossip.Member) bool { return x.State != gossip.MemberAlive })
+		return len(alive) != len(all)
 	}
+	lacksStatus := func(d *Member) bool { return len(d.Snapshot().Reports) != len(w.Agents) }
 	for range 120 {
-		if settled() {
+		if !slices.ContainsFunc(all, lacksMember) && !slices.ContainsFunc(w.Directors, lacksStatus) {
 			return
 		}
 		Pass(time.Second)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -172,7 +173,7 @@ const idlePeriod = 10 * time.Second
 // measureIdle measures the servers' CPU usage without queries.
 func (o *Options) measureIdle(ctx context.Context, all []*runner) error {
 	_, _ = fmt.Fprintln(o.Log, "measuring idle CPU usage")
-	for _, wait := range []time.Duration{idlePeriod, idlePeriod} { // the first pass is a warm-up
+	for range 2 { // the first pass is a warm-up
 		begun := time.Now()
 		for _, r := range all {
 			used, err := usageOf(r.process.PID())
@@ -181,7 +182,7 @@ func (o *Options) measureIdle(ctx context.Context, all []*runner) error {
 			}
 			r.idle = used.cpu
 		}
-		if !wakeup.Sleep(ctx, wait) {
+		if !wakeup.Sleep(ctx, idlePeriod) {
 			return ctx.Err()
 		}
 		for _, r := range all {
@@ -238,8 +239,11 @@ func (o *Options) runLoad(ctx context.Context, r *runner, time time.Duration, ra
 // measure runs one round for a server and records the result.
 func (o *Options) measure(ctx context.Context, r *runner) error {
 	if r.Name == changing {
-		stop := o.varyWeight(ctx, r)
+		var varying sync.WaitGroup
+		defer varying.Wait()
+		measuring, stop := context.WithCancel(ctx)
 		defer stop()
+		varying.Go(func() { o.varyWeight(measuring, r) })
 	}
 	before, err := usageOf(r.process.PID())
 	if err != nil {
@@ -261,20 +265,14 @@ func (o *Options) measure(ctx context.Context, r *runner) error {
 	return nil
 }
 
-// varyWeight changes a region's weight every second until stop is called.
-func (o *Options) varyWeight(ctx context.Context, r *runner) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for n := range wakeup.Every(ctx, time.Second) {
-			weight := 50 + n%2*10
-			// The error is ignored, because stop may cancel a running command. Any other failure
-			// shows up in the report as a low number of weight changes.
-			if process.Run(ctx, r.config.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.config.Listen.Addr().String()+":8088") == nil {
-				r.Changes++
-			}
+// varyWeight changes a region's weight every second until ctx is canceled.
+func (o *Options) varyWeight(ctx context.Context, r *runner) {
+	for n := range wakeup.Every(ctx, time.Second) {
+		weight := 50 + n%2*10
+		// The error is ignored, because ctx may cancel a running command. Any other failure
+		// shows up in the report as a low number of weight changes.
+		if process.Run(ctx, r.config.Dir, o.Programs["rhumb"], "weight", "eu-west", fmt.Sprint(weight, "%"), "--as", "ann", "--reason", "DNS benchmark", "--force", "--admin", r.config.Listen.Addr().String()+":8088") == nil {
+			r.Changes++
 		}
-	}()
-	return func() { cancel(); <-ended }
+	}
 }

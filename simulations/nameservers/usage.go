@@ -1,14 +1,10 @@
 package nameservers
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strconv"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // tick is the unit of CPU times in /proc (USER_HZ).
@@ -22,32 +18,22 @@ type usage struct {
 
 // usageOf reads the usage of a process tree from /proc.
 func usageOf(pid int) (usage, error) {
-	all, err := filepath.Glob("/proc/[0-9]*/stat")
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return usage{}, err
 	}
-	parents, of := map[int]int{}, map[int]usage{}
-	for _, path := range all {
-		text, err := os.ReadFile(path)
-		if errors.Is(err, fs.ErrNotExist) || len(text) == 0 {
-			continue // the process has exited
+	of := map[int]procfs.ProcStat{}
+	for _, p := range all {
+		if stat, err := p.Stat(); err == nil { // otherwise the process has exited
+			of[p.PID] = stat
 		}
-		// The command name in parentheses may contain any character; see proc(5).
-		fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
-		if err != nil || len(fields) < 22 {
-			return usage{}, fmt.Errorf("read %s: %q, %w", path, text, err)
-		}
-		number := func(i int) int64 { n, _ := strconv.ParseInt(string(fields[i]), 10, 64); return n }
-		id, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		parents[id] = int(number(1))
-		of[id] = usage{time.Duration(number(11)+number(12)) * tick, number(21) * int64(os.Getpagesize())}
 	}
 	var sum usage
-	for id, u := range of {
-		for at := id; at > 1; at = parents[at] {
+	for id, stat := range of {
+		for at := id; at > 1; at = of[at].PPID {
 			if at == pid {
-				sum.cpu += u.cpu
-				sum.memory += u.memory
+				sum.cpu += time.Duration(stat.UTime+stat.STime) * tick
+				sum.memory += int64(stat.ResidentMemory())
 				break
 			}
 		}

@@ -74,11 +74,11 @@ func Compare(w io.Writer, runs []Run) error {
 	return err
 }
 
-// writeHeader writes a table's header and separator rows.
-func writeHeader(b *strings.Builder) {
+// writeHeader writes the header of a table with a row for each policy and a column for each measure.
+func writeHeader(b *strings.Builder, heading func(measure) string) {
 	b.WriteString("| policy |")
 	for _, m := range measures {
-		fmt.Fprintf(b, " %s |", m.head)
+		fmt.Fprintf(b, " %s |", heading(m))
 	}
 	b.WriteString("\n|---|" + strings.Repeat("---:|", len(measures)) + "\n")
 }
@@ -86,7 +86,7 @@ func writeHeader(b *strings.Builder) {
 // compareDrill writes the table for the runs of one drill.
 func compareDrill(b *strings.Builder, runs []Run) {
 	fmt.Fprintf(b, "### %s\n\n%s\n\n", runs[0].Drill.Name, strings.TrimSpace(runs[0].Drill.About))
-	writeHeader(b)
+	writeHeader(b, func(m measure) string { return m.head })
 	policies := groups(runs, policyOf)
 	better := make([][]string, len(measures))
 	for _, of := range policies {

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	_ "embed" // for the files of the page
 	"fmt"
 	"html/template"
@@ -8,7 +9,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -106,10 +106,7 @@ func HTML(w io.Writer, runs []Run) error {
 func spans(d *simulations.Drill) []span {
 	all := []span{}
 	for _, f := range d.Timeline {
-		end := d.For
-		if f.For > 0 {
-			end = f.At + f.For
-		}
+		end := f.At + cmp.Or(f.For, d.For-f.At)
 		all = append(all, span{f.At.Seconds(), end.Seconds(), f.String()})
 	}
 	return all
@@ -151,28 +148,12 @@ func (r Run) class() string {
 // step is the number of seconds per table row and per traffic share window.
 const step = 5
 
-// row builds a table row that covers step seconds. Percentiles cannot be summed, so it takes their
-// maximum.
+// row builds a table row that covers step seconds.
 func row(res *simulations.Result, from int) rowView {
-	var sum simulations.Second
-	window := res.Seconds[from:min(from+step, len(res.Seconds))]
-	served, load, slots := make([]int, len(res.Regions)), make([]float64, len(res.Regions)), make([]float64, len(res.Regions))
-	responses := 0
-	for _, s := range window {
-		sum.Requests += s.Requests
-		sum.Errors += s.Errors
-		sum.Cut += s.Cut
-		sum.P50, sum.P99 = max(sum.P50, s.P50), max(sum.P99, s.P99)
-		for i := range res.Regions {
-			served[i] += s.Served[i]
-			responses += s.Served[i]
-			load[i] += s.Load[i]
-			slots[i] += s.Slots[i]
-		}
-	}
+	sum, responses := sumSeconds(res, from, from+step)
 	v := rowView{From: from, Cells: []string{strconv.Itoa(sum.Requests), strconv.Itoa(sum.Errors), strconv.Itoa(sum.Cut), fmt.Sprintf("%.0f", sum.P50), fmt.Sprintf("%.0f", sum.P99)}}
 	for i := range res.Regions {
-		v.Cells = append(v.Cells, percent(float64(served[i]), float64(responses)), percent(load[i], slots[i]))
+		v.Cells = append(v.Cells, percent(float64(sum.Served[i]), float64(responses)), percent(sum.Load[i], sum.Slots[i]))
 	}
 	return v
 }
@@ -182,7 +163,7 @@ func percent(part, whole float64) string {
 	if whole == 0 {
 		return "-"
 	}
-	return strings.TrimSuffix(fmt.Sprintf("%.0f", 100*part/whole), ".") + " %"
+	return fmt.Sprintf("%.0f %%", 100*part/whole)
 }
 
 func (r Run) plot() plot {
@@ -193,15 +174,9 @@ func (r Run) plot() plot {
 		p.Second = append(p.Second, i)
 		p.Errors, p.Cut = append(p.Errors, s.Errors), append(p.Cut, s.Cut)
 		p.P50, p.P99 = append(p.P50, rounded(s.P50, s.P50 > 0)), append(p.P99, rounded(s.P99, s.P50 > 0))
-		served, responses := make([]int, n), 0
-		for _, near := range res.Seconds[max(0, i-step+1) : i+1] {
-			for region, count := range near.Served {
-				served[region] += count
-				responses += count
-			}
-		}
+		recent, responses := sumSeconds(res, i+1-step, i+1)
 		for region := range n {
-			p.Shares[region] = append(p.Shares[region], rounded(100*float64(served[region])/float64(max(1, responses)), responses > 0))
+			p.Shares[region] = append(p.Shares[region], rounded(percentOf(recent.Served[region], responses), responses > 0))
 			p.Full[region] = append(p.Full[region], rounded(s.Load[region]/max(s.Slots[region], 1e-9), s.Slots[region] > 0))
 		}
 	}

@@ -41,15 +41,11 @@ func JUnit(w io.Writer, runs []Run) error {
 	for _, r := range runs {
 		all.Suites = append(all.Suites, r.suite())
 	}
-	if _, err := io.WriteString(w, xml.Header); err != nil {
-		return err
-	}
-	e := xml.NewEncoder(w)
-	e.Indent("", " ")
-	if err := e.Encode(all); err != nil {
+	text, err := xml.MarshalIndent(all, "", " ")
+	if err != nil {
 		return fmt.Errorf("write results as JUnit XML: %w", err)
 	}
-	_, err := io.WriteString(w, "\n")
+	_, err = fmt.Fprintf(w, "%s%s\n", xml.Header, text)
 	return err
 }
 

@@ -116,21 +116,37 @@ func roundDuration(d time.Duration) string {
 
 // shares formats each region's share of responses, including the warm-up.
 func shares(res *simulations.Result) string {
-	answered, by := 0, make([]int, len(res.Regions))
-	for _, s := range res.Seconds {
-		for i, n := range s.Served {
-			by[i] += n
-			answered += n
-		}
-	}
+	sum, answered := sumSeconds(res, 0, len(res.Seconds))
 	if answered == 0 {
 		return "no region"
 	}
 	var parts []string
 	for i, id := range res.Regions {
-		parts = append(parts, fmt.Sprintf("%s %.1f %%", id, 100*float64(by[i])/float64(answered)))
+		parts = append(parts, fmt.Sprintf("%s %.1f %%", id, percentOf(sum.Served[i], answered)))
 	}
 	return strings.Join(parts, ", ")
+}
+
+// sumSeconds adds up a run's seconds in [from, to), and counts the responses of all regions. Percentiles cannot be
+// summed, so it takes their maximum.
+func sumSeconds(res *simulations.Result, from, to int) (sum simulations.Second, responses int) {
+	n := len(res.Regions)
+	sum = simulations.Second{Served: make([]int, n), Load: make([]float64, n), Slots: make([]float64, n)}
+	for _, s := range res.Seconds[max(0, from):min(to, len(res.Seconds))] {
+		sum.Requests += s.Requests
+		sum.Errors += s.Errors
+		sum.Cut += s.Cut
+		sum.P50, sum.P99 = max(sum.P50, s.P50), max(sum.P99, s.P99)
+		for i, served := range s.Served {
+			sum.Served[i] += served
+			responses += served
+		}
+		for i := range s.Load {
+			sum.Load[i] += s.Load[i]
+			sum.Slots[i] += s.Slots[i]
+		}
+	}
+	return sum, responses
 }
 
 // JSON writes the results as an array, including per-second data.

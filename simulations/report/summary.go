@@ -20,11 +20,8 @@ func runsOf(policy string, runs []Run) []Run {
 // writeRatios writes, for each policy and measure, the geometric mean over drills of the ratio to
 // Rhumb. Unlike a plain mean, it is not dominated by the drill with the largest values.
 func writeRatios(b *strings.Builder, runs []Run, drills [][]Run) {
-	b.WriteString("### All drills together\n\nGeometric mean of each drill's ratio to Rhumb. Above 1, Rhumb does better.\n\n| policy |")
-	for _, m := range measures {
-		fmt.Fprintf(b, " %s |", m.name())
-	}
-	b.WriteString("\n|---|" + strings.Repeat("---:|", len(measures)) + "\n")
+	b.WriteString("### All drills together\n\nGeometric mean of each drill's ratio to Rhumb. Above 1, Rhumb does better.\n\n")
+	writeHeader(b, measure.name)
 	for _, same := range groups(runs, policyOf) {
 		policy := policyOf(same[0])
 		fmt.Fprintf(b, "| %s |", policy)

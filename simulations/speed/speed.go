@@ -8,9 +8,9 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -170,18 +170,11 @@ func Table(w io.Writer, all []Figure) error {
 	return err
 }
 
-// cpuTime returns the process's user and system time on Linux, or 0. /proc/self/stat gives them
-// in hundredths of a second, after the parenthesized name (proc(5)).
+// cpuTime returns the process's user and system time.
 func cpuTime() time.Duration {
-	stat, err := os.ReadFile("/proc/self/stat")
-	_, rest, ok := strings.Cut(string(stat), ") ")
-	fields := strings.Fields(rest)
-	if err != nil || !ok || len(fields) < 13 {
-		return 0
-	}
-	user, _ := strconv.ParseInt(fields[11], 10, 64)
-	system, _ := strconv.ParseInt(fields[12], 10, 64)
-	return time.Duration(user+system) * 10 * time.Millisecond
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for invalid arguments
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
 // resetPeak resets the peak resident memory on Linux (proc(5), clear_refs). Elsewhere it does
@@ -190,14 +183,9 @@ func resetPeak() { _ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) }
 
 // peak returns the peak resident memory since resetPeak on Linux, or 0.
 func peak() int64 {
-	status, err := os.ReadFile("/proc/self/status")
-	if err != nil {
-		return 0
-	}
+	status, _ := os.ReadFile("/proc/self/status")
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	kib, err := strconv.ParseInt(strings.Fields(rest + " 0")[0], 10, 64)
-	if err != nil {
-		return 0
-	}
+	var kib int64
+	_, _ = fmt.Sscan(rest, &kib)
 	return kib << 10
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -44,57 +45,57 @@ var durationType = reflect.TypeFor[time.Duration]()
 func (s Shape) Decode(name string, data []byte, into any) *Document {
 	d := &Document{name: name, lines: map[string]int{}}
 	if len(data) > maxSize {
-		d.failAt(1, "", fmt.Sprintf("has %d bytes, more than %d", len(data), maxSize), "check that this is the right file")
+		d.reject(1, "", fmt.Sprintf("has %d bytes, more than %d", len(data), maxSize), "check that this is the right file")
 		return d
 	}
 	switch root, p := yamldoc.Parse(data); {
 	case p != nil:
-		d.failAt(p.Line, "", p.What, p.Remedy)
+		d.reject(p.Line, "", p.What, p.Remedy)
 	case root != nil:
 		s.node(d, root, reflect.ValueOf(into).Elem(), "", "")
 	}
 	return d
 }
 
-// node decodes n into v and reports whether it succeeded.
-func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) bool {
+// node decodes n into v, and records any problems in d.
+func (s Shape) node(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) {
 	text, isText := s.Texts[v.Type()]
+	isStruct := v.Kind() == reflect.Struct && !isText
 	switch {
 	case n.Tag == "!!null":
-		return d.reject(n.Line, path, "has no value", "set it to "+s.sample(v.Type())+", or remove the line")
+		d.reject(n.Line, path, "has no value", "set it to "+s.sample(v.Type())+", or remove the line")
 	case isText && n.Kind == yaml.ScalarNode:
 		value, err := text.Parse(n.Value, tag)
 		if err != nil {
-			return d.reject(n.Line, path, err.Error(), "write "+text.Like)
+			d.reject(n.Line, path, err.Error(), "write "+text.Like)
+			return
 		}
 		v.Set(reflect.ValueOf(value))
-		return true
 	case v.Kind() == reflect.Pointer:
 		fresh := reflect.New(v.Type().Elem())
-		if !s.node(d, n, fresh.Elem(), path, tag) {
-			return false
+		before := len(d.problems)
+		s.node(d, n, fresh.Elem(), path, tag)
+		if len(d.problems) == before {
+			v.Set(fresh)
 		}
-		v.Set(fresh)
-		return true
-	case v.Kind() == reflect.Struct && !isText:
-		if n.Kind != yaml.MappingNode {
-			return d.reject(n.Line, path, "is not a mapping", "set it to "+s.sample(v.Type()))
-		}
-		return s.mapping(d, n, v, path)
+	case isStruct && n.Kind == yaml.MappingNode:
+		s.mapping(d, n, v, path)
+	case isStruct:
+		d.reject(n.Line, path, "is not a mapping", "set it to "+s.sample(v.Type()))
+	case v.Kind() == reflect.Slice && n.Kind == yaml.SequenceNode:
+		s.sequence(d, n, v, path, tag)
 	case v.Kind() == reflect.Slice:
-		if n.Kind != yaml.SequenceNode {
-			return d.reject(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
-		}
-		return s.sequence(d, n, v, path, tag)
-	case n.Kind != yaml.ScalarNode:
-		return d.reject(n.Line, path, "is not a single value", "set it to "+s.sample(v.Type()))
+		d.reject(n.Line, path, "is not a list", "write each value on a line of its own after \"- \"")
+	case n.Kind == yaml.ScalarNode:
+		s.scalar(d, n, v, path)
+	default:
+		d.reject(n.Line, path, "is not a single value", "set it to "+s.sample(v.Type()))
 	}
-	return s.scalar(d, n, v, path)
 }
 
 // mapping decodes a mapping into a struct, continuing past invalid keys.
-func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) bool {
-	ok, seen := true, map[string]int{}
+func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) {
+	seen := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		field, known := fieldOf(v.Type(), key)
@@ -103,43 +104,42 @@ func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) 
 		}
 		at := join(path, yamldoc.QuoteKey(key.Value))
 		if first, twice := seen[key.Value]; twice {
-			ok = d.reject(key.Line, at, fmt.Sprintf("is already set on line %d", first), "keep one of the two")
+			d.reject(key.Line, at, fmt.Sprintf("is already set on line %d", first), "keep one of the two")
 			continue
 		}
 		seen[key.Value] = key.Line
 		if !known {
-			ok = d.reject(key.Line, at, "unknown key", DidYouMean(key.Value, Keys(v.Type())))
+			d.reject(key.Line, at, "unknown key", DidYouMean(key.Value, Keys(v.Type())))
 			continue
 		}
 		d.lines[at] = key.Line
-		ok = s.node(d, value, v.FieldByIndex(field.Index), at, field.Tag) && ok
+		s.node(d, value, v.FieldByIndex(field.Index), at, field.Tag)
 	}
-	return ok
 }
 
-func (s Shape) sequence(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) bool {
-	ok, list := true, reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content))
+func (s Shape) sequence(d *Document, n *yaml.Node, v reflect.Value, path string, tag reflect.StructTag) {
+	list := reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content))
 	for i, value := range n.Content {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		d.lines[at] = value.Line
-		ok = s.node(d, value, list.Index(i), at, tag) && ok
+		s.node(d, value, list.Index(i), at, tag)
 	}
 	if list.Len() == 0 {
 		list = reflect.Zero(v.Type()) // normalize to nil, so that equal drills compare equal
 	}
 	v.Set(list)
-	return ok
 }
 
 // scalar decodes a single value. The field decides its type, so quotes make no difference.
-func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) bool {
+func (s Shape) scalar(d *Document, n *yaml.Node, v reflect.Value, path string) {
 	value, ok := parseScalar(v.Type(), n.Value)
 	if !ok {
 		sample := s.sample(v.Type())
-		return d.reject(n.Line, path, fmt.Sprintf("%q is not %s", n.Value, noun(sample)), "write "+sample)
+		noun, _, _ := strings.Cut(sample, ",") // without the example
+		d.reject(n.Line, path, fmt.Sprintf("%q is not %s", n.Value, noun), "write "+sample)
+		return
 	}
 	v.Set(reflect.ValueOf(value).Convert(v.Type()))
-	return true
 }
 
 // parseScalar returns a value that is convertible to t.

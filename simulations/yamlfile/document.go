@@ -66,7 +66,7 @@ func (d *Document) Err() error {
 func (d *Document) Has(path string) bool { return d.lines[path] > 0 }
 
 // Fail records a problem with the value at path.
-func (d *Document) Fail(path, what, remedy string) { d.failAt(d.line(path), path, what, remedy) }
+func (d *Document) Fail(path, what, remedy string) { d.reject(d.line(path), path, what, remedy) }
 
 // line returns the line of path, or of its nearest ancestor in the file.
 func (d *Document) line(path string) int {
@@ -80,13 +80,8 @@ func (d *Document) line(path string) int {
 
 func parent(path string) string { return path[:max(0, strings.LastIndexAny(path, ".["))] }
 
-func (d *Document) failAt(line int, path, what, remedy string) {
+func (d *Document) reject(line int, path, what, remedy string) {
 	d.problems = append(d.problems, Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
-}
-
-func (d *Document) reject(line int, path, what, remedy string) bool {
-	d.failAt(line, path, what, remedy)
-	return false
 }
 
 func join(prefix, key string) string {
@@ -123,15 +118,14 @@ func (s Shape) sample(t reflect.Type) string {
 	if text, ok := s.Texts[t]; ok {
 		return text.Like
 	}
-	switch {
-	case t == durationType:
+	if t == durationType {
 		return "a duration with a unit, like 20s"
-	case t.Kind() == reflect.Pointer:
-		return s.sample(t.Elem())
-	case t.Kind() == reflect.Struct:
-		return "a mapping of " + strings.Join(Keys(t), ", ")
 	}
 	switch t.Kind() {
+	case reflect.Pointer:
+		return s.sample(t.Elem())
+	case reflect.Struct:
+		return "a mapping of " + strings.Join(Keys(t), ", ")
 	case reflect.Slice:
 		return "a list"
 	case reflect.Bool:
@@ -143,12 +137,6 @@ func (s Shape) sample(t reflect.Type) string {
 	default:
 		return "a whole number, like 8"
 	}
-}
-
-// noun strips the example from the result of sample.
-func noun(sample string) string {
-	s, _, _ := strings.Cut(sample, ",")
-	return s
 }
 
 // DidYouMean returns a hint for an unknown name: the closest known name, or else the full list.
