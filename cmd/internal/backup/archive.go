@@ -36,8 +36,9 @@ func (f Files) AddTree(name, dir string) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("%s: %w", dir, err)
-		case entry.Name() == ".git":
+		case entry.Name() == ".git" && entry.IsDir():
 			return fs.SkipDir
+		case entry.Name() == ".git": // in a submodule or worktree; SkipDir would skip the rest of its directory
 		case !entry.IsDir():
 			f[name+"/"+path] = filepath.Join(dir, path)
 		}

@@ -3,8 +3,10 @@ package backup
 import (
 	"archive/zip"
 	"bytes"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/fstest"
 
@@ -50,4 +52,21 @@ func FuzzReadChanges(f *testing.F) {
 			t.Errorf("a record is listed twice in %+v", all)
 		}
 	})
+}
+
+// In a submodule or a linked worktree, .git is a file.
+func TestAddTreeLeavesOutOnlyGit(t *testing.T) {
+	for _, git := range []string{".git", ".git/HEAD"} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, fstest.MapFS{git: {}, "init.json": {}, "keys/fleet.key": {}}); err != nil {
+			t.Fatal(err)
+		}
+		files := Files{}
+		if err := files.AddTree(Fleet, dir); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := slices.Sorted(maps.Keys(files)), []string{"fleet/init.json", "fleet/keys/fleet.key"}; !slices.Equal(got, want) {
+			t.Errorf("with %s: got %q, want %q", git, got, want)
+		}
+	}
 }
