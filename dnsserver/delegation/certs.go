@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,6 +29,7 @@ type region struct {
 	name, at  string
 	err       error // the certificate could not be fetched
 	missing   []string
+	wildcard  string // the wildcard for models' names, if it is missing
 	expires   time.Time
 	verifyErr error // chain verification error
 }
@@ -90,10 +92,10 @@ func (cl *dnsClient) inspectCert(ctx context.Context, o *Options, obs *observati
 func (r *region) verifyCert(zone string, chain []*x509.Certificate, now time.Time) {
 	leaf := chain[0]
 	r.expires = leaf.NotAfter
-	for _, wanted := range []string{"", "*.", "*.region.", "*.route."} {
-		if leaf.VerifyHostname(strings.Replace(wanted, "*", "any", 1)+zone) != nil {
-			r.missing = append(r.missing, wanted+zone)
-		}
+	r.missing = slices.DeleteFunc([]string{zone, r.name + ".region." + zone, r.name + ".route." + zone},
+		func(name string) bool { return leaf.VerifyHostname(name) == nil })
+	if leaf.VerifyHostname("any."+zone) != nil {
+		r.wildcard = "*." + zone
 	}
 	intermediates := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -113,7 +115,10 @@ func (r *region) findings(now time.Time) (out []Finding) {
 	const renew = "replace the files at agent.tls.cert_file and key_file; the running agent reloads them"
 	ends := r.expires.UTC().Format(time.DateOnly)
 	if len(r.missing) > 0 {
-		out = append(out, Finding{Grade: Wrong, What: subject + " does not cover " + strings.Join(r.missing, ", "), Do: "issue a certificate for all four names, because clients use each of them, then " + renew})
+		out = append(out, Finding{Grade: Wrong, What: subject + " does not cover " + strings.Join(r.missing, ", "), Do: "issue a certificate that includes these names, because clients use them, then " + renew})
+	}
+	if r.wildcard != "" { // the private CA lists a joined region's models instead
+		out = append(out, Finding{Grade: Warning, What: subject + " does not cover " + r.wildcard, Do: "check that it has each MODEL.ZONE name that clients use"})
 	}
 	switch {
 	case now.After(r.expires):

@@ -259,6 +259,7 @@ func TestAllServersDown(t *testing.T) {
 func TestCertificates(t *testing.T) {
 	r := newRig(t)
 	all := []string{"inference.example.com", "*.inference.example.com", "*.region.inference.example.com", "*.route.inference.example.com"}
+	own := []string{"inference.example.com", "eu.region.inference.example.com", "eu.route.inference.example.com"}
 	r.options.Regions = []Region{{"eu", []string{"https://eu.example.net:8443", "http://eu.example.net"}}, {"us", []string{"https://us.example.net"}}}
 	for _, test := range []struct {
 		names []string
@@ -268,7 +269,9 @@ func TestCertificates(t *testing.T) {
 		{all, 90 * 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) is not trusted by this machine", "warning  the certificate of region us (us.region.inference.example.com.) could not be checked"}},
 		{all, 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) expires on"}},
 		{all, -time.Hour, []string{"error    the certificate of region eu (203.0.113.1:8443) expired on"}},
-		{all[:2], 24 * time.Hour, []string{"does not cover *.region.inference.example.com, *.route.inference.example.com"}},
+		{all[:2], 24 * time.Hour, []string{"error    the certificate of region eu (203.0.113.1:8443) does not cover eu.region.inference.example.com, eu.route.inference.example.com"}},
+		{append(own, all[1]), 90 * 24 * time.Hour, nil}, // as from an ACME authority
+		{own, 90 * 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) does not cover *.inference.example.com"}},
 	} {
 		listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{certificate(t, test.names, test.life)}})
 		if err != nil {
@@ -292,6 +295,9 @@ func TestCertificates(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("lacks %q:\n%s", want, got)
 			}
+		}
+		if lacks := "does not cover"; strings.Count(got, lacks) != strings.Count(strings.Join(test.want, "\n"), lacks) {
+			t.Errorf("wrong findings on the names %q:\n%s", test.names, got)
 		}
 		_ = listener.Close()
 		<-done
