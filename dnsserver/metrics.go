@@ -55,7 +55,7 @@ var qtypeLabels = map[uint16]string{
 var rcodeLabels = map[int]string{
 	dns.RcodeSuccess: "NOERROR", dns.RcodeFormatError: "FORMERR", dns.RcodeServerFailure: "SERVFAIL",
 	dns.RcodeNameError: "NXDOMAIN", dns.RcodeNotImplemented: "NOTIMP", dns.RcodeRefused: "REFUSED",
-	dns.RcodeBadVers: "BADVERS", dns.RcodeBadCookie: "BADCOOKIE",
+	dns.RcodeBadVers: "BADVERS", dns.RcodeBadCookie: "BADCOOKIE", dns.RcodeYXDomain: "YXDOMAIN",
 }
 
 // numTypes and numRcodes exceed every key in qtypeLabels and rcodeLabels.

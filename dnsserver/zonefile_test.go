@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/miekg/dns"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
 const testZoneFile = `$TTL 5m
@@ -140,6 +141,13 @@ func TestDNAME(t *testing.T) {
 	}
 	if reply := querySigned(t, s.handler, "longer-than-ten.old.example.test.", dns.TypeA); reply.Rcode != dns.RcodeYXDomain {
 		t.Errorf("a name that becomes too long: got %v", reply)
+	}
+	counted := 0.0
+	for via := range transports {
+		counted += testutil.ToFloat64(s.metrics.queries.WithLabelValues(via.String(), "A", "YXDOMAIN"))
+	}
+	if counted != 1 {
+		t.Errorf("counted %v replies as YXDOMAIN, want 1", counted)
 	}
 }
 
