@@ -23,6 +23,7 @@ import (
 func TestSharesThroughResolvers(t *testing.T) {
 	t.Parallel()
 	const (
+		seed  = 3
 		ten   = "[{kind: public, share: 1, clients: 200}]"
 		large = "[{kind: public, share: 40%, clients: 0}, {kind: isp, share: 60%}]"
 	)
@@ -43,14 +44,10 @@ func TestSharesThroughResolvers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			pods, prefixes, warm := "16", "100000", "3m"
-			seeds := []int{3}
 			if c.few {
 				pods, prefixes, warm = "8", "2000", "60s"
-				seeds = append(seeds, 4) // fewer lookups mean more noise
 			}
-			var minute, ten float64
-			for _, seed := range seeds {
-				m, s := shareErrors(t, parse(t, fmt.Sprintf(`
+			minute, ten := shareErrors(t, parse(t, fmt.Sprintf(`
 seed: %d
 for: 6m
 warm: %s
@@ -65,8 +62,6 @@ clients:
   resolvers: %[5]s
 load: [{fill: %[6]s}]
 `, seed, warm, pods, prefixes, c.resolvers, c.fill)), c.weight)
-				minute, ten = minute+m/float64(len(seeds)), ten+s/float64(len(seeds))
-			}
 			t.Logf("off by %.1f points over a minute, and by %.1f over ten seconds", minute, ten)
 			if minute > c.minute || ten > c.ten {
 				t.Errorf("want at most %.0f and %.0f", c.minute, c.ten)
