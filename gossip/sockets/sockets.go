@@ -130,7 +130,7 @@ func (s *Sockets) listen(at netip.AddrPort) error {
 func (s *Sockets) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running.Err() != nil { // Shutdown may already be waiting on wg
+	if s.isShutDown() { // Shutdown may already be waiting on wg
 		return
 	}
 	s.wg.Go(s.receive)
@@ -211,7 +211,7 @@ func (s *Sockets) track(c net.Conn, peer netip.Addr) (*stream, bool) {
 	x := &stream{Conn: c, s: s, peer: peer}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running.Err() != nil {
+	if s.isShutDown() {
 		_ = c.Close()
 		return nil, false
 	}
@@ -264,7 +264,7 @@ func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	}
 	ctx, cancel := context.WithTimeout(s.running, min(timeout, dialTimeout))
 	defer cancel()
-	if s.running.Err() != nil {
+	if s.isShutDown() {
 		return nil, net.ErrClosed
 	}
 	link := s.impairment(to.Addr())
@@ -298,7 +298,7 @@ func (s *Sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 // Shutdown immediately closes the sockets and all streams. It is idempotent.
 func (s *Sockets) Shutdown() error {
 	s.mu.Lock()
-	if s.running.Err() != nil {
+	if s.isShutDown() {
 		s.mu.Unlock()
 		return nil
 	}
@@ -313,3 +313,5 @@ func (s *Sockets) Shutdown() error {
 	s.wg.Wait()
 	return err
 }
+
+func (s *Sockets) isShutDown() bool { return s.running.Err() != nil }

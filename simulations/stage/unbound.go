@@ -142,7 +142,13 @@ func (w *deployment) unboundConfig(c cache) (string, error) {
 
 // startCaches starts the Unbound processes, if there are any.
 func (w *deployment) startCaches() error {
-	bin, _ := process.Find(unbound) // checkResolvers has reported a missing one
+	if len(w.caches.all) == 0 {
+		return nil
+	}
+	bin, err := findUnbound()
+	if err != nil {
+		return err
+	}
 	for i, c := range w.caches.all {
 		name, site := fmt.Sprintf("resolver-%d", i), placeSite(w.drill, c.Place)
 		text, err := w.unboundConfig(c)
