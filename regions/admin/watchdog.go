@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // stalledAfter is the number of seconds without progress after which a loop has stalled. The daemons' loops
@@ -32,16 +34,10 @@ func (w *Watchdog) Check() error {
 
 // Run watches the loop until ctx is canceled, and logs the start of each stall. It always returns nil.
 func (w *Watchdog) Run(ctx context.Context, log *slog.Logger) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			if w.idleTicks.Add(1) == stalledAfter {
-				log.Error("the main loop has stalled; send SIGQUIT to print all stacks and exit", "seconds", stalledAfter)
-			}
+	for wakeup.Sleep(ctx, time.Second) {
+		if w.idleTicks.Add(1) == stalledAfter {
+			log.Error("the main loop has stalled; send SIGQUIT to print all stacks and exit", "seconds", stalledAfter)
 		}
 	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
@@ -129,10 +130,7 @@ const coalescePerPod = 200 * time.Microsecond
 // coalesce waits after such work for a pod's change, so that further changes are handled together. A change to every
 // pod, as at startup, would otherwise take quadratic time.
 func (a *Agent) coalesce(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Duration(len(a.catalog.Load().Pods)) * coalescePerPod):
-	}
+	wakeup.Sleep(ctx, time.Duration(len(a.catalog.Load().Pods))*coalescePerPod)
 }
 
 func (a *Agent) models() []regions.ModelName { return a.catalog.Load().names }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -17,14 +17,7 @@ import (
 func (a *Agent) checkSuspicions(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	tick := time.NewTicker(pool.CanariesEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range wakeup.Every(ctx, pool.CanariesEvery) {
 		a.suspectWithPeers()
 		for _, c := range a.pool.Canaries(a.opts.Now()) {
 			running.Go(func() { a.sendCanary(ctx, c) })
@@ -32,6 +25,7 @@ func (a *Agent) checkSuspicions(ctx context.Context) error {
 		a.proxy.MoveStalled()
 		a.proxy.MoveLeaving(a.emptyBy())
 	}
+	return nil
 }
 
 // suspectWithPeers puts the models under suspicion that any agent of the region finds failing.

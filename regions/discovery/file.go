@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -70,20 +71,14 @@ func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	r := &hostResolver{journal: f.Journal, lookup: net.DefaultResolver.LookupNetIP, emit: emit}
 	defer r.workers.Wait()
 	var w fileState
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
+	for range wakeup.Every(ctx, pollInterval) {
 		pods, ok := f.poll(&w)
 		r.setListError(w.problem)
 		if ok {
 			r.set(ctx, pods)
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // poll reads the file and returns its pods. ok is true for the first valid list, and for a changed list

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -135,10 +136,8 @@ func (r *hostResolver) follow(ctx context.Context, t target, f *followed) {
 		r.publishLocked()
 		pause := max(retryDelay, time.Duration(len(r.names))*pausePerHost)
 		r.mu.Unlock()
-		select {
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

@@ -182,9 +182,7 @@ func (o Options) withDefaults() Options {
 	if o.Ledger == nil {
 		o.Ledger = quota.New("", 0, o.Now())
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
 

@@ -5,6 +5,7 @@
 package probe
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -213,9 +214,7 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 func (p Policy) onClosed(s State, now time.Time) State {
 	if !s.pod.Takes() && s.pod != regions.PodEjected && s.finding != verdict.Unanswered {
 		s.down, s.failed, s.timeouts = true, now, 0
-		if s.why == "" {
-			s.why = "connection closed without a response"
-		}
+		s.why = cmp.Or(s.why, "connection closed without a response")
 		return s
 	}
 	return p.markDown(s, regions.PodDraining, verdict.Closing, "connection closed without a response: draining or dead", now)
@@ -234,9 +233,7 @@ func (p Policy) onTimeout(s State, began, now time.Time) State {
 	if s.pod.Takes() {
 		s.recheck = now
 	}
-	if s.why == "" {
-		s.why = "timed out"
-	}
+	s.why = cmp.Or(s.why, "timed out")
 	return s
 }
 
@@ -287,9 +284,7 @@ func (p Policy) markDown(s State, to regions.PodState, finding verdict.Finding, 
 		s.recheck = now // probe at once to find out whether the pod is dead
 	}
 	if s.pod == to {
-		if s.why == "" {
-			s.why = why
-		}
+		s.why = cmp.Or(s.why, why)
 		return s
 	}
 	return s.enter(to, why, now)

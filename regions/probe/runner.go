@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -42,9 +43,7 @@ type Runner struct {
 // NewRunner returns a runner that uses prober, which may be nil if [Options.Round] is set. Probing starts with
 // [Runner.Run].
 func NewRunner(o Options, prober Prober) *Runner {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnChange == nil {
 		o.OnChange = func(regions.PodID, regions.ModelName, regions.PodState, regions.PodState, string) {}
 	}

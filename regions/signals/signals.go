@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -106,7 +107,7 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 		}
 	}
 	s.watches = next
-	wake(s.added)
+	wakeup.Notify(s.added)
 }
 
 // Changed records a health state change. The model's fingerprint is fetched
@@ -130,7 +131,7 @@ func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions
 	m.taking, m.fetched = takes, time.Time{}
 	switch {
 	case takes:
-		wake(w.wake)
+		wakeup.Notify(w.wake)
 	case m.fingerprint != (regions.Fingerprint{}):
 		m.last, m.fingerprint = m.fingerprint, regions.Fingerprint{}
 		s.publishLocked(w, model, m, s.options.Now())
@@ -282,13 +283,5 @@ func (s *Signals) watch(ctx context.Context, w *watch) {
 			return
 		}
 		timer.Reset(s.options.Busy - time.Duration(rand.Float64()*jitter*float64(s.options.Busy)))
-	}
-}
-
-// wake signals c without blocking.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

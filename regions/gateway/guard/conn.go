@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"math/rand/v2"
@@ -77,12 +78,7 @@ type rttSample struct {
 
 // CloseWrite half-closes the connection. net/http uses it while a client is still sending, when
 // a full close would reset the connection and lose the response.
-func (c *conn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return nil
-}
+func (c *conn) CloseWrite() error { return sock.CloseWrite(c.Conn) }
 
 // SetLinger sets SO_LINGER, so that callers can reset the connection.
 func (c *conn) SetLinger(seconds int) error {
@@ -168,9 +164,7 @@ func (g *Guard) assignLocked(c *conn, client netip.Addr) {
 // makeRoomLocked closes one unused or idle connection and reports whether it found one.
 func (g *Guard) makeRoomLocked(p *connSet, reason string) bool {
 	oldest := p.silent.Front()
-	if oldest == nil {
-		oldest = p.idle.Front()
-	}
+	oldest = cmp.Or(oldest, p.idle.Front())
 	if oldest == nil {
 		return false
 	}

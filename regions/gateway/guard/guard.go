@@ -6,6 +6,7 @@
 package guard
 
 import (
+	"cmp"
 	"container/list"
 	"log/slog"
 	"math/rand/v2"
@@ -115,9 +116,7 @@ func New(o Options) *Guard {
 	if g.alive == nil {
 		g.alive = liveBytes
 	}
-	if g.log == nil {
-		g.log = slog.New(slog.DiscardHandler)
-	}
+	g.log = cmp.Or(g.log, slog.New(slog.DiscardHandler))
 	g.log = g.log.With("component", "guard")
 	g.metrics = newMetrics(o.Registry, g.Connections)
 	g.SetLimits(o.Limits)

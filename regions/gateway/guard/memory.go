@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	counts "runtime/metrics"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // stage is the level of memory pressure.
@@ -74,17 +76,11 @@ func liveBytes() int64 {
 
 // Run watches the memory until ctx is done.
 func (g *Guard) Run(ctx context.Context) error {
-	tick := time.NewTicker(checkEvery)
-	defer tick.Stop()
-	for {
+	for range wakeup.Every(ctx, checkEvery) {
 		g.check()
 		g.settleUnread()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // check updates the pressure level and closes idle connections if memory is short.

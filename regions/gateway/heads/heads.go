@@ -12,6 +12,8 @@ import (
 	"io"
 	"net"
 	"strconv"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 )
 
 // Listen wraps a plain HTTP listener with the check. HTTP/2 with prior knowledge passes
@@ -58,12 +60,7 @@ func (c *conn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite half-closes the connection. net/http uses it while a client is still sending, when
 // a full close would reset the connection and lose the response.
-func (c *conn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return nil
-}
+func (c *conn) CloseWrite() error { return sock.CloseWrite(c.Conn) }
 
 // poison is the input that replaces a rejected request. It is invalid anywhere
 // in a request line or headers, so net/http responds with 400.

@@ -3,6 +3,7 @@
 package issuer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -151,9 +152,7 @@ func (c claims) values(path string) []string {
 // keyFor returns the key for the claims of a verified token.
 func (i *Issuer) keyFor(c claims) (*keyring.Key, error) {
 	claim := i.SubjectClaim
-	if claim == "" {
-		claim = "sub"
-	}
+	claim = cmp.Or(claim, "sub")
 	if c.unverified(claim) {
 		return nil, fmt.Errorf("the token's issuer has not verified the claim %q, so it does not identify the bearer", claim)
 	}

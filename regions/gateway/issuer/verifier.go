@@ -2,6 +2,7 @@ package issuer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -87,9 +88,7 @@ func New(o Options) *Verifier {
 	if v.now == nil {
 		v.now = time.Now
 	}
-	if v.log == nil {
-		v.log = slog.New(slog.DiscardHandler)
-	}
+	v.log = cmp.Or(v.log, slog.New(slog.DiscardHandler))
 	v.log = v.log.With("component", "issuer")
 	v.registerMetrics(o.Registry)
 	v.current.Store(&config{})

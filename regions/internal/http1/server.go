@@ -199,11 +199,4 @@ func (c *replayConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 func (c *replayConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite half-closes the connection, if it supports that.
-func (c *replayConn) CloseWrite() error { return closeWrite(c.Conn) }
-
-func closeWrite(c net.Conn) error {
-	if half, ok := c.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return nil
-}
+func (c *replayConn) CloseWrite() error { return sock.CloseWrite(c.Conn) }

@@ -154,7 +154,7 @@ func (c *serverConn) handle() (reusable bool) {
 	c.server.HTTP.Handler.ServeHTTP(&c.response, r)
 	reusable = c.response.finish()
 	if c.body.left > 0 {
-		_ = closeWrite(c.conn)
+		_ = sock.CloseWrite(c.conn)
 		_ = c.socket.SetReadDeadline(time.Now().Add(lingerFor))
 		_, _ = io.Copy(io.Discard, &c.in)
 	}

@@ -3,6 +3,7 @@
 package meter
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -148,9 +149,7 @@ func (y *tally) reported() usage.Tokens {
 	c := &y.counts
 	// Anthropic's input_tokens leaves out the tokens that were read from or written to the cache.
 	t := usage.Tokens{Input: c[fieldInput] + c[fieldCacheRead] + c[fieldCacheWrite], Output: c[fieldOutput]}
-	if t.Output == 0 {
-		t.Output = c[fieldPredicted]
-	}
+	t.Output = cmp.Or(t.Output, c[fieldPredicted])
 	switch {
 	case t.Input > 0: // Gemini and xAI charge for thinking, but count it only in the total
 		t.Output = max(t.Output, c[fieldTotal]-t.Input)

@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // These are the protocol's initial values (RFC 9113 section 6.5.2), except that streams are limited to the
@@ -112,14 +114,7 @@ func (c *conn) failLocked(err error) {
 
 func (c *conn) wakeSendersLocked() {
 	for s := range c.waiting {
-		notify(s.wake)
-	}
-}
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wakeup.Notify(s.wake)
 	}
 }
 
@@ -132,7 +127,7 @@ func (c *conn) queueLocked(kind http2.FrameType, flags http2.Flags, id uint32, p
 // queueHeaderLocked queues the header of a frame. The caller must append size bytes to c.out.
 func (c *conn) queueHeaderLocked(kind http2.FrameType, flags http2.Flags, id uint32, size int) {
 	c.out = binary.BigEndian.AppendUint32(append(c.out, byte(size>>16), byte(size>>8), byte(size), byte(kind), byte(flags)), id)
-	notify(c.flush)
+	wakeup.Notify(c.flush)
 }
 
 // queueNumberLocked queues a frame whose payload is one number.

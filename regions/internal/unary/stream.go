@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 )
 
@@ -192,7 +193,7 @@ func (s *stream) receivedLocked(last bool) {
 	case last: // the server does not want the rest of the request
 		s.resetLocked(http2.ErrCodeCancel, io.EOF)
 	default:
-		notify(s.wake)
+		wakeup.Notify(s.wake)
 	}
 }
 
@@ -219,7 +220,7 @@ func (s *stream) endLocked(err error) {
 	}
 	c := s.conn
 	s.err = err
-	notify(s.wake)
+	wakeup.Notify(s.wake)
 	delete(c.streams, s.id)
 	if c.reserved--; c.reserved > 0 {
 		return

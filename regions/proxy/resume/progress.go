@@ -2,6 +2,7 @@ package resume
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -229,10 +230,5 @@ func (s stops) straddle(oldText, newText string) (end int, open bool) {
 
 // ended reports whether text ends with a stop string.
 func (s stops) ended(text []byte) bool {
-	for _, stop := range s.list {
-		if bytes.HasSuffix(text, []byte(stop)) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.list, func(stop string) bool { return bytes.HasSuffix(text, []byte(stop)) })
 }

@@ -1,6 +1,7 @@
 package tritontest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,9 +51,7 @@ const (
 // New returns a pod that is not yet listening. Start reports invalid options.
 func New(opts Options) *Pod {
 	log := opts.Logger
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	log = log.With("component", "tritontest", "pod", opts.Name)
 	p := &Pod{
 		Faults: core.NewFaults(log),

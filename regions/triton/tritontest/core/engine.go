@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -103,11 +104,9 @@ func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*seque
 func (e *Engine) withdraw(t *ticket, why error) (*sequence, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for i, other := range e.waiting {
-		if other == t {
-			e.waiting = append(e.waiting[:i], e.waiting[i+1:]...)
-			return nil, why
-		}
+	if i := slices.Index(e.waiting, t); i >= 0 {
+		e.waiting = slices.Delete(e.waiting, i, i+1)
+		return nil, why
 	}
 	return <-t.granted, nil
 }

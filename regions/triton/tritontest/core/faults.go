@@ -44,6 +44,8 @@ type Faults struct {
 // NewFaults returns a Faults with no fault active.
 func NewFaults(log *slog.Logger) *Faults {
 	f := &Faults{log: log, open: make(chan struct{}), zombiesChanged: make(chan struct{})}
+	f.notReady = map[string]bool{}
+	f.zombies = map[string]Zombie{}
 	close(f.open)
 	return f
 }
@@ -80,9 +82,6 @@ func (f *Faults) Slow(n int) {
 func (f *Faults) NotReady(model string, on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.notReady == nil {
-		f.notReady = make(map[string]bool)
-	}
 	f.notReady[model] = on
 	f.log.Info("fault setting changed", "not_ready", on, "model", model)
 }
@@ -132,9 +131,6 @@ func (f *Faults) Exiting(on bool) {
 func (f *Faults) Zombie(model string, how Zombie) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.zombies == nil {
-		f.zombies = make(map[string]Zombie)
-	}
 	f.zombies[model] = how
 	f.notifyZombiesLocked()
 	f.log.Info("fault setting changed", "zombie", how, "model", model)

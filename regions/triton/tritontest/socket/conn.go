@@ -4,6 +4,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
@@ -74,12 +75,7 @@ func (c *Conn) Close() error {
 
 // CloseWrite half-closes the connection. net/http uses it to deliver a response before closing a
 // connection with unread request data.
-func (c *Conn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
-	}
-	return nil
-}
+func (c *Conn) CloseWrite() error { return sock.CloseWrite(c.Conn) }
 
 // silence makes further writes fail. If reset is true, a later Close sends a TCP reset.
 func (c *Conn) silence(reset bool) {
