@@ -27,10 +27,7 @@ func (c *checker) discovery(a *Agent) {
 	if _, err := BackendSources(a.Backends); err != nil {
 		c.failWith("agent.backends", err, "correct that URL")
 	}
-	known := map[string]bool{}
-	for _, m := range a.Models {
-		known[m.Name] = true
-	}
+	_, known := a.slots()
 	names := map[string]string{}
 	for i := range a.Discovery {
 		d, at := &a.Discovery[i], index("agent.discovery", i)
@@ -80,7 +77,7 @@ func (c *checker) inapplicableKeys(at, typ string) {
 	}
 }
 
-func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, names map[string]string) {
+func (c *checker) staticSource(at string, d *Discovery, known []string, names map[string]string) {
 	c.nonEmpty(at+".pods", len(d.Pods), "list the pods: - {name: pod-1, http: 10.0.0.1:8000}")
 	for j, p := range d.Pods {
 		path := index(at+".pods", j)
@@ -98,7 +95,7 @@ func (c *checker) staticSource(at string, d *Discovery, known map[string]bool, n
 }
 
 // pod checks a static pod, and returns the key and the address that identify its server.
-func (c *checker) pod(at string, p Pod, known map[string]bool) (key, server string) {
+func (c *checker) pod(at string, p Pod, known []string) (key, server string) {
 	if len(p.Name) > 253 || !nameShape.MatchString(p.Name) {
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
@@ -195,7 +192,7 @@ func (c *checker) inferencePool(at string, d *Discovery, names map[string]string
 }
 
 // podTemplate checks the settings that a DNS or Kubernetes source applies to every pod.
-func (c *checker) podTemplate(at string, d *Discovery, known map[string]bool) {
+func (c *checker) podTemplate(at string, d *Discovery, known []string) {
 	c.emptyOrOneOf(at+".family", d.Family, "ipv4", "ipv6")
 	ports := map[int]string{}
 	for _, p := range []struct {
@@ -218,9 +215,9 @@ func (c *checker) podTemplate(at string, d *Discovery, known map[string]bool) {
 const maxPort = 65535
 
 // podModels checks that a pod's models are distinct and listed in agent.models.
-func (c *checker) podModels(at string, models []string, known map[string]bool) {
+func (c *checker) podModels(at string, models []string, known []string) {
 	for i, m := range models {
-		if !known[m] {
+		if !slices.Contains(known, m) {
 			c.fail(index(at+".models", i), fmt.Sprintf("there is no model %q", m), "list it under agent.models")
 		}
 	}

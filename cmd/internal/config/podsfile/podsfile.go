@@ -4,7 +4,8 @@ package podsfile
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -82,18 +83,15 @@ func (c *entryChecker) fail(key, what, remedy string) {
 }
 
 func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
-	if !isName(e.Name) {
+	if !nameShape.MatchString(e.Name) {
 		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
 	p := regions.Pod{ID: regions.PodID(e.Name), Terminating: e.Terminating}
 	c.serverKey, c.server = Addresses{e.HTTP, e.GRPC, e.OpenAI, e.Metrics}.Parse(&p, c.fail)
-	known, seen := map[string]bool{}, map[string]bool{}
-	for _, m := range r.Models {
-		known[m] = true
-	}
+	seen := map[string]bool{}
 	for i, m := range e.Models {
 		switch key := fmt.Sprintf("models[%d]", i); {
-		case !known[m]:
+		case !slices.Contains(r.Models, m):
 			c.fail(key, fmt.Sprintf("there is no model %q", m), "list it under agent.models of the configuration")
 		case seen[m]:
 			c.fail(key, fmt.Sprintf("%q is listed twice", m), "remove one")
@@ -107,9 +105,5 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 	return p
 }
 
-// isName reports whether name is a valid pod name. It allows a slash, as in namespace/name.
-func isName(name string) bool {
-	return name != "" && len(name) <= 253 && !strings.ContainsFunc(name, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-/", r)
-	})
-}
+// nameShape matches a pod name. It allows a slash, as in namespace/name.
+var nameShape = regexp.MustCompile(`^[\w./-]{1,253}$`)

@@ -45,11 +45,8 @@ func collect(v reflect.Value, prefix string, live bool, out *[]file) {
 		}
 		key := t.Tag.Get("mapstructure")
 		path, isLive := strict.Join(prefix, key), live || t.Tag.Get("reload") == "live"
-		if f.Kind() == reflect.Pointer {
-			if f.IsNil() {
-				continue
-			}
-			f = f.Elem()
+		if f = reflect.Indirect(f); !f.IsValid() {
+			continue
 		}
 		isFile := strings.HasSuffix(key, "_file") || key == "file" || strings.HasSuffix(key, "_dir")
 		switch {

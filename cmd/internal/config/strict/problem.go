@@ -64,13 +64,7 @@ func (ps Problems) sorted(file string) Problems {
 		}
 	}
 	slices.SortStableFunc(ps, func(a, b Problem) int {
-		if c := cmp.Compare(rank(a), rank(b)); c != 0 || a.Line == 0 {
-			return cmp.Or(c, strings.Compare(a.Source, b.Source))
-		}
-		if rank(a) == 1 && a.Source != b.Source {
-			return strings.Compare(a.Source, b.Source)
-		}
-		return cmp.Compare(a.Line, b.Line)
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), strings.Compare(a.Source, b.Source), cmp.Compare(a.Line, b.Line))
 	})
 	if more := len(ps) - maxProblems; more > 0 {
 		ps = append(ps[:maxProblems:maxProblems], Problem{
