@@ -17,7 +17,8 @@ function enlargeOverview(overview: Overview): Overview {
   const ready = overview.regions.find(({ state }) => state === "ready");
   // The copies lie on spirals around the originals. Only the first of them share their state.
   const regions = fill(overview.regions, ({ lat, lon }, i) => ({
-    ...(i > 8 && ready), id: regionName(i), lat: lat + 2 * Math.sqrt(i) * Math.sin(0.8 * i), lon: lon + 3 * Math.sqrt(i) * Math.cos(0.8 * i),
+    ...(i > 8 && { stale: false, ...ready }), id: regionName(i),
+    lat: lat + 2 * Math.sqrt(i) * Math.sin(0.8 * i), lon: lon + 3 * Math.sqrt(i) * Math.cos(0.8 * i),
   }));
   return { ...overview, demo: false, regions, attention: fill(overview.attention, () => ({})) };
 }
