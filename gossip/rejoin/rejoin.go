@@ -178,8 +178,10 @@ func (r *Loop) seeds(ctx context.Context, now time.Time) []netip.AddrPort {
 	if again {
 		r.resolvedAt = now
 	}
+	seeds := r.opts.Seeds()
+	maps.DeleteFunc(r.byName, func(name string, _ []netip.AddrPort) bool { return !slices.Contains(seeds, name) })
 	var out []netip.AddrPort
-	for _, s := range r.opts.Seeds() {
+	for _, s := range seeds {
 		if a, err := netip.ParseAddrPort(s); err == nil {
 			out = append(out, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
 			continue

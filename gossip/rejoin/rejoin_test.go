@@ -122,3 +122,28 @@ func TestIsolationIsLogged(t *testing.T) {
 }
 
 func addr(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
+
+func TestRemovedSeedIsNotWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		removed, there := time.Now().Add(time.Minute), addr("10.0.0.2:1")
+		l := New(Options{
+			Seeds: func() []string {
+				if time.Now().Before(removed) {
+					return []string{there.String(), "no port"}
+				}
+				return []string{there.String()}
+			},
+			Members: func() (alive, missing []netip.AddrPort) { return []netip.AddrPort{there}, nil },
+			Alone:   func() bool { return false },
+			Join:    func(netip.AddrPort) error { return nil },
+			Now:     time.Now,
+			Log:     slog.New(slog.DiscardHandler),
+		})
+		go l.Run(t.Context())
+		for _, want := range []bool{false, true} {
+			if <-time.After(50 * time.Second); l.Reached() != want {
+				t.Errorf("Reached is %v, %v after the removal", !want, time.Since(removed))
+			}
+		}
+	})
+}
