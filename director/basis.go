@@ -106,7 +106,7 @@ func (p *planner) currentBasis() *Basis {
 				Wait: min(ms.Wait, maxWait), Residence: min(ms.Residence, maxWait), Stray: stray[ms.Name][i],
 				Slowdown: slowdowns[ms.Name][i],
 			}
-			now.smoothLoad(before.of(r.ID, ms.Name), p.now.Sub(p.in.Control.Landed), p.spillsBursts(i))
+			p.smoothLoad(i, &now, before.of(r.ID, ms.Name))
 			b.Figures = append(b.Figures, now)
 		}
 	}

@@ -49,7 +49,9 @@ type flow struct {
 	maxReserved regions.Permille
 	// skipHeld is set if regions in hold-down (recently recovered, and used only for overflow) get no load, because the
 	// others have room for all demand.
-	skipHeld     bool
+	skipHeld bool
+	// takesBack makes those others take back what they shed before any is planned beyond its capacity.
+	takesBack    bool
 	cap          []microSlots // per region: capacity after load shedding
 	slots        []microSlots // per region: capacity before load shedding
 	demand       []microSlots // per cell
@@ -215,7 +217,11 @@ func (f *flow) room(r int, level int64) microSlots {
 	if !f.usable[r] || f.skipHeld && f.held(r) {
 		return 0
 	}
-	return max(0, f.cap[r].part(max(level, f.fillLevel(r)))-f.deviation[r]-f.hostLoad[r])
+	limit := f.cap[r].part(max(level, f.fillLevel(r)))
+	if f.skipHeld && f.takesBack && level > million {
+		limit = min(f.slots[r], f.cap[r]+f.slots[r].part(level-million))
+	}
+	return max(0, limit-f.deviation[r]-f.hostLoad[r])
 }
 
 // fillLevel returns the utilization, in millionths, that region r must reach before clients overflow to a region that

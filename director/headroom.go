@@ -11,7 +11,7 @@ import (
 const (
 	// headroomSmoothing is the time constant of the moving averages in [Headroom]. It is several times as long as most
 	// requests, so it removes the noise of random arrivals, and it is shorter than the start of a pod.
-	headroomSmoothing = 30 * time.Second
+	headroomSmoothing = calmWindow
 
 	// headroomGrace is how long a region may lack its share of capacity before the others are asked to make up for it.
 	// It allows for a new node and a model load, and keeps a brief outage or drain from growing the whole fleet.

@@ -87,23 +87,6 @@ const (
 	// returnProbes is the number of consecutive successful probes that restore a lost region. One success is not
 	// enough, because a restarting gateway may answer just once.
 	returnProbes = 2
-
-	// DefaultHold is the hold-down after a region's first loss: the time for which the recovered
-	// region takes only overflow traffic. It is long enough to catch an immediate second failure.
-	DefaultHold = 15 * time.Second
-
-	// longestHold caps the hold-down, which doubles with each loss as in route flap damping (RFC 2439). A flapping
-	// region then fails its clients once, not on every flap.
-	longestHold = 10 * time.Minute
-
-	// slowStart is the time over which a region's traffic ramps up after hold-down, because its caches are cold and the
-	// autoscaler may have removed idle pods. Proxies commonly use 30 s or more for their slow start. Cached DNS answers
-	// lengthen the ramp by up to one TTL.
-	slowStart = 30 * time.Second
-
-	// reducedConfidence is the fraction of a region's capacity that plans use when only one of the two health signals
-	// (status and probes) is good: the region may be full or failing.
-	reducedConfidence regions.Permille = 500
 )
 
 // Judge evaluates the health of each region in the snapshot, in ID order, from two independent signals: the age of

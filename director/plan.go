@@ -128,6 +128,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	have, can, now := p.base.of(p.regions[i].ID, m), capacityOf(ms), loadOf(ms)
 	if p.frozen { // smoothed load is local to each director, and frozen plans must agree
 		have.Lasting = have.Load
+		have.Mean = have.Load
 	}
 	scale := func(slots regions.MilliSlots) regions.MilliSlots {
 		return slots * regions.MilliSlots(v.Confidence) / regions.MilliSlots(regions.Whole)
@@ -135,7 +136,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	return Supply{
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now), Wait: have.Wait, Residence: have.Residence,
-		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown,
+		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
 	}
 }
 
@@ -207,6 +208,7 @@ func (p *planner) apexOf(t *Table, i int) Supply {
 		out.Tier = min(out.Tier, have.Tier)
 		out.Load += have.Load
 		out.Lasting += have.Lasting
+		out.lull += have.lull
 		out.Wait = max(out.Wait, have.Wait)
 		out.Residence = max(out.Residence, have.Residence)
 		if ms := p.regions[i].Model(m); ms != nil && have.Capacity > pools[ms.PoolID] {
@@ -287,6 +289,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	n := len(s.Supply)
 	speed := relativeSpeeds(s.Supply, best)
 	f := flow{speed: speed, cost: p.rtt, closest: p.closest, usable: make([]bool, n), reserved: p.reservedFractions(s.Supply, best), cap: make([]microSlots, n), hostLoad: make([]microSlots, n), deviation: make([]microSlots, n), slots: make([]microSlots, n)}
+	f.takesBack = p.in.Calm
 	if slowdowns != nil {
 		f.cost, f.closest = withSlowdowns(p.rtt, slowdowns), nil
 	}
@@ -296,6 +299,10 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		f.usable[i] = have.Tier == best && (s.pinned < 0 || s.pinned == i)
 		f.slots[i] = speed.normalize(i, micro(have.Capacity))
 		f.cap[i] = f.slots[i].part(open[i])
+		if p.in.Calm {
+			// A negative deviation leaves room even in a region that sheds everything, and fill needs a weight to use it.
+			f.cap[i] = max(1, f.cap[i])
+		}
 		if p.countsAsDemand(i) {
 			total += speed.normalize(i, micro(p.demandIn(&have))).milli()
 		}

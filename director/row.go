@@ -16,16 +16,6 @@ const rowEntries = 256
 // buckets maps each bucket of a row to an index into Table.Regions.
 type buckets [rowEntries]uint16
 
-// pure reports whether all buckets map to one region.
-func (b *buckets) pure() bool {
-	for _, r := range b[1:] {
-		if r != b[0] {
-			return false
-		}
-	}
-	return true
-}
-
 // counts is how many buckets of a row each region gets, by index into
 // Table.Regions. It sums to rowEntries.
 type counts []int
@@ -94,7 +84,7 @@ func (m *rowMaker) row(n counts) *split {
 		return b
 	}
 	b := &split{draw: m.assign(n), sum: xxhash.Sum64(key)}
-	if !b.draw.pure() {
+	if !slices.Contains(n, rowEntries) {
 		b.turns = rotationOrder(n)
 	}
 	m.made[string(key)] = b

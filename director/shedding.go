@@ -20,7 +20,7 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 		if have.Tier != best {
 			continue
 		}
-		load += int64(have.Lasting)
+		load += int64(have.Lasting - have.lull)
 		capacity += mulDiv(int64(have.Capacity), int64(regions.Whole-aside[i]), int64(regions.Whole))
 	}
 	from := max(supplyTarget, mulDiv(load, million, max(1, capacity)))
@@ -43,9 +43,12 @@ func (p *planner) shedFraction(have *Supply, target int64) int64 {
 		return 0
 	}
 	sigma := math.Sqrt(float64(have.Capacity) / float64(regions.Slots(1)))
-	from, load := target, have.Lasting
+	from, load := target, have.Lasting-have.lull
+	if p.in.Calm {
+		load = min(load, have.Load+loadSigma(have.Capacity)) // a region that has emptied sheds nothing
+	}
 	if isSmall {
-		from, load = target+int64(million/sigma), min(have.Lasting, have.Load) // Lasting outlasts the queue
+		from, load = target+int64(million/sigma), min(load, have.Load) // Lasting outlasts the queue
 	}
 	full := mulDiv(int64(load), million, int64(have.Capacity))
 	within := min(shedMost, int64(shedWithin*million/sigma))

@@ -11,11 +11,11 @@ import (
 // may have nowhere to send them.
 func (p *planner) spillsBursts(region int) bool { return p.calm && !p.places[region].Restricted }
 
-// failingOver reports whether the clients of a lost region are still arriving elsewhere. That rise is too gradual to
-// tell from chance.
+// failingOver reports whether a region was lost recently. Its clients arrive elsewhere too gradually to tell from
+// chance, and then use up the room that spillover needs.
 func (p *planner) failingOver() bool {
 	for i := range p.regions {
-		if p.places[i].Verdict.State == Lost && p.now.Sub(p.regions[i].Heard) < calmWindow {
+		if p.places[i].Verdict.State == Lost && p.now.Sub(p.regions[i].Heard) < failoverTime {
 			return true
 		}
 	}
@@ -28,13 +28,17 @@ func (p *planner) failingOver() bool {
 // always averaged out. While spillover absorbs bursts, the time constant is half as long as the load has been
 // steady, up to calmWindow. Lasting rises with the average, but falls only to a standard deviation above it, so that
 // clients who were moved away are not called back by a lull.
-func (f *Figures) smoothLoad(before Figures, passed time.Duration, spillsBursts bool) {
+func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
+	passed := p.now.Sub(p.in.Control.Landed)
 	spike := TurnEvery - f.Residence.Duration()
 	switch {
 	case f.Residence <= 0 || before.Residence <= 0 || passed < 0:
 		f.Mean = f.Load
 		f.Lasting = f.Load
-	case !spillsBursts || f.Wait.Duration() > longWait:
+	case !p.spillsBursts(region) || f.Wait.Duration() > longWait:
+		if p.in.Calm && f.Load < before.Lasting {
+			spike = fallTime
+		}
 		f.Mean = approach(before.Lasting, f.Load, passed, spike)
 		f.Lasting = f.Mean
 	default:

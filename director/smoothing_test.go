@@ -20,9 +20,11 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		"a surge":                 {load: 200, least: 180, most: 200},
 		"the end of a surge":      {load: 30, least: 30, most: 40},
 		"a failover":              {load: 120, lostAgo: 10 * time.Second, least: 120, most: 120},
-		"an old loss":             {load: 120, lostAgo: time.Minute, least: 100, most: 101},
+		"an old loss":             {load: 120, lostAgo: 3 * time.Minute, least: 100, most: 101},
 		"a queue":                 {load: 120, wait: 2 * time.Second, least: 120, most: 120},
 		"restricted requests":     {load: 120, restricted: true, least: 120, most: 120},
+		"a restricted lull":       {load: 80, restricted: true, least: 97, most: 99},
+		"a lull in release 0.3.0": {load: 80, recorded: true, least: 80, most: 80},
 		"a plan of release 0.3.0": {load: 120, recorded: true, least: 120, most: 120},
 	} {
 		w := newWorld().region("a", 0, model("llama", 110, 100, 0))
@@ -54,5 +56,21 @@ func TestCountsIgnoreAFallByChance(t *testing.T) {
 		if got := of(latest).steadied(of(400)).Cells["llama"]["c0"]; got != want {
 			t.Errorf("a count of %d after 400 is taken as %d, want %d", latest, got, want)
 		}
+	}
+}
+
+func TestLimitsHoldWhileARegionShedsEverything(t *testing.T) {
+	p := planner{
+		in: Inputs{Calm: true}, base: &Basis{}, places: make([]Place, 3), regions: make([]regions.Region, 3),
+		weights: make([]regions.Permille, 3), rtt: [][]regions.Micros{{1, 1, 1}},
+	}
+	idle := Supply{Capacity: regions.Slots(20)}
+	overloaded := Supply{Capacity: regions.Slots(20), Load: regions.Slots(50), Lasting: regions.Slots(50)}
+	f := p.flow(&Service{Supply: []Supply{overloaded, idle, idle}, pinned: -1}, Fit, nil)
+	f.demand = []microSlots{40 * million}
+	f.deviation = []microSlots{-5 * million, 15 * million, -10 * million}
+	f.solve()
+	if got := f.planned(); got[1] > f.slots[1] {
+		t.Errorf("planned %v on %v", got, f.slots)
 	}
 }

@@ -1,26 +1,6 @@
 package director
 
-import (
-	"time"
-
-	"github.com/rhumb-lb/rhumb/regions"
-)
-
-const (
-	// SpillEvery is the interval at which a director sends each region its spillover targets. It is short enough that
-	// the targets do not expire when a few packets are lost.
-	SpillEvery = time.Second
-
-	// SpillLifetime is how long a gateway may use a spill row (its spillover targets for one model):
-	// enough to survive a restart of all directors, without following an outdated plan for long.
-	SpillLifetime = 30 * time.Second
-
-	// maxSpillTargets limits the spillover targets of one region and model. More distant targets would rarely be used.
-	maxSpillTargets = 4
-
-	// maxRankedTargets also counts [regions.SpillRow.Further]. A row with that many fits in one packet.
-	maxRankedTargets = 64
-)
+import "github.com/rhumb-lb/rhumb/regions"
 
 // SpillRows returns a region's spillover targets for each model, nearest first. Each target's free capacity is
 // divided among the regions that may spill to it.

@@ -96,6 +96,9 @@ type Supply struct {
 	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is how much
 	// longer like prompts take here than in the fastest region. It is added to the RTT.
 	TTFT, Slowdown regions.Micros
+
+	// lull is the part of Lasting above the average load. It keeps clients away, but is no reason to shed more.
+	lull regions.MilliSlots
 }
 
 // Target returns the load at which clients start to overflow to other regions.

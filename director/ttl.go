@@ -29,11 +29,6 @@ func (s ShortTTL) shorter(t ShortTTL) ShortTTL {
 	return t
 }
 
-// DefaultTTL is the default maximum TTL of answers. Clients with a cached answer keep connecting to a lost region
-// until it expires, so the default is the lowest TTL that resolvers honor. Clients that reuse connections rarely
-// pay for the extra lookups.
-const DefaultTTL = minTTL
-
 // chooseTTLs returns the answer TTL for each region. A cached answer cannot be revoked, so the TTL is at most the
 // time that the region's headroom would last if no request finished. All TTLs are capped while any region is
 // degraded, leaving, failing or recently lost.

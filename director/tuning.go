@@ -26,6 +26,13 @@ const (
 	// calmWindow is the longest time constant of the average load. For requests of 5 s it leaves a third of the noise.
 	calmWindow = 6 * TurnEvery
 
+	// fallTime is the time constant of a falling load where plans follow a rise at once. Clients that returned as fast
+	// as they left would fill the region again, about every 25 s.
+	fallTime = 2 * TurnEvery
+
+	// failoverTime is how long plans follow the load closely after a region is lost: about until new pods have started.
+	failoverTime = 4 * calmWindow
+
 	// surgeSigmas is the change, in standard deviations, that is not put down to chance. Load is sampled every second,
 	// and would exceed noiseSigmas about once a minute.
 	surgeSigmas = noiseSigmas + 1
@@ -99,6 +106,11 @@ const (
 	// minTTL is the lowest TTL. Many resolvers ignore lower ones.
 	minTTL = TurnEvery
 
+	// DefaultTTL is the default maximum TTL of answers. Clients with a cached answer keep connecting to a lost region
+	// until it expires, so the default is the lowest TTL that resolvers honor. Clients that reuse connections rarely
+	// pay for the extra lookups.
+	DefaultTTL = minTTL
+
 	// surgeTime is the time that a surge takes to build. When [Supply.headroomTTL] estimates how soon a region could
 	// fill, it assumes that requests last at least this long, so that short requests do not force a short TTL.
 	surgeTime = 2 * TurnEvery
@@ -122,4 +134,41 @@ const (
 
 	// connectTime is how long a client may take from a DNS answer to an accepted connection.
 	connectTime = 2 * time.Second
+)
+
+// Recovery after a loss, and doubt about health.
+const (
+	// DefaultHold is the hold-down after a region's first loss: the time for which the recovered
+	// region takes only overflow traffic. It is long enough to catch an immediate second failure.
+	DefaultHold = 3 * TurnEvery
+
+	// longestHold caps the hold-down, which doubles with each loss as in route flap damping (RFC 2439). A flapping
+	// region then fails its clients once, not on every flap.
+	longestHold = 10 * time.Minute
+
+	// slowStart is the time over which a region's traffic ramps up after hold-down, because its caches are cold and the
+	// autoscaler may have removed idle pods. Proxies commonly use 30 s or more for their slow start. Cached DNS answers
+	// lengthen the ramp by up to one TTL.
+	slowStart = 2 * DefaultHold
+
+	// reducedConfidence is the fraction of a region's capacity that plans use when only one of the two health signals
+	// (status and probes) is good: the region may be full or failing.
+	reducedConfidence regions.Permille = 500
+)
+
+// Spillover.
+const (
+	// SpillEvery is the interval at which a director sends each region its spillover targets. It is short enough that
+	// the targets do not expire when a few packets are lost.
+	SpillEvery = time.Second
+
+	// SpillLifetime is how long a gateway may use a spill row (its spillover targets for one model):
+	// enough to survive a restart of all directors, without following an outdated plan for long.
+	SpillLifetime = 30 * SpillEvery
+
+	// maxSpillTargets limits the spillover targets of one region and model. More distant targets would rarely be used.
+	maxSpillTargets = 4
+
+	// maxRankedTargets also counts [regions.SpillRow.Further]. A row with that many fits in one packet.
+	maxRankedTargets = 64
 )
