@@ -28,7 +28,7 @@ func (a *Agent) checkSuspicions(ctx context.Context) error {
 	return nil
 }
 
-// suspectWithPeers puts the models under suspicion that any agent of the region finds failing.
+// suspectWithPeers puts the models under suspicion that any agent of the region finds failing or silent.
 func (a *Agent) suspectWithPeers() {
 	if a.gossip == nil {
 		return
@@ -38,8 +38,11 @@ func (a *Agent) suspectWithPeers() {
 			continue
 		}
 		for i := range r.Models {
-			if r.Models[i].Failing == regions.Whole {
-				a.pool.Suspect(r.Models[i].Name)
+			switch m := &r.Models[i]; serviceOf(m) {
+			case failing:
+				a.pool.Suspect(m.Name)
+			case silent:
+				a.pool.SuspectStall(a.opts.Now(), m.Name)
 			}
 		}
 	}

@@ -47,7 +47,8 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	for _, m := range p.sortedModelsLocked() {
 		for _, s := range m.backends {
 			st := &s.stall
-			if (st.stalled || st.silent >= suspectSilence) && s.listed && !st.checking && !now.Before(st.nextCanary) {
+			suspected := st.stalled || st.silent >= suspectSilence || s.mayShareStall(now)
+			if suspected && s.listed && !st.checking && !now.Before(st.nextCanary) {
 				st.checking = true
 				out = append(out, s.canary(now, false))
 			}
@@ -58,6 +59,13 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 		}
 	}
 	return out
+}
+
+// mayShareStall reports whether an idle pod is unchecked since others stalled. It would cost a request to find out. Only
+// an engine that reports its load is known to have room for a canary, and not to charge for it.
+func (s *backend) mayShareStall(now time.Time) bool {
+	unchecked := s.stall.nextCanary.Before(s.model.health.stallSeen)
+	return unchecked && s.inFlight == 0 && now.Sub(s.reported.at) < gaugesFor && s.load(now) < s.open()
 }
 
 func (s *backend) canary(now time.Time, forModel bool) Canary {

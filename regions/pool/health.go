@@ -48,6 +48,7 @@ type health struct {
 	// newStalls counts the pods that were found stalled since lastStart, when any pod last began a response.
 	newStalls int
 	lastStart time.Time
+	stallSeen time.Time // when an agent of the region last found pods stalled
 }
 
 // failures records when a pod failed requests.
@@ -183,6 +184,15 @@ func (p *Pool) Suspect(name regions.ModelName) {
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
 		m.health.suspected = true
+	}
+}
+
+// SuspectStall is like [Pool.Suspect] for a model that an agent finds silent. Canaries check its idle pods.
+func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m := p.models[name]; m != nil {
+		m.health.stallSeen = now
 	}
 }
 

@@ -209,7 +209,8 @@ func (s *backend) awaitsTokens() bool { return s.streaming > 0 || len(s.starting
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
 // prompts, or all slots taken by responses that are not streamed.
 func (s *backend) explainsSilence(now time.Time) bool {
-	return now.Before(s.stall.readingUntil) || s.stall.wasFull && !s.awaitsTokens() && !s.overdue()
+	fullOfUnstreamed := s.stall.wasFull && !s.stall.halted && !s.awaitsTokens() && !s.overdue()
+	return fullOfUnstreamed || now.Before(s.stall.readingUntil)
 }
 
 // markStalled records that the pod has probably stalled.
@@ -220,6 +221,7 @@ func (p *Pool) markStalled(now time.Time, s *backend) {
 	s.stall.stalled, s.stall.stalledAt = true, now
 	s.model.health.stalledPods++
 	s.model.health.newStalls++
+	s.model.health.stallSeen = now
 	p.notify()
 }
 

@@ -132,6 +132,29 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	}
 }
 
+func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
+	for sight, want := range map[regions.Sight]regions.Permille{regions.SawTimeout: evict.SilentShare, regions.SawReady: 0} {
+		r := newRegion(t, "a=llama:2 b=llama:2")
+		checks := 0
+		r.canary = func(pod regions.PodID) regions.Sight {
+			if pod == "a" {
+				return regions.SawTimeout
+			}
+			checks++
+			return sight
+		}
+		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
+		r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now})
+		r.wait(14 * time.Second)
+		if got := r.status().Failing; got != want {
+			t.Errorf("%v on the idle pod: failing is %d, want %d", sight, got, want)
+		}
+		if want == 0 && checks != 1 {
+			t.Errorf("the healthy pod got %d canaries, want 1", checks)
+		}
+	}
+}
+
 func TestEngineCounterShowsProgress(t *testing.T) {
 	for step, stalls := range map[int64]bool{40: false, 0: true} {
 		r := newRegion(t, "a=llama:32")

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -14,6 +15,18 @@ func (s *Spiller) Replaced(now time.Time, req regions.Request) bool {
 	row, _ := s.Row(now, req.Model)
 	for range s.scopeOf(&req).targets(&row) {
 		return row.Leave == regions.Whole
+	}
+	return false
+}
+
+// HasWorkingTarget reports whether the request's model has a target that is not known to be silent or failing.
+func (s *Spiller) HasWorkingTarget(now time.Time, req regions.Request) bool {
+	row, _ := s.Row(now, req.Model)
+	same := s.sameAs(req)
+	for _, t := range s.scopeOf(&req).targets(&row) {
+		if same(t.Region) && evict.PeerHealth(s.opts.Snapshot(), t.Region, req.Model) == evict.Working {
+			return true
+		}
 	}
 	return false
 }

@@ -23,6 +23,9 @@ type failover struct {
 	crossings int  // other regions that it was sent to after an error or a refusal
 	served    bool // its success is recorded
 
+	// awaitsPeerUntil is when a request that a failing model has failed stops waiting for room in another region.
+	awaitsPeerUntil time.Time
+
 	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
 	// failure shows if no other region serves the request.
 	failedOn *pool.Lease
@@ -39,16 +42,19 @@ func (s *Search) mayLeave() bool {
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
 const lastChance = time.Second
 
+// peerPatience is how long a request waits for another region after an error from a failing model.
+const peerPatience = 5 * time.Second
+
 // divert tries to lease a peer region instead of a local pod that is likely to fail the request, or to be stopped. If the peers are
-// full, the request waits for them only while no local pod works at all. decided is false if the search should go
-// on with the local pods.
+// full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
+// the search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	judge, ok := s.Places.Pool.(healthJudge)
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
 	if !ok || !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
 		return admit.Pass, false
 	}
-	working := judge.Working(now, s.Request.Model)
+	working := judge.Working(now, s.Request.Model) && !now.Before(s.awaitsPeerUntil)
 	waits := !emptying && s.deadline.Sub(now) > lastChance && !working
 	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
 	// together would otherwise exchange their requests.
@@ -62,12 +68,29 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	return admit.Pass, waits && s.CanSpill(now)
 }
 
+// peerJudge is a Spiller that knows the health of its targets.
+type peerJudge interface {
+	HasWorkingTarget(now time.Time, req regions.Request) bool
+}
+
+// sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
+// works while another region does. Without a director, its region can take 30 s to learn that.
+func (s *Search) sendsBack(now time.Time) bool {
+	judge, judgesPods := s.Places.Pool.(healthJudge)
+	peers, judgesPeers := s.Places.Spill.(peerJudge)
+	req := s.Request
+	if s.leaves || !judgesPods || !judgesPeers || req.Aside || pool.Pinned(*req) {
+		return s.leaves
+	}
+	return !judge.Working(now, req.Model) && judge.Diverts(now, req.Model) && peers.HasWorkingTarget(now, *req)
+}
+
 // AfterError decides where to retry a request that got an error at failed. first means that this is the
 // request's first error, and that the retry budget has been charged for it.
 //
 // A request tries one other pod, and then up to two other regions. They must be available at once, so that an
-// invalid request gets its error without delay. After a first error from a peer region, retry is true although
-// there is no destination yet: the request queues again.
+// invalid request gets its error without delay. After a first error from a peer region, or if the model is failing
+// here, retry is true although there is no destination yet: the request queues again.
 func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, retry bool) {
 	if first && failed.Pod != nil {
 		if to, ok := s.Another(now, failed.PodID()); ok {
@@ -85,12 +108,24 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 		return Place{}, s.Places.Pool.Takes(s.Request.Model) || s.CanSpill(now)
 	}
 	if s.Begin(now); !s.spill(now, true) {
-		return Place{}, false
+		return Place{}, s.awaitPeer(now)
 	}
 	if failed.Pod != nil {
 		s.Avoid(failed.PodID(), false)
 	}
 	return s.found, true
+}
+
+// awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
+// not its own. It reports whether it did.
+func (s *Search) awaitPeer(now time.Time) bool {
+	judge, ok := s.Places.Pool.(healthJudge)
+	if !ok || s.Expired(now) || !s.CanSpill(now) || !judge.Diverts(now, s.Request.Model) {
+		return false
+	}
+	s.leaves = true
+	s.awaitsPeerUntil = now.Add(peerPatience)
+	return true
 }
 
 // AfterRefusal claims another region for a request that an idle pod has refused as full, unless other local pods

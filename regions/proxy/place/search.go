@@ -85,7 +85,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if req.State.Kind == regions.StateResponse {
 		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
-	if s.leaves && req.From != "" {
+	if req.From != "" && s.sendsBack(now) {
 		return s.refuse(pool.NoPod)
 	}
 	if verdict, decided := s.divert(now); decided {
