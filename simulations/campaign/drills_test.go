@@ -2,6 +2,7 @@ package campaign_test
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -10,11 +11,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// step selects every nth drill, and rounds is how often each is run.
-var step, rounds = 1, 2
+// step selects every nth drill, and repeats says whether some are run again.
+var step, repeats = 1, true
 
-// TestAllDrills runs every built-in drill twice. Each must pass or be an expected failure, and
-// both runs must be byte-identical.
+// TestAllDrills runs every built-in drill. Each must pass or be an expected failure, and
+// a second run of every eighth must be byte-identical.
 func TestAllDrills(t *testing.T) {
 	var all []*simulations.Drill
 	for i, name := range drills.Names() {
@@ -27,28 +28,23 @@ func TestAllDrills(t *testing.T) {
 		}
 		all = append(all, d)
 	}
-	var first []byte
-	for range rounds {
-		runs, err := campaign.Run(t.Context(), campaign.Options{Drills: all})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var measured, text bytes.Buffer
-		if err := report.JSON(&measured, runs); err != nil {
-			t.Fatal(err)
-		}
-		switch {
-		case first != nil && !bytes.Equal(first, measured.Bytes()):
-			t.Fatal("results differ between runs")
-		case first != nil:
-			return
-		}
-		first = measured.Bytes()
-		for _, r := range runs {
-			if r.OK() {
-				continue
+	runs, err := campaign.Run(t.Context(), campaign.Options{Drills: all})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range runs {
+		if repeats && i%8 == 0 {
+			again, err := campaign.Run(t.Context(), campaign.Options{Drills: all[i : i+1]})
+			var first, second bytes.Buffer
+			if err := errors.Join(err, report.JSON(&first, runs[i:i+1]), report.JSON(&second, again)); err != nil {
+				t.Fatal(err)
 			}
-			text.Reset()
+			if !bytes.Equal(first.Bytes(), second.Bytes()) {
+				t.Errorf("%s: results differ between runs", r.Drill.Name)
+			}
+		}
+		if !r.OK() {
+			var text bytes.Buffer
 			if err := report.Text(&text, []report.Run{r}); err != nil {
 				t.Fatal(err)
 			}

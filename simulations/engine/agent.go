@@ -93,25 +93,15 @@ func newAgent(r *region, i int) *agent {
 // start discovers pods and schedules the agent's periodic tasks.
 func (a *agent) start() {
 	a.discover()
-	now := a.w.clock.Now()
-	alive := func(do func()) func() bool {
-		return func() bool {
-			if a.ended {
-				return false
-			}
-			do()
-			return true
-		}
-	}
-	phase := func(of time.Duration) time.Duration { return now + time.Duration(a.w.rng.Int64N(int64(of))) }
-	a.w.clock.Every(phase(pool.TickEvery), pool.TickEvery, alive(a.tick))
-	a.w.clock.Every(phase(regions.StatusEvery), regions.StatusEvery, alive(a.publish))
+	alive := func() bool { return !a.ended }
+	a.w.repeat(pool.TickEvery, alive, a.tick)
+	a.w.repeat(regions.StatusEvery, alive, a.publish)
 	if a.w.native() {
-		a.w.clock.Every(phase(scrapeEvery), scrapeEvery, alive(a.scrape))
-		a.w.clock.Every(now+pool.CanariesEvery, pool.CanariesEvery, alive(a.checkSuspicions))
+		a.w.repeat(scrapeEvery, alive, a.scrape)
+		a.w.repeat(pool.CanariesEvery, alive, a.checkSuspicions)
 	}
 	if len(a.region.agents) > 1 {
-		a.w.clock.Every(phase(pool.ShareEvery), pool.ShareEvery, alive(a.shareLoads))
+		a.w.repeat(pool.ShareEvery, alive, a.shareLoads)
 	}
 }
 

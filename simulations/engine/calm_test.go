@@ -64,6 +64,31 @@ func TestConnectHidesALostDirector(t *testing.T) {
 	}
 }
 
+func TestResolversAvoidALostDirector(t *testing.T) {
+	t.Parallel()
+	d := parse(t, `
+for: 40s
+warm: 5s
+clients: {places: [{at: GB}], resolvers: [{kind: public-ecs, share: 1}], sdk: {reuse: 0s}}
+world:
+  regions: [{name: eu, at: aws/eu-west-1}]
+  directors: [{name: near, at: eu}, {name: far, at: aws/us-east-1}]
+load: [{rate: 20, prompt: {median: 10}, answer: {median: 10}}]
+timeline: [{at: 10s, do: lose-director, director: near, for: 10s}]
+`)
+	var world *World
+	queries := map[[2]int]int{} // by period of 10 s and director
+	_, err := Watch(t.Context(), d, &Rhumb{}, Observer{
+		Begin:    func(w *World) { world = w },
+		Answered: func(ns int, _ Question, _ Answer, _ bool) { queries[[2]int{int(world.Now().Seconds()) / 10, ns}]++ },
+	})
+	avoided := 3*queries[[2]int{1, 0}] < queries[[2]int{1, 1}]
+	returned := queries[[2]int{3, 0}] > 3*queries[[2]int{3, 1}]
+	if err != nil || !avoided || !returned {
+		t.Errorf("queries by period and director: %v; error: %v", queries, err)
+	}
+}
+
 func TestLongPromptsSpillOverWhileSlotsAreFree(t *testing.T) {
 	t.Parallel()
 	d, err := simulations.Parse("documents.yaml", []byte(`

@@ -21,7 +21,7 @@ import (
 type directorNode struct {
 	w        *World
 	index    int
-	name, at string
+	name     string
 	location regions.Location
 
 	down       bool
@@ -83,33 +83,25 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 	if d.changed {
 		d.step()
 	}
-	generation, now := d.generation, d.w.clock.Now()
-	while := func(do func()) func() bool {
-		return func() bool {
-			if d.down || d.generation != generation {
-				return false
-			}
-			do()
-			return true
+	generation := d.generation
+	alive := func() bool { return !d.down && d.generation == generation }
+	d.w.repeat(mind.JudgeEvery, alive, d.step)
+	d.w.repeat(mind.ProbeEvery, alive, d.probe)
+	d.w.repeat(director.SpillEvery, alive, d.sendSpillRows)
+	d.w.repeat(census.Every, alive, d.collectClientStats)
+	d.w.repeat(beat.SyncEvery, alive, d.syncState)
+	d.w.clock.After(time.Second, func() { // a member exchanges state when it joins
+		if alive() {
+			d.syncState()
 		}
-	}
-	phase := func(of time.Duration) time.Duration { return now + time.Duration(d.w.rng.Int64N(int64(of))) }
-	d.w.clock.Every(phase(mind.JudgeEvery), mind.JudgeEvery, while(d.step))
-	d.w.clock.Every(phase(mind.ProbeEvery), mind.ProbeEvery, while(d.probe))
-	d.w.clock.Every(phase(director.SpillEvery), director.SpillEvery, while(d.sendSpillRows))
-	d.w.clock.Every(phase(census.Every), census.Every, while(d.collectClientStats))
-	d.w.clock.Every(phase(beat.SyncEvery), beat.SyncEvery, while(d.syncState))
-	d.w.clock.After(time.Second, func() { while(d.syncState)() }) // a member exchanges state when it joins
+	})
 }
 
 // step applies corrections to the GeoIP map, evaluates region health and replans when due.
 func (d *directorNode) step() {
 	if d.changed {
-		all := make([]regions.Report, 0, len(d.reports))
-		for _, r := range d.reports {
-			all = append(all, r)
-		}
-		d.snapshot, d.changed = regions.NewSnapshot(all), false
+		d.snapshot = regions.NewSnapshot(slices.Collect(maps.Values(d.reports)))
+		d.changed = false
 	}
 	if moves, changed := d.controller.Moves(d.surveyed, d.snapshot); changed {
 		d.geo = &geoMap{&d.w.population, moves}

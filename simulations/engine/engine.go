@@ -127,30 +127,27 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	if w.population, err = newPopulation(d, rand.New(rand.NewPCG(d.Seed, populationStream))); err != nil {
 		return nil, err
 	}
+	spots, err := locations(d)
+	if err != nil {
+		return nil, err
+	}
 	var ids []regions.ID
 	for i := range d.World.Regions {
-		r, err := w.newRegion(i, &d.World.Regions[i])
-		if err != nil {
-			return nil, err
-		}
+		r := w.newRegion(i, &d.World.Regions[i], spots.Regions[i].At)
 		w.regions = append(w.regions, r)
 		w.byName[r.spec.Name] = r
 		ids = append(ids, r.spec.Name)
 	}
 	for i, spec := range d.World.Directors {
-		at, err := d.Locate(spec.At)
-		if err != nil {
-			return nil, err
-		}
-		code := spec.At
-		if r := w.byName[regions.ID(code)]; r != nil {
-			code = r.spec.At
-		}
-		w.directors = append(w.directors, &directorNode{w: w, index: i, name: spec.Name, at: code, location: at})
+		w.directors = append(w.directors, &directorNode{w: w, index: i, name: spec.Name, location: spots.Directors[i].At})
 	}
-	if err := w.buildNetwork(f); err != nil {
+	if spots.Measured, err = f.matrix(d); err != nil {
 		return nil, err
 	}
+	spots.Jitter = d.World.Network.Jitter
+	spots.Loss = share(d.World.Network.Loss)
+	spots.Rand = rand.New(rand.NewPCG(d.Seed, 3))
+	w.net = network.New(spots)
 	w.recorder = simulations.NewRecorder(d, ids)
 	w.rankByDistance()
 	for _, r := range w.regions {
@@ -166,29 +163,6 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 		w.loads = append(w.loads, l)
 	}
 	return w, nil
-}
-
-// buildNetwork creates the network between clients, regions and directors.
-func (w *World) buildNetwork(f *Files) error {
-	measured, err := f.matrix(w.drill)
-	if err != nil {
-		return err
-	}
-	o := network.Options{
-		Measured: measured, Jitter: w.drill.World.Network.Jitter, Loss: share(w.drill.World.Network.Loss),
-		Rand: rand.New(rand.NewPCG(w.drill.Seed, 3)),
-	}
-	for _, c := range w.population.cells {
-		o.Cells = append(o.Cells, network.Spot{At: c.Location, Known: c.Known})
-	}
-	for _, r := range w.regions {
-		o.Regions = append(o.Regions, network.Spot{At: r.location, Known: true, Code: r.spec.At})
-	}
-	for _, d := range w.directors {
-		o.Directors = append(o.Directors, network.Spot{At: d.location, Known: true, Code: d.at})
-	}
-	w.net = network.New(o)
-	return nil
 }
 
 // measureRTTs recomputes the region-to-region RTTs that agents report.
@@ -230,13 +204,8 @@ func (w *World) rankByDistance() {
 		}
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(w.net.Askers[cell][a], w.net.Askers[cell][b]) })
 		w.order = append(w.order, order)
-		near := 0
-		for r := range w.regions {
-			if w.net.Clients[cell][r] < w.net.Clients[cell][near] {
-				near = r
-			}
-		}
-		w.nearest = append(w.nearest, near)
+		rtts := w.net.Clients[cell]
+		w.nearest = append(w.nearest, slices.Index(rtts, slices.Min(rtts)))
 	}
 }
 
@@ -264,9 +233,6 @@ func (w *World) begin() {
 
 // measureEvery is the interval between samples of region load.
 const measureEvery = 200 * time.Millisecond
-
-// queryTime returns the RTT from a cell to a name server.
-func (w *World) queryTime(cell, ns int) time.Duration { return w.net.Asker(cell, ns) }
 
 // sorted returns the keys of m in order, to keep iteration deterministic.
 func sorted[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

@@ -37,18 +37,14 @@ var injectors = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.Rollout: (*World).injectPodFault, simulations.Scale: (*World).injectPodFault,
 	simulations.LoseDirector: (*World).injectControlFault, simulations.Late: (*World).injectControlFault, simulations.Silence: (*World).injectControlFault,
 	simulations.Partition: (*World).injectControlFault, simulations.Skew: (*World).injectControlFault,
-	simulations.LoseResolver: func(w *World, f *simulations.Fault) func() {
-		return w.toggle(f, func(on bool) { w.setResolversDown(f, on) })
-	},
-	simulations.Stall:   (*World).injectPodFault,
-	simulations.Invalid: (*World).sendInvalid,
-	simulations.Fatal:   (*World).sendFatal,
-	simulations.Freeze:  (*World).freeze,
-	simulations.Surge:   (*World).surge,
-	simulations.Upgrade: (*World).upgrade,
-	// An invalid config has no effect, because real daemons validate a whole config before applying it. The
-	// validation itself is not simulated.
-	simulations.BadConfig: noEffect("rejected an invalid config and kept the current one"),
+	simulations.LoseResolver: (*World).loseResolvers,
+	simulations.Stall:        (*World).injectPodFault,
+	simulations.Invalid:      (*World).sendInvalid,
+	simulations.Fatal:        (*World).sendFatal,
+	simulations.Freeze:       (*World).freeze,
+	simulations.Surge:        (*World).surge,
+	simulations.Upgrade:      (*World).upgrade,
+	simulations.BadConfig:    (*World).rejectConfig,
 }
 
 // checkFaults returns an error if the drill uses a fault that the engine does not support.
@@ -61,12 +57,10 @@ func checkFaults(d *simulations.Drill) error {
 	return nil
 }
 
-// noEffect returns an injector that only records an explanatory event.
-func noEffect(why string) func(*World, *simulations.Fault) func() {
-	return func(w *World, f *simulations.Fault) func() {
-		w.recorder.Event(w.clock.Now(), "%s%s: %s", f.Region, f.Director, why)
-		return nil
-	}
+// rejectConfig only records an event, because real daemons validate a whole config before applying it.
+func (w *World) rejectConfig(f *simulations.Fault) func() {
+	w.recorder.Event(w.clock.Now(), "%s%s: rejected an invalid config and kept the current one", f.Region, f.Director)
+	return nil
 }
 
 // upgrade restarts a director, or a region's agents one at a time. The protocol version does
@@ -84,7 +78,7 @@ func (w *World) upgrade(f *simulations.Fault) func() {
 }
 
 // toggle applies a fault by calling do(true), and returns a function that ends it by calling do(false).
-func (w *World) toggle(_ *simulations.Fault, do func(on bool)) func() {
+func toggle(do func(on bool)) func() {
 	do(true)
 	return func() { do(false) }
 }
@@ -279,7 +273,7 @@ func (w *World) injectControlFault(f *simulations.Fault) func() {
 			named = append(named, d)
 		}
 	}
-	return w.toggle(f, func(on bool) {
+	return toggle(func(on bool) {
 		for _, d := range named {
 			d.setFault(f, on)
 		}
@@ -324,10 +318,12 @@ func (w *World) node(name string) network.Node {
 	return network.Director(slices.IndexFunc(w.directors, func(d *directorNode) bool { return d.name == name }))
 }
 
-func (w *World) setResolversDown(f *simulations.Fault, out bool) {
-	for _, i := range w.population.kinds[f.Resolver] {
-		w.population.caches[i].down = out
-	}
+func (w *World) loseResolvers(f *simulations.Fault) func() {
+	return toggle(func(on bool) {
+		for _, i := range w.population.kinds[f.Resolver] {
+			w.population.caches[i].down = on
+		}
+	})
 }
 
 // freeze submits a freeze override and returns a function that lifts it.

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -115,11 +114,11 @@ func (f *Files) Check(d *simulations.Drill) (warnings []string, err error) {
 // locations returns network options that hold only the locations of a drill's clients, regions and
 // directors.
 func locations(d *simulations.Drill) (o network.Options, _ error) {
-	clients, err := newPopulation(d, rand.New(rand.NewPCG(d.Seed, populationStream)))
+	cells, err := cellsOf(d)
 	if err != nil {
 		return o, err
 	}
-	for _, c := range clients.cells {
+	for _, c := range cells {
 		o.Cells = append(o.Cells, network.Spot{At: c.Location, Known: c.Known})
 	}
 	for _, r := range d.World.Regions {
@@ -133,6 +132,9 @@ func locations(d *simulations.Drill) (o network.Options, _ error) {
 		at, err := d.Locate(spec.At)
 		if err != nil {
 			return o, err
+		}
+		if i := slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return string(r.Name) == spec.At }); i >= 0 {
+			spec.At = d.World.Regions[i].At
 		}
 		o.Directors = append(o.Directors, network.Spot{At: at, Known: true, Code: spec.At})
 	}

@@ -120,3 +120,19 @@ func (w *World) Left() []string {
 	}
 	return out
 }
+
+// BusyPods returns the summed utilization of a region's ready pods of a model: each one's share of slots in use, or 1 if
+// prompts are waiting for their turn.
+func (w *World) BusyPods(region regions.ID, m regions.ModelName) float64 {
+	sum := 0.0
+	for _, p := range w.byName[region].replicas(m) {
+		switch {
+		case p.state != up || p.halted():
+		case p.gpu.Reading() > 1:
+			sum++
+		default:
+			sum += float64(p.gpu.Running()) / float64(p.model.Slots)
+		}
+	}
+	return sum
+}

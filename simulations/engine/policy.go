@@ -109,7 +109,18 @@ func (w *World) Random() float64 { return w.rng.Float64() }
 
 // Every calls do periodically, starting at a random offset within the first interval.
 func (w *World) Every(every time.Duration, do func()) {
-	w.clock.Every(w.clock.Now()+time.Duration(w.rng.Int64N(int64(every))), every, func() bool { do(); return true })
+	w.repeat(every, func() bool { return true }, do)
+}
+
+// repeat is like Every, but stops for good once alive returns false.
+func (w *World) repeat(every time.Duration, alive func() bool, do func()) {
+	w.clock.Every(w.clock.Now()+time.Duration(w.rng.Int64N(int64(every))), every, func() bool {
+		if !alive() {
+			return false
+		}
+		do()
+		return true
+	})
 }
 
 // Check simulates an HTTP health check from one region to another and passes the result to

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -181,7 +182,7 @@ func (p *population) locateResolvers(d *simulations.Drill) error {
 func (p *population) nearest(at regions.Location) int {
 	best, least := 0, math.MaxInt64
 	for i, c := range p.cells {
-		if d := int(distance(c.Location, at)); c.Known && d < least {
+		if d := int(latency.Distance(c.Location, at)); c.Known && d < least {
 			best, least = i, d
 		}
 	}

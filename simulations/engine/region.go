@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -43,16 +42,12 @@ type region struct {
 	shedding    map[regions.ModelName]shedding
 }
 
-func (w *World) newRegion(i int, spec *simulations.Region) (*region, error) {
-	at, err := places.Lookup(spec.At)
-	if err != nil {
-		return nil, err
-	}
+func (w *World) newRegion(i int, spec *simulations.Region, at regions.Location) *region {
 	addr := netip.AddrFrom4([4]byte{203, byte(i >> 8), byte(i), 1})
 	return &region{
 		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: map[regions.ModelName]shedding{},
 		endpoint: regions.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
-	}, nil
+	}
 }
 
 // begin creates the region's pods and starts its agents.

@@ -7,13 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
-
-// distance returns the great-circle distance in metres.
-func distance(a, b regions.Location) int64 { return latency.Distance(a, b) }
 
 // cache is one caching DNS resolver.
 type cache struct {
@@ -23,6 +18,8 @@ type cache struct {
 	prefix  uint32 // first three bytes of the resolver's own address
 	down    bool   // the resolver is unreachable
 	entries map[entryKey]*entry
+	// timedOut holds the name servers that have not answered since a query timed out, and when that was.
+	timedOut map[int]time.Duration
 }
 
 // entryKey identifies a cached answer by name and, for ECS resolvers, by scope.
@@ -41,7 +38,7 @@ type entry struct {
 const resolverUnits = 224 << 16
 
 func newCache(spec *simulations.Resolver, kind, cell int, n uint32) *cache {
-	return &cache{spec: spec, kind: kind, cell: cell, prefix: resolverUnits + n%(31<<16), entries: map[entryKey]*entry{}}
+	return &cache{spec: spec, kind: kind, cell: cell, prefix: resolverUnits + n%(31<<16), entries: map[entryKey]*entry{}, timedOut: map[int]time.Duration{}}
 }
 
 // stubRTT is the RTT from a client to its resolver, in the same city or at a nearby anycast
@@ -92,16 +89,18 @@ func (w *World) fetch(r *cache, c *client, name serviceName) (Answer, time.Durat
 		q.Client = w.population.identity(int(c.cell), c.prefix)
 	}
 	var took time.Duration
-	for i, ns := range simulations.Servers(w.promptFirst(r.cell), w.rng.IntN) {
+	for i, ns := range simulations.Servers(w.promptFirst(r.cell, r.timedOut), w.rng.IntN) {
 		if i == simulations.LastServer {
 			break
 		}
 		a, ok := w.answer(ns, q)
 		if !ok {
 			took += simulations.NextServer
+			r.timedOut[ns] = cmp.Or(r.timedOut[ns], w.clock.Now()+took)
 			continue
 		}
-		took += w.queryTime(r.cell, ns) + w.directors[ns].replyDelay
+		delete(r.timedOut, ns)
+		took += w.net.Asker(r.cell, ns) + w.directors[ns].replyDelay
 		r.store(w.clock.Now()+took, q, a)
 		return a, took, true
 	}
@@ -110,13 +109,17 @@ func (w *World) fetch(r *cache, c *client, name serviceName) (Answer, time.Durat
 
 // promptFirst returns the directors by distance from a cell, with those that delay their replies last. Resolvers
 // measure the delay, and clients of the redirector no longer find such a director in route.<zone>.
-func (w *World) promptFirst(cell int) []int {
-	if !slices.ContainsFunc(w.directors, func(d *directorNode) bool { return d.replyDelay > 0 }) {
-		return w.order[cell]
+// A timeout counts as a delay, as it does in the RTT estimates of real resolvers.
+func (w *World) promptFirst(cell int, timedOut map[int]time.Duration) []int {
+	delay := func(ns int) time.Duration {
+		if at, ok := timedOut[ns]; ok && at <= w.clock.Now() {
+			return simulations.NextServer
+		}
+		return w.directors[ns].replyDelay
 	}
-	return slices.SortedStableFunc(slices.Values(w.order[cell]), func(a, b int) int {
-		return cmp.Compare(w.directors[a].replyDelay, w.directors[b].replyDelay)
-	})
+	order := slices.Clone(w.order[cell])
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(delay(a), delay(b)) })
+	return order
 }
 
 // store caches an answer, applying the resolver's TTL limits.
@@ -133,12 +136,12 @@ func (r *cache) store(now time.Duration, q Question, a Answer) {
 func (w *World) queryRedirector(c *client, name serviceName) (Answer, time.Duration, bool) {
 	q := Question{Model: name.model, Host: name.host, Client: w.population.identity(int(c.cell), c.prefix)}
 	var took time.Duration
-	for i, ns := range w.promptFirst(int(c.cell)) {
+	for i, ns := range w.promptFirst(int(c.cell), nil) {
 		if i == simulations.LastServer {
 			break
 		}
 		if a, ok := w.answer(ns, q); ok {
-			return a, took + w.queryTime(int(c.cell), ns) + w.net.Mile(), true
+			return a, took + w.net.Asker(int(c.cell), ns) + w.net.Mile(), true
 		}
 		took += w.drill.Clients.SDK.Connect
 	}

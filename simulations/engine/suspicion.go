@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
@@ -22,14 +23,16 @@ func (a *agent) checkSuspicions() {
 	}
 }
 
-// shareSuspicions puts the models that this agent finds failing under suspicion at all agents of the region.
+// shareSuspicions puts the models that this agent finds failing or silent under suspicion at all agents of the region.
 func (a *agent) shareSuspicions(models []regions.ModelStatus) {
 	for i := range models {
-		if models[i].Failing != regions.Whole {
-			continue
-		}
 		for _, other := range a.region.agents {
-			other.pool.Suspect(models[i].Name)
+			switch models[i].Failing {
+			case regions.Whole:
+				other.pool.Suspect(models[i].Name)
+			case evict.SilentShare:
+				other.pool.SuspectStall(a.w.clock.Time(), models[i].Name)
+			}
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -94,11 +95,11 @@ type Sequence struct {
 	// Cached is set by the pod to the number of prompt tokens that it found in its cache.
 	Cached int
 
-	made      int     // tokens generated before the last preemption
-	unread    float64 // prompt tokens left to prefill
-	end       float64 // value of Pod.count at the last token
-	order     uint64  // position in the order of arrival
-	heapIndex int     // -1 if not decoding
+	made     int     // tokens generated before the last preemption
+	unread   float64 // prompt tokens left to prefill
+	end      float64 // value of Pod.count at the last token
+	order    uint64  // position in the order of arrival
+	decoding bool
 }
 
 // Clock is the event scheduler that a pod runs on.
@@ -117,11 +118,11 @@ type Pod struct {
 	hung       bool
 	waiting    []*Sequence // for a slot or for memory
 	prefilling []*Sequence // the first is in progress
-	decoding   decodeHeap
-	count      float64 // tokens that a sequence decoding since time 0 would have produced
-	final      int     // memory that the decoding sequences will use at their ends, in tokens
-	ends       float64 // sum of the decoding sequences' end fields
-	prompts    int     // memory of the prefilling sequences, in tokens
+	decoding   []*Sequence // the first to finish comes first
+	count      float64     // tokens that a sequence decoding since time 0 would have produced
+	final      int         // memory that the decoding sequences will use at their ends, in tokens
+	ends       float64     // sum of the decoding sequences' end fields
+	prompts    int         // memory of the prefilling sequences, in tokens
 	arrivals   uint64
 	cache      cache // uses the remaining memory
 	since      time.Duration
@@ -144,6 +145,9 @@ func New(k Kind, slots int, c Clock) *Pod {
 // Running returns the number of sequences that hold a slot.
 func (p *Pod) Running() int { return len(p.prefilling) + len(p.decoding) }
 
+// Reading returns the number of running sequences whose prompts have not been read yet.
+func (p *Pod) Reading() int { return len(p.prefilling) }
+
 // Waiting returns the number of sequences queued inside the pod.
 func (p *Pod) Waiting() int { return len(p.waiting) }
 
@@ -151,7 +155,7 @@ func (p *Pod) Waiting() int { return len(p.waiting) }
 func (p *Pod) Add(s *Sequence) {
 	p.advance()
 	p.arrivals++
-	s.heapIndex, s.made, s.order = -1, 0, p.arrivals
+	s.decoding, s.made, s.order = false, 0, p.arrivals
 	p.waiting = append(p.waiting, s)
 	p.step()
 }
@@ -159,7 +163,7 @@ func (p *Pod) Add(s *Sequence) {
 // Made returns the number of tokens generated so far for a running sequence.
 func (p *Pod) Made(s *Sequence) int {
 	p.advance()
-	if s.heapIndex < 0 {
+	if !s.decoding {
 		return s.made
 	}
 	return max(1, s.Answer-int(math.Ceil(s.end-p.count-epsilon)))
@@ -254,7 +258,9 @@ func (p *Pod) step() {
 			s := p.prefilling[0]
 			p.stop(s)
 			s.end = p.count + float64(s.Answer-s.made-1)
-			p.decoding.add(s)
+			s.decoding = true
+			at := sort.Search(len(p.decoding), func(i int) bool { return p.decoding[i].end > s.end })
+			p.decoding = slices.Insert(p.decoding, at, s)
 			p.final, p.ends = p.final+s.Prompt+s.Answer, p.ends+s.end
 			p.cachePrefixes(s.Begins)
 			if s.made == 0 {
@@ -318,53 +324,4 @@ func (p *Pod) schedule() {
 		p.due = due
 		p.clock.At(due, p.wake)
 	}
-}
-
-// decodeHeap is a min-heap of decoding sequences, ordered by finish.
-type decodeHeap []*Sequence
-
-func (a decodeHeap) set(i int, s *Sequence) {
-	a[i] = s
-	s.heapIndex = i
-}
-
-func (a *decodeHeap) add(s *Sequence) {
-	*a = append(*a, s)
-	a.up(len(*a)-1, s)
-}
-
-func (a decodeHeap) up(i int, s *Sequence) {
-	for i > 0 && s.end < a[(i-1)/2].end {
-		a.set(i, a[(i-1)/2])
-		i = (i - 1) / 2
-	}
-	a.set(i, s)
-}
-
-func (a *decodeHeap) remove(i int) {
-	h := *a
-	n := len(h) - 1
-	gone, last := h[i], h[n]
-	h[n] = nil
-	*a = h[:n]
-	gone.heapIndex = -1
-	if i == n {
-		return
-	}
-	h = *a
-	for {
-		child := 2*i + 1
-		if child >= n {
-			break
-		}
-		if child+1 < n && h[child+1].end < h[child].end {
-			child++
-		}
-		if last.end <= h[child].end {
-			break
-		}
-		h.set(i, h[child])
-		i = child
-	}
-	h.up(i, last)
 }

@@ -26,8 +26,9 @@ func (p *Pod) stop(s *Sequence) {
 	if i := slices.Index(p.prefilling, s); i >= 0 {
 		p.prefilling = slices.Delete(p.prefilling, i, i+1)
 		p.prompts -= s.Prompt + s.made
-	} else if s.heapIndex >= 0 && s.heapIndex < len(p.decoding) && p.decoding[s.heapIndex] == s {
-		p.decoding.remove(s.heapIndex)
+	} else if i := slices.Index(p.decoding, s); i >= 0 {
+		p.decoding = slices.Delete(p.decoding, i, i+1)
+		s.decoding = false
 		p.final, p.ends = p.final-s.Prompt-s.Answer, p.ends-s.end
 	}
 }
