@@ -28,35 +28,24 @@ func (w *watcher) hasHeadroom(share float64) bool {
 		if l.Shape != "constant" || l.Geography != "" || err != nil {
 			return false
 		}
-		left := 0.0
-		for _, r := range w.drill.World.Regions {
-			for _, m := range r.Models {
-				if m.Name != l.Model || r.Drained {
-					continue
-				}
-				each, err := engine.Pace(m, l)
-				if err != nil {
-					return false
-				}
-				left += float64(finalPods(w.drill, r.Name, m)) * each
-			}
-		}
-		if arrivalRate >= share*left {
+		if arrivalRate >= share*w.finalThroughput(l) {
 			return false
 		}
 	}
 	return true
 }
 
-// finalPods returns a model's pod count in a region after all of the drill's scaling events.
-func finalPods(d *simulations.Drill, id regions.ID, m simulations.Model) int {
-	n := m.Pods
-	for _, f := range d.Timeline {
-		if f.Do == simulations.Scale && f.Region == id && f.Model == m.Name {
-			n, _ = strconv.Atoi(f.To) // already validated
+// finalThroughput returns the fleet's throughput for a load after all of the drill's scaling events.
+func (w *watcher) finalThroughput(l *simulations.Load) float64 {
+	return throughput(w.drill, l, func(r *simulations.Region, m simulations.Model) float64 {
+		n := m.Pods
+		for _, f := range w.drill.Timeline {
+			if f.Do == simulations.Scale && f.Region == r.Name && f.Model == m.Name {
+				n, _ = strconv.Atoi(f.To) // already validated
+			}
 		}
-	}
-	return n
+		return float64(n)
+	})
 }
 
 // converged checks the Converged invariant at the end of a run.
@@ -104,10 +93,10 @@ func (w *watcher) checkHealthStates() {
 // Failures are tolerated if spillover is off and clients cannot be expected to follow the plan (see
 // clientsFollowPlan), since a region can then be overloaded.
 func (w *watcher) checkServed(r *simulations.Result) {
-	failed, requests := 0, 0
+	failed := w.saturation.avoidable
+	requests := 0
 	by := make([]int, len(r.Regions))
 	for _, s := range r.Seconds[int((w.drill.For-finalWindow)/time.Second):] {
-		failed += s.Errors
 		requests += s.Requests
 		for i, n := range s.Served {
 			by[i] += n
@@ -121,7 +110,7 @@ func (w *watcher) checkServed(r *simulations.Result) {
 		allowed = 1 + int(5*loss*loss*float64(requests))
 	}
 	if failed > allowed && (w.drill.World.Forward || w.clientsFollowPlan()) {
-		w.fail(Converged, "%d of %d requests failed in the last %s, want at most %d",
+		w.fail(Converged, "%d of %d requests failed in the last %s while slots were free, want at most %d",
 			failed, requests, finalWindow, allowed)
 	}
 	if len(w.drill.Load) == 1 && w.clientsFollowPlan() {

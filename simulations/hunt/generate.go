@@ -8,8 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
-	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
 const (
@@ -28,6 +27,11 @@ const (
 // convergeTime returns the time allowed for recovery after the last fault: three TTLs, plus a
 // minute for pods to load models.
 func convergeTime(d *simulations.Drill) time.Duration { return 3*d.World.TTL + time.Minute }
+
+// neededTime returns how long a drill must run for its convergence to be checked, in whole seconds.
+func neededTime(d *simulations.Drill) time.Duration {
+	return (max(lastFaultEnd(d), d.Warm) + convergeTime(d) + finalWindow + time.Second - 1).Truncate(time.Second)
+}
 
 // generator builds one random drill.
 type generator struct {
@@ -48,11 +52,8 @@ func Draw(seed uint64) (*simulations.Drill, error) {
 	if err := g.clients(); err != nil {
 		return nil, err
 	}
-	if err := g.timeline(); err != nil {
-		return nil, err
-	}
-	d.For = max(lastFaultEnd(d), warm) + convergeTime(d) + finalWindow
-	d.For = (d.For + time.Second - 1).Truncate(time.Second)
+	g.timeline()
+	d.For = neededTime(d)
 	if err := g.load(); err != nil {
 		return nil, err
 	}
@@ -166,11 +167,11 @@ func (g *generator) load() error {
 		l.Prompt = simulations.Lengths{Median: pick(g, 100.0, 500, 2000), Sigma: pick(g, 0, 1.0)}
 		l.Streams = pick(g, 0, 500, regions.Whole, regions.Whole)
 		for range 10 {
-			n, err := requests(d, &l)
+			rate, err := engine.Rate(d, &l)
 			if err != nil {
 				return err
 			}
-			if n*float64(len(g.models)) <= maxRequests {
+			if rate*d.For.Seconds()*float64(len(g.models)) <= maxRequests {
 				break
 			}
 			l.Answer.Median *= 2 // longer responses fill the same slots with fewer requests
@@ -186,23 +187,4 @@ func (g *generator) load() error {
 		d.Load = append(d.Load, l)
 	}
 	return nil
-}
-
-// requests estimates the number of requests that a load generates.
-func requests(d *simulations.Drill, l *simulations.Load) (float64, error) {
-	rate := 0.0
-	for _, r := range d.World.Regions {
-		for _, m := range r.Models {
-			if m.Name != l.Model {
-				continue
-			}
-			kind, err := gpu.ByName(m.GPU)
-			if err != nil {
-				return 0, err
-			}
-			slots := float64(l.Fill) / float64(regions.Whole) * float64(m.Slots)
-			rate += float64(m.Pods) * slots / kind.Residence(workload.Mean(l.Prompt), workload.Mean(l.Answer), slots).Seconds()
-		}
-	}
-	return rate * d.For.Seconds(), nil
 }

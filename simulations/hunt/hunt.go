@@ -1,14 +1,13 @@
 package hunt
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -173,12 +172,14 @@ func (h *fuzzer) runSeed(ctx context.Context, seed uint64) error {
 	}
 	result, violations, err := run(ctx, d, h.bug)
 	if err != nil {
-		return unlessCanceled(ctx, err)
+		return err
 	}
 	if seed%rerunEvery == 0 {
-		if differ, err := h.differs(ctx, d, result); err != nil {
-			return unlessCanceled(ctx, err)
-		} else if differ {
+		second, _, err := run(ctx, d, h.bug)
+		if err != nil {
+			return err
+		}
+		if !reflect.DeepEqual(result, second) {
 			violations = append(violations, Violation{Same, d.For, "two runs with the same seed gave different results"})
 		}
 	}
@@ -200,28 +201,6 @@ func (h *fuzzer) runSeed(ctx context.Context, seed uint64) error {
 		h.Progress(h.out)
 	}
 	return nil
-}
-
-// unlessCanceled returns err, or nil if ctx is done.
-func unlessCanceled(ctx context.Context, err error) error {
-	if ctx.Err() == nil {
-		return err
-	}
-	return nil
-}
-
-// differs reruns a drill and reports whether the result changed.
-func (h *fuzzer) differs(ctx context.Context, d *simulations.Drill, first *simulations.Result) (bool, error) {
-	second, _, err := run(ctx, d, h.bug)
-	if err != nil {
-		return false, err
-	}
-	a, err := json.Marshal(first)
-	if err != nil {
-		return false, err
-	}
-	b, err := json.Marshal(second)
-	return !bytes.Equal(a, b), err
 }
 
 // recordFailure counts a violation. For the first maxFindings violations of each invariant, it also

@@ -86,6 +86,32 @@ func (p *unboundPolicy) Answer(ns int, q engine.Question) (engine.Answer, bool) 
 	return p.Rhumb.Answer(ns, q)
 }
 
+// firstRegionPolicy is a buggy director that sends every client to the first region.
+type firstRegionPolicy struct{ engine.Rhumb }
+
+func (*firstRegionPolicy) Answer(int, engine.Question) (engine.Answer, bool) {
+	return engine.Answer{Regions: []int{0}, TTL: time.Second}, true
+}
+
+func TestFailuresBesideFreeSlotsAreFound(t *testing.T) {
+	d, err := simulations.Parse("idle.yaml", []byte(`
+for: 2m
+world:
+  forward: false
+  regions:
+    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 2, slots: 8}]}
+    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 2, slots: 8}]}
+clients: {sdk: {by: redirect, reuse: 0s, retries: 0, first: 10s}}
+load: [{fill: 0.7, prompt: {median: 100}}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, all, err := run(t.Context(), d, injectedBug{policy: &firstRegionPolicy{}})
+	if !slices.ContainsFunc(all, func(v Violation) bool { return strings.Contains(v.What, "slots were free") }) {
+		t.Errorf("got %v, %v", all, err)
+	}
+}
+
 func TestPromptOutsideItsGeographyIsFound(t *testing.T) {
 	d, err := simulations.Parse("bound.yaml", []byte(`
 for: 10s
@@ -188,8 +214,7 @@ func findAndShrink(t *testing.T, seed uint64, bug func() injectedBug, as Invaria
 	return shrink(context.Background(), d, v, 40, shows)
 }
 
-// TestFound replays past findings. Fixed ones must pass, and those marked with awaits must
-// still fail.
+// TestFound replays past findings.
 func TestFound(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) == 0 {
@@ -207,13 +232,8 @@ func TestFound(t *testing.T) {
 				t.Fatal(err)
 			}
 			violations, err := Check(context.Background(), d)
-			switch {
-			case err != nil:
-				t.Error(err)
-			case d.Awaits == "" && len(violations) > 0:
-				t.Errorf("%v", violations)
-			case d.Awaits != "" && len(violations) == 0:
-				t.Errorf("drill passes: remove awaits %q", d.Awaits)
+			if err != nil || len(violations) > 0 {
+				t.Error(violations, err)
 			}
 			if !strings.HasPrefix(string(text), "# ") {
 				t.Error("drill lacks a comment that describes the finding")

@@ -82,10 +82,12 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 	w.spills.begin(w)
 	w.plans.begin(w)
 	w.harm.begin(w)
+	w.saturation = saturation{loads: map[uint64]*simulations.Load{}, busy: map[*simulations.Load][]float64{}}
 	o := engine.Observer{
 		Begin: func(world *engine.World) { w.world = world },
 		Second: func(*engine.World) {
 			w.plans.second()
+			w.sampleUtilization()
 		},
 		End: func(*engine.World) { w.requests.end() },
 		Planned: func(p engine.Planning) {
@@ -94,6 +96,7 @@ func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations
 		},
 		Ended: func(id uint64, r simulations.Request) {
 			w.harm.ended(id, r)
+			w.countFailure(id, r)
 			w.requests.ended(id, r)
 		},
 		Answered: w.answers.answered, Began: w.requests.began, Harmed: w.harm.harmed, Reached: w.reached, Hosted: w.hosted,
@@ -120,11 +123,12 @@ type watcher struct {
 	found      map[Invariant]bool
 	violations []Violation
 
-	answers  answers
-	requests ledger
-	spills   spills
-	plans    plans
-	harm     harm
+	answers    answers
+	requests   ledger
+	spills     spills
+	plans      plans
+	harm       harm
+	saturation saturation
 }
 
 // fail notes the first violation of an invariant.

@@ -1,6 +1,8 @@
 package hunt
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -35,12 +37,7 @@ func (l *ledger) ended(id uint64, r simulations.Request) {
 
 func (l *ledger) end() {
 	if n := len(l.open); n > 0 {
-		var first uint64
-		for id := range l.open {
-			if first == 0 || id < first {
-				first = id
-			}
-		}
+		first := slices.Min(slices.Collect(maps.Keys(l.open)))
 		l.fail(Conserved, "%d requests never ended; the oldest started at %s", n, l.open[first])
 	}
 	for _, left := range l.world.Left() {

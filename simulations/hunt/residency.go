@@ -45,6 +45,7 @@ func (g *generator) geographies() []string {
 }
 
 func (w *watcher) reached(request uint64, l *simulations.Load, r *simulations.Region) {
+	w.saturation.loads[request] = l
 	w.checkResident(request, l, "region", string(r.Name), r.Geographies)
 }
 

@@ -2,6 +2,7 @@ package hunt
 
 import (
 	"context"
+	"reflect"
 	"slices"
 	"time"
 
@@ -74,8 +75,7 @@ func fewerFaults(d *simulations.Drill) []*simulations.Drill {
 
 // shorter trims the drill to the time needed to converge after its last fault.
 func shorter(d *simulations.Drill) *simulations.Drill {
-	end := (max(lastFaultEnd(d), d.Warm) + convergeTime(d) + finalWindow + time.Second - 1).Truncate(time.Second)
-	d.For = min(d.For, end)
+	d.For = min(d.For, neededTime(d))
 	return d
 }
 
@@ -132,108 +132,90 @@ func removeModel(d *simulations.Drill, m regions.ModelName) {
 }
 
 // variants returns one copy of d for each change that has an effect.
-func variants(d *simulations.Drill, changes ...func(*simulations.Drill) bool) []*simulations.Drill {
+func variants(d *simulations.Drill, changes ...func(*simulations.Drill)) []*simulations.Drill {
 	var out []*simulations.Drill
 	for _, change := range changes {
-		differs := false
-		if c := changed(d, func(c *simulations.Drill) { differs = change(c) }); differs {
+		if c := changed(d, change); !reflect.DeepEqual(c, d) {
 			out = append(out, c)
 		}
 	}
 	return out
 }
 
-// assign sets a field and reports whether its value changed.
-func assign[T comparable](field *T, value T) bool {
-	differs := *field != value
-	*field = value
-	return differs
-}
-
 // smallerWorld returns candidates with simpler regions or network settings.
 func smallerWorld(d *simulations.Drill) []*simulations.Drill {
-	var changes []func(*simulations.Drill) bool
+	var changes []func(*simulations.Drill)
 	for i, r := range d.World.Regions {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Agents, 1) },
-			func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Drained, false) })
-		for k := range r.Models {
-			changes = append(changes, func(c *simulations.Drill) bool {
-				m := &c.World.Regions[i].Models[k]
-				return assign(&m.Pods, max(1, m.Pods/2))
-			}, func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Models[k].Slots, 8) },
-				func(c *simulations.Drill) bool { return assign(&c.World.Regions[i].Models[k].GPU, "h100-8b") })
+			func(c *simulations.Drill) { c.World.Regions[i].Agents = 1 },
+			func(c *simulations.Drill) { c.World.Regions[i].Drained = false })
+		for k, m := range r.Models {
+			changes = append(changes,
+				func(c *simulations.Drill) { c.World.Regions[i].Models[k].Pods = max(1, m.Pods/2) },
+				func(c *simulations.Drill) { c.World.Regions[i].Models[k].Slots = 8 },
+				func(c *simulations.Drill) { c.World.Regions[i].Models[k].GPU = "h100-8b" })
 		}
 	}
 	return variants(d, append(changes,
-		func(c *simulations.Drill) bool { return assign(&c.World.Network.Loss, 0) },
-		func(c *simulations.Drill) bool { return assign(&c.World.Network.Jitter, 0) },
-		func(c *simulations.Drill) bool { return assign(&c.World.Resume, true) },
-		func(c *simulations.Drill) bool { return assign(&c.World.Forward, true) },
-		func(c *simulations.Drill) bool { return assign(&c.World.TTL, 5*time.Second) })...)
+		func(c *simulations.Drill) { c.World.Network.Loss = 0 },
+		func(c *simulations.Drill) { c.World.Network.Jitter = 0 },
+		func(c *simulations.Drill) { c.World.Resume = true },
+		func(c *simulations.Drill) { c.World.Forward = true },
+		func(c *simulations.Drill) { c.World.TTL = 5 * time.Second })...)
 }
 
 // simplerClients returns candidates with simpler clients or load.
 func simplerClients(d *simulations.Drill) []*simulations.Drill {
-	changes := []func(*simulations.Drill) bool{
-		func(c *simulations.Drill) bool {
-			differs := len(c.Clients.Resolvers) > 1
+	changes := []func(*simulations.Drill){
+		func(c *simulations.Drill) {
 			c.Clients.Resolvers = c.Clients.Resolvers[:1]
 			c.Clients.Resolvers[0].Share = regions.Whole
-			return differs
 		},
-		func(c *simulations.Drill) bool {
-			old := c.Clients.Resolvers[0]
+		func(c *simulations.Drill) {
 			c.Clients.Resolvers = []simulations.Resolver{{Kind: "public-ecs", Share: regions.Whole, ECS: true}}
-			return old.Kind != "public-ecs"
 		},
-		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.By, "dns") },
-		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Reuse, 0) },
-		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Retries, 0) },
-		func(c *simulations.Drill) bool { return assign(&c.Clients.SDK.Fallback, false) },
-		func(c *simulations.Drill) bool { return assign(&c.Clients.Prefixes, 1000) },
+		func(c *simulations.Drill) { c.Clients.SDK.By = "dns" },
+		func(c *simulations.Drill) { c.Clients.SDK.Reuse = 0 },
+		func(c *simulations.Drill) { c.Clients.SDK.Retries = 0 },
+		func(c *simulations.Drill) { c.Clients.SDK.Fallback = false },
+		func(c *simulations.Drill) { c.Clients.Prefixes = 1000 },
 	}
 	for i := range d.Clients.Places {
 		if len(d.Clients.Places) > 1 {
-			changes = append(changes, func(c *simulations.Drill) bool {
+			changes = append(changes, func(c *simulations.Drill) {
 				at := c.Clients.Places[i].At
 				c.Clients.Places = slices.Delete(c.Clients.Places, i, i+1)
 				c.Timeline = slices.DeleteFunc(c.Timeline, func(f simulations.Fault) bool { return f.Near == at })
-				return true
 			})
 		}
 	}
 	for i, l := range d.Load {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Streams, regions.Whole) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Answer.Sigma, 0) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Prompt.Sigma, 0) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Prompt.Median, 100) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Answer.Median, max(100, l.Answer.Median/2)) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Fill, (l.Fill+99)/100*100) },
-			func(c *simulations.Drill) bool { return assign(&c.Load[i].Fill, max(100, l.Fill*3/4/100*100)) })
+			func(c *simulations.Drill) { c.Load[i].Streams = regions.Whole },
+			func(c *simulations.Drill) { c.Load[i].Answer.Sigma = 0 },
+			func(c *simulations.Drill) { c.Load[i].Prompt.Sigma = 0 },
+			func(c *simulations.Drill) { c.Load[i].Prompt.Median = 100 },
+			func(c *simulations.Drill) { c.Load[i].Answer.Median = max(100, l.Answer.Median/2) },
+			func(c *simulations.Drill) { c.Load[i].Fill = (l.Fill + 99) / 100 * 100 },
+			func(c *simulations.Drill) { c.Load[i].Fill = max(100, l.Fill*3/4/100*100) })
 	}
 	return variants(d, changes...)
 }
 
 // simplerFaults returns candidates with rounder fault times or without pod and model filters.
 func simplerFaults(d *simulations.Drill) []*simulations.Drill {
-	var changes []func(*simulations.Drill) bool
-	for i := range d.Timeline {
+	var changes []func(*simulations.Drill)
+	for i, f := range d.Timeline {
 		changes = append(changes,
-			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].At, c.Warm+5*time.Second) },
-			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return assign(&f.At, f.At.Round(5*time.Second)) },
-			func(c *simulations.Drill) bool {
-				f := &c.Timeline[i]
-				return f.For > 0 && assign(&f.For, max(time.Second, (f.For/2).Round(time.Second)))
+			func(c *simulations.Drill) { c.Timeline[i].At = c.Warm + 5*time.Second },
+			func(c *simulations.Drill) { c.Timeline[i].At = f.At.Round(5 * time.Second) },
+			func(c *simulations.Drill) {
+				c.Timeline[i].For = min(f.For, max(time.Second, (f.For/2).Round(time.Second)))
 			},
-			func(c *simulations.Drill) bool { f := &c.Timeline[i]; return assign(&f.For, f.For.Round(time.Second)) },
-			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].Pods, 0) },
-			func(c *simulations.Drill) bool { return assign(&c.Timeline[i].Model, "") },
-			func(c *simulations.Drill) bool {
-				f := &c.Timeline[i]
-				return f.Every > 0 && assign(&f.Every, 5*time.Second)
-			})
+			func(c *simulations.Drill) { c.Timeline[i].For = f.For.Round(time.Second) },
+			func(c *simulations.Drill) { c.Timeline[i].Pods = 0 },
+			func(c *simulations.Drill) { c.Timeline[i].Model = "" },
+			func(c *simulations.Drill) { c.Timeline[i].Every = min(f.Every, 5*time.Second) })
 	}
 	out := variants(d, changes...)
 	for i := range out {

@@ -109,13 +109,11 @@ func (h *harm) canLeave(from regions.ID, model regions.ModelName) bool {
 		return false
 	}
 	rate, err := engine.Rate(d, &d.Load[i])
-	capacity := 0.0
-	for _, r := range d.World.Regions {
-		for _, m := range r.Models {
-			if each, err := engine.Pace(m, &d.Load[i]); err == nil && m.Name == model && !r.Drained && !slices.Contains(touched, r.Name) {
-				capacity += float64(m.Pods) * each
-			}
+	capacity := throughput(d, &d.Load[i], func(r *simulations.Region, m simulations.Model) float64 {
+		if slices.Contains(touched, r.Name) {
+			return 0
 		}
-	}
+		return float64(m.Pods)
+	})
 	return err == nil && surge*rate < roomShare*capacity
 }

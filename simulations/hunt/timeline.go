@@ -15,22 +15,17 @@ import (
 // timeline generates overlapping faults that end within faultWindow. It never freezes the
 // directors' plans, because most invariants assume that plans follow load. It sends no fatal request, whose
 // damage has no end.
-func (g *generator) timeline() error {
+func (g *generator) timeline() {
 	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool {
 		return t.Do == simulations.Freeze || t.Do == simulations.Stall || t.Do == simulations.Invalid || t.Do == simulations.Fatal
 	})
 	for range g.IntN(9) {
-		f, ok, err := g.fault(kinds[g.IntN(len(kinds))])
-		if err != nil {
-			return err
-		}
-		if ok {
+		if f, ok := g.fault(kinds[g.IntN(len(kinds))]); ok {
 			g.d.Timeline = append(g.d.Timeline, f)
 		}
 	}
 	g.badRollout()
 	slices.SortStableFunc(g.d.Timeline, func(a, b simulations.Fault) int { return cmp.Compare(a.At, b.At) })
-	return nil
 }
 
 // badRollout may add a region whose pods pass their probes but fail or stall, for long enough to test that
@@ -63,7 +58,7 @@ func (g *generator) badRollout() {
 const rolloutSlack = 30 * time.Second
 
 // fault generates a fault of the given kind, and reports whether it fits the drill.
-func (g *generator) fault(kind simulations.Takes) (simulations.Fault, bool, error) {
+func (g *generator) fault(kind simulations.Takes) (simulations.Fault, bool) {
 	w := &g.d.World
 	f := simulations.Fault{Do: kind.Do, At: g.duration(warm, warm+faultWindow-time.Second)}
 	region := &w.Regions[g.IntN(len(w.Regions))]
@@ -80,7 +75,7 @@ func (g *generator) fault(kind simulations.Takes) (simulations.Fault, bool, erro
 			}
 		case "to":
 			if !g.pickTarget(&f, region) {
-				return f, false, nil
+				return f, false
 			}
 		default:
 			g.amount(&f, key)
@@ -111,8 +106,7 @@ func (g *generator) fault(kind simulations.Takes) (simulations.Fault, bool, erro
 	if f.Do == simulations.LoseResolver {
 		f.Resolver = g.IntN(len(g.d.Clients.Resolvers))
 	}
-	last, err := faultEnd(g.d, &f)
-	return f, last <= warm+faultWindow+rolloutSlack, err
+	return f, faultEnd(g.d, &f) <= warm+faultWindow+rolloutSlack
 }
 
 // pickTarget sets f.To to the other side of a partition or to a pod count.
@@ -166,18 +160,14 @@ func (g *generator) amount(f *simulations.Fault, key string) {
 func lastFaultEnd(d *simulations.Drill) time.Duration {
 	var last time.Duration
 	for i := range d.Timeline {
-		end, err := faultEnd(d, &d.Timeline[i])
-		if err != nil {
-			return d.For // unknown GPU: assume that the fault never ends
-		}
-		last = max(last, end)
+		last = max(last, faultEnd(d, &d.Timeline[i]))
 	}
 	return last
 }
 
 // faultEnd returns the time at which a fault is over. A permanent change, such as scaling, is
 // over once applied.
-func faultEnd(d *simulations.Drill, f *simulations.Fault) (time.Duration, error) {
+func faultEnd(d *simulations.Drill, f *simulations.Fault) time.Duration {
 	end := f.At + f.For
 	pods, load := 0, time.Duration(0)
 	for i := range d.World.Regions {
@@ -188,7 +178,7 @@ func faultEnd(d *simulations.Drill, f *simulations.Fault) (time.Duration, error)
 		for _, m := range r.Models {
 			kind, err := gpu.ByName(m.GPU)
 			if err != nil {
-				return 0, err
+				return d.For // assume that the fault never ends
 			}
 			if f.Model == "" || f.Model == m.Name {
 				pods, load = pods+m.Pods, max(load, kind.Load)
@@ -207,5 +197,5 @@ func faultEnd(d *simulations.Drill, f *simulations.Fault) (time.Duration, error)
 			end = d.For
 		}
 	}
-	return end, nil
+	return end
 }

@@ -1,6 +1,5 @@
 # Seed 7000176. A single 16-slot region is 90% full, and the client timeout is no longer than one
 # response takes. Two of 43 requests fail.
-awaits: the fuzzer using actual service times to decide whether a region has spare capacity
 seed: 7000176
 for: 2m41s
 warm: 15s
