@@ -243,7 +243,11 @@ func (r *region) upgrade(i int, every time.Duration) {
 	if i == len(r.agents) || r.down {
 		return
 	}
-	old, next := r.agents[i], newAgent(r, i)
+	old := r.agents[i]
+	if slices.ContainsFunc(r.inactive, func(a *agent) bool { return a.id == old.id && a.epoch > old.epoch }) {
+		return // another upgrade is replacing this agent, and goes on to the rest
+	}
+	next := newAgent(r, i)
 	next.epoch, next.inactive = old.epoch+1, true
 	r.inactive = append(r.inactive, next)
 	next.start()
