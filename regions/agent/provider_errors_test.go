@@ -15,6 +15,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // hostedReply is a provider's response. It is a stream if its body has an event.
@@ -172,4 +174,19 @@ func TestCheckUsesTheDetectedAPI(t *testing.T) {
 			m.t.Errorf("got %q, %+v", body, reply)
 		}
 	})
+}
+
+func TestFirstTokenFromAProviderIncludesTheQueue(t *testing.T) {
+	t.Parallel()
+	s := startHosted(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, hostedChunk+hostedEnd) })
+	s.occupy()
+	s.ask("paid", "20s")
+	var records []usage.Request
+	regionstest.Eventually(t, time.Minute, func() bool {
+		records = s.gateway.Requests(usage.Filter{Key: "paid", Limit: 1, Minutes: 5})
+		return len(records) > 0
+	}, "the request's record")
+	if r := records[0]; r.Provider != "acme" || r.TTFT < r.Queue {
+		t.Errorf("%q sent a token after %d ns, of which %d were in the queue", r.Provider, r.TTFT, r.Queue)
+	}
 }

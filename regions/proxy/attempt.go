@@ -424,7 +424,8 @@ func (a *attempt) settle(end regions.End) {
 			a.flowed = max(outcome.Took-outcome.TTFT, time.Nanosecond)
 		}
 		if !x.produced {
-			x.produced, x.account.TTFT = true, usage.Duration(a.begun.Sub(x.begun)+a.ttft())
+			waited := a.begun.Sub(x.account.Arrived) - x.account.Received // also before a fallback or a provider
+			x.produced, x.account.TTFT = true, usage.Duration(waited+a.ttft())
 		}
 		if !a.resuming {
 			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
