@@ -19,6 +19,8 @@ func (d *accessPolicy) check(ctx context.Context, token string, now time.Time) (
 		switch {
 		case !ok:
 			return nil, errInvalidKey
+		case key.Expired(now) && !d.keys.Named(key.ID).Expired(now):
+			return key, unauthenticated("this token expired when the API key " + key.ID + " was rotated; use its new token")
 		case key.Expired(now):
 			return key, unauthenticated("the API key " + key.ID + " expired at " + key.Expires.UTC().Format(time.RFC3339))
 		}
