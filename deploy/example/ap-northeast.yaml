@@ -30,9 +30,9 @@ agent:
   discovery:
     - type: static
       pods:
-        - {name: ap-northeast-0, http: "127.0.3.11:8000", metrics: "127.0.3.11:8002"}
-        - {name: ap-northeast-1, http: "127.0.3.12:8000", metrics: "127.0.3.12:8002"}
-        - {name: ap-northeast-2, http: "127.0.3.13:8000", metrics: "127.0.3.13:8002"}
+        - {name: ap-northeast-0, http: "127.0.3.11:8000", grpc: "127.0.3.11:8001", metrics: "127.0.3.11:8002", openai: "127.0.3.11:9000"}
+        - {name: ap-northeast-1, http: "127.0.3.12:8000", grpc: "127.0.3.12:8001", metrics: "127.0.3.12:8002", openai: "127.0.3.12:9000"}
+        - {name: ap-northeast-2, http: "127.0.3.13:8000", grpc: "127.0.3.13:8001", metrics: "127.0.3.13:8002", openai: "127.0.3.13:9000"}
   listen: ["127.0.3.1:8080"]
   usage: {file: ap-northeast.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.

@@ -31,9 +31,9 @@ agent:
   discovery:
     - type: static
       pods:
-        - {name: eu-west-0, http: "127.0.2.11:8000", metrics: "127.0.2.11:8002"}
-        - {name: eu-west-1, http: "127.0.2.12:8000", metrics: "127.0.2.12:8002"}
-        - {name: eu-west-2, http: "127.0.2.13:8000", metrics: "127.0.2.13:8002"}
+        - {name: eu-west-0, http: "127.0.2.11:8000", grpc: "127.0.2.11:8001", metrics: "127.0.2.11:8002", openai: "127.0.2.11:9000"}
+        - {name: eu-west-1, http: "127.0.2.12:8000", grpc: "127.0.2.12:8001", metrics: "127.0.2.12:8002", openai: "127.0.2.12:9000"}
+        - {name: eu-west-2, http: "127.0.2.13:8000", grpc: "127.0.2.13:8001", metrics: "127.0.2.13:8002", openai: "127.0.2.13:9000"}
   listen: ["127.0.2.1:8080"]
   usage: {file: eu-west.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.

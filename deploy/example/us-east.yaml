@@ -31,9 +31,9 @@ agent:
   discovery:
     - type: static
       pods:
-        - {name: us-east-0, http: "127.0.1.11:8000", metrics: "127.0.1.11:8002"}
-        - {name: us-east-1, http: "127.0.1.12:8000", metrics: "127.0.1.12:8002"}
-        - {name: us-east-2, http: "127.0.1.13:8000", metrics: "127.0.1.13:8002"}
+        - {name: us-east-0, http: "127.0.1.11:8000", grpc: "127.0.1.11:8001", metrics: "127.0.1.11:8002", openai: "127.0.1.11:9000"}
+        - {name: us-east-1, http: "127.0.1.12:8000", grpc: "127.0.1.12:8001", metrics: "127.0.1.12:8002", openai: "127.0.1.12:9000"}
+        - {name: us-east-2, http: "127.0.1.13:8000", grpc: "127.0.1.13:8001", metrics: "127.0.1.13:8002", openai: "127.0.1.13:9000"}
   listen: ["127.0.1.1:8080"]
   usage: {file: us-east.jsonl}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.

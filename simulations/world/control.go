@@ -83,7 +83,7 @@ var ErrRefused = errors.New("refused")
 func Send(ctx context.Context, l layout.Layout, o Order) error {
 	err := api.Call(ctx, http.MethodPost, "http://"+l.Control().String()+"/api/v1/orders", o, &o)
 	if errors.As(err, new(*url.Error)) {
-		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo, or pass its --net and --port: %w", l.Control(), err)
+		return fmt.Errorf("cannot reach a demo at %s; start one with rhumb demo and without --processes, or pass its --net and --port: %w", l.Control(), err)
 	}
 	return err
 }
