@@ -59,7 +59,7 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 			return fmt.Errorf("%w; the address is from %s, and --admin selects another", err, origin)
 		}
 		if !namesAdmin(cmd) && errors.As(err, new(*url.Error)) {
-			return fmt.Errorf("%w; no running gateway or fleet is known to this user, so start one, use sudo, or pass --admin", err)
+			return fmt.Errorf("%w; no running gateway or fleet is known to this user, so start one or its service, use sudo, or pass --admin", err)
 		}
 		return err
 	}
