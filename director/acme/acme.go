@@ -134,12 +134,12 @@ func (b *Book) Change(ctx context.Context, changes []Change) error {
 	defer cancel()
 	ask := time.NewTicker(resendInterval)
 	defer ask.Stop()
-	for first := true; ; first = false {
+	for due := true; ; {
 		updated, missing := b.missing()
 		if len(missing) == 0 {
 			return nil
 		}
-		if first {
+		if due {
 			if err := b.publish(true); err != nil {
 				return err
 			}
@@ -148,10 +148,9 @@ func (b *Book) Change(ctx context.Context, changes []Change) error {
 		case <-ctx.Done():
 			return fmt.Errorf("challenge record not yet acknowledged by %s", strings.Join(missing, ", "))
 		case <-updated:
+			due = false
 		case <-ask.C:
-			if err := b.publish(true); err != nil {
-				return err
-			}
+			due = true
 		}
 	}
 }

@@ -53,12 +53,11 @@ func (m *Map) WithOverrides(overrides []Override) (*Map, error) {
 
 // declared returns a table that is 1 inside spans and 0 elsewhere.
 func declared(family int, spans []span) table {
-	empty := emptyTable(family)
 	spans = slices.Clone(spans)
 	for i := range spans {
 		spans[i].cell = 1
 	}
-	return empty.overlay(spans)
+	return emptyTable(family).overlay(spans)
 }
 
 // overrider turns overrides into cells and spans.
@@ -102,11 +101,8 @@ func checkPrefix(p netip.Prefix) (netip.Prefix, error) {
 	if p.Masked() != p {
 		return p, fmt.Errorf("the prefix has host bits set; write %s", p.Masked())
 	}
-	if p.Addr().Is4() && p.Bits() > regions.UnitBits4 {
-		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", regions.UnitBits4, regions.UnitBits4)
-	}
-	if p.Bits() > regions.UnitBits6 {
-		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", regions.UnitBits6, regions.UnitBits6)
+	if unit := regions.Unit(p.Addr()).Bits(); p.Bits() > unit {
+		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", unit, unit)
 	}
 	return p, nil
 }

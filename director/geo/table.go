@@ -3,6 +3,7 @@ package geo
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/bits"
 	"net/netip"
 	"slices"
@@ -208,44 +209,19 @@ type span struct {
 }
 
 // overlay returns t with spans applied. Spans must be disjoint or nested; the innermost wins.
-func (t *table) overlay(spans []span) table {
-	slices.SortFunc(spans, func(a, b span) int { // enclosing spans first
-		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(b.end, a.end))
-	})
-	var edges []uint64
-	for _, s := range t.steps {
-		edges = append(edges, s.start())
-	}
+func (t table) overlay(spans []span) table {
+	bySize := map[uint64][]span{} // spans of one size are disjoint
 	for _, s := range spans {
-		edges = append(edges, s.start)
-		if s.end < t.end() {
-			edges = append(edges, s.end)
-		}
+		bySize[s.end-s.start] = append(bySize[s.end-s.start], s)
 	}
-	slices.Sort(edges)
-	out := table{bits: t.bits, min: t.min}
-	var open []span // spans that contain the edge, innermost last
-	below := 0
-	for _, edge := range slices.Compact(edges) {
-		for below+1 < len(t.steps) && t.steps[below+1].start() <= edge {
-			below++
-		}
-		for len(open) > 0 && open[len(open)-1].end <= edge {
-			open = open[:len(open)-1]
-		}
-		for len(spans) > 0 && spans[0].start == edge {
-			open, spans = append(open, spans[0]), spans[1:]
-		}
-		cell := t.steps[below].cell()
-		if len(open) > 0 {
-			cell = open[len(open)-1].cell
-		}
-		out.step(edge, cell)
+	for _, size := range slices.Backward(slices.Sorted(maps.Keys(bySize))) {
+		slices.SortFunc(bySize[size], func(a, b span) int { return cmp.Compare(a.start, b.start) })
+		t = t.inserted(bySize[size])
 	}
-	return out
+	return t
 }
 
-// inserted is a faster [table.overlay] for sorted, disjoint spans. It costs little more than a copy.
+// inserted returns t with sorted, disjoint spans applied. It costs little more than a copy.
 func (t *table) inserted(spans []span) table {
 	out := table{bits: t.bits, min: t.min, steps: make([]step, 0, len(t.steps)+2*len(spans))}
 	at := 0 // first step not yet copied

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -139,14 +140,8 @@ func (j *Journal) Told(d Decision) {
 // Run flushes periodically until ctx is canceled, then flushes and closes the journal. It logs failures and always
 // returns nil.
 func (j *Journal) Run(ctx context.Context) error {
-	tick := time.NewTicker(writeEvery)
-	defer tick.Stop()
-	for stopping := false; !stopping; {
-		select {
-		case <-ctx.Done():
-			stopping = true
-		case <-tick.C:
-		}
+	for running := true; running; {
+		running = wakeup.Sleep(ctx, writeEvery)
 		j.flush()
 	}
 	if err := j.disk.Do(j.close); err != nil {

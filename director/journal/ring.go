@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -69,6 +68,7 @@ func parseHeader(b []byte) entry {
 type ring struct {
 	path  string
 	most  int64
+	log   *slog.Logger
 	file  *os.File
 	size  int64
 	cells uint64 // hash of the last cell table in the file
@@ -89,10 +89,10 @@ func openRing(path string, most int64, log *slog.Logger) (*ring, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ring{path: path, most: most, file: f, size: size}, nil
+	return &ring{path: path, most: most, log: log, file: f, size: size}, nil
 }
 
-// openForAppend returns the file at path, positioned after its last intact entry, and that position.
+// openForAppend returns the file at path, cut after its last intact entry, and its size.
 func openForAppend(path string, log *slog.Logger) (*os.File, int64, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -104,9 +104,6 @@ func openForAppend(path string, log *slog.Logger) (*os.File, int64, error) {
 			intact = e.end()
 		}
 		err = cutTail(f, intact, log)
-	}
-	if err == nil {
-		_, err = f.Seek(intact, io.SeekStart)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
@@ -137,10 +134,9 @@ func (r *ring) add(k kind, key uint64, at time.Time, v any) error {
 		return err
 	}
 	e := entry{k, key, at, uint32(text.Len()), crc32.ChecksumIEEE(text.Bytes())}
-	n, err := r.file.Write(append(e.append(nil), text.Bytes()...))
+	n, err := r.file.WriteAt(append(e.append(nil), text.Bytes()...), r.size)
 	if err != nil { // a partial entry would hide all later ones
-		_, seek := r.file.Seek(r.size, io.SeekStart)
-		return errors.Join(err, r.file.Truncate(r.size), seek)
+		return errors.Join(err, r.file.Truncate(r.size))
 	}
 	r.size += int64(n)
 	return nil
@@ -154,16 +150,9 @@ func (r *ring) rotateIfFull() error {
 	if err := os.Rename(r.path, r.path+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) { // a failed rotation may have renamed it already
 		return err
 	}
-	f, err := os.OpenFile(r.path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, size, err := openForAppend(r.path, r.log)
 	if err != nil {
 		return err
-	}
-	size, err := writeMagic(f)
-	if err == nil {
-		_, err = f.Seek(size, io.SeekStart)
-	}
-	if err != nil {
-		return errors.Join(err, f.Close())
 	}
 	old := r.file
 	r.file, r.size, r.cells = f, size, 0

@@ -1,6 +1,7 @@
 package redirect
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -40,9 +41,7 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) (*metrics, error) {
-	if registry == nil {
-		registry = prometheus.NewRegistry()
-	}
+	registry = cmp.Or(registry, prometheus.NewRegistry())
 	requests, err := register(registry, prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_redirect_requests_total",
 		Help: "Requests to the redirector, by result and by the part of the request that named the model.",

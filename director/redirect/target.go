@@ -1,6 +1,7 @@
 package redirect
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -80,20 +81,15 @@ func (t target) model() string {
 // percent-encoded: "#" would end the URL, browsers treat a backslash as a slash, and headers cannot hold control
 // characters.
 func (t target) escaped() string {
-	const hex = "0123456789ABCDEF"
-	var b strings.Builder
-	for _, part := range []string{t.path, t.query} {
-		for i := range len(part) {
-			if c := part[i]; inURL(c) {
-				b.WriteByte(c)
-			} else {
-				b.WriteByte('%')
-				b.WriteByte(hex[c>>4])
-				b.WriteByte(hex[c&15])
-			}
+	b := make([]byte, 0, len(t.path)+len(t.query))
+	for _, c := range []byte(t.path + t.query) {
+		if inURL(c) {
+			b = append(b, c)
+		} else {
+			b = fmt.Appendf(b, "%%%02X", c)
 		}
 	}
-	return b.String()
+	return string(b)
 }
 
 // inURL reports whether c may appear in a path or query: RFC 3986 sections 2.2 and 2.3, without "#" and with "%".

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/ticket"
@@ -43,13 +42,11 @@ func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) str
 // Liveness is relative to the region's newest report, so a director that is cut
 // off keeps using the keys it last saw.
 func ticketKeys(s regions.Snapshot, region regions.ID) [][]byte {
-	var newest time.Time
-	for _, r := range s.Regions() {
-		if r.ID == region {
-			newest = r.Heard
-		}
+	merged := s.Region(region)
+	if merged == nil {
+		return nil
 	}
-	live := s.Agents(region, newest)
+	live := s.Agents(region, merged.Heard)
 	var keys [][]byte
 	for _, r := range s.Reports {
 		if r.Status.Region != region || !slices.Contains(live, r.Status.Agent) {

@@ -103,8 +103,6 @@ func (m *Monitor) Run(ctx context.Context) error {
 	}
 }
 
-func (m *Monitor) wakeUp() { wakeup.Notify(m.wake) }
-
 // schedule brings the tracked names and addresses in line with s, and returns the checks and lookups that are due.
 // It covers every live agent's endpoints, because a region's agents disagree while they are being reloaded.
 func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressKey, lookups []string) {
@@ -312,7 +310,7 @@ func (m *Monitor) follow(ctx context.Context, host string) {
 	}
 	if !slices.Equal(n.addrs, before.addrs) {
 		m.opts.Log.Info("endpoint addresses changed", "host", host, "from", before.addrs, "to", n.addrs)
-		m.wakeUp()
+		wakeup.Notify(m.wake)
 		m.opts.Changed()
 	}
 }
@@ -326,7 +324,7 @@ func (m *Monitor) Apply(s regions.Snapshot) regions.Snapshot {
 		for _, e := range r.Status.Endpoints {
 			if len(e.Addrs) == 0 && m.names[e.Host] == nil {
 				m.names[e.Host] = &name{used: m.opts.Now()}
-				m.wakeUp()
+				wakeup.Notify(m.wake)
 			}
 		}
 		served := m.health.served(r.Status.Region, m.resolveLocked(r.Status))

@@ -97,50 +97,32 @@ func centroids(all map[string][]city) []byte {
 }
 
 func readCity(msg []byte) (city, error) {
-	var c city
+	numbers := map[protowire.Number]uint64{}
+	texts := map[protowire.Number]string{}
 	for len(msg) > 0 {
 		field, kind, n := protowire.ConsumeTag(msg)
 		if n < 0 {
-			return c, fmt.Errorf("read field tag: %w", protowire.ParseError(n))
+			return city{}, fmt.Errorf("read field tag: %w", protowire.ParseError(n))
 		}
 		msg = msg[n:]
 		switch kind {
 		case protowire.VarintType:
-			var value uint64
-			value, n = protowire.ConsumeVarint(msg)
-			c.number(field, value)
+			numbers[field], n = protowire.ConsumeVarint(msg)
 		case protowire.BytesType:
-			var value string
-			value, n = protowire.ConsumeString(msg)
-			c.text(field, value)
+			texts[field], n = protowire.ConsumeString(msg)
 		default:
-			return c, fmt.Errorf("field %d has the unexpected wire type %d", field, kind)
+			return city{}, fmt.Errorf("field %d has the unexpected wire type %d", field, kind)
 		}
 		if n < 0 {
-			return c, fmt.Errorf("read field %d: %w", field, protowire.ParseError(n))
+			return city{}, fmt.Errorf("read field %d: %w", field, protowire.ParseError(n))
 		}
 		msg = msg[n:]
 	}
-	return c, nil
-}
-
-func (c *city) number(field protowire.Number, value uint64) {
-	signed := protowire.DecodeZigZag(value)
-	switch field {
-	case fieldPopulation:
-		c.population = int64(value)
-	case fieldLon:
-		c.lon = signed
-	case fieldLat:
-		c.lat = signed
-	}
-}
-
-func (c *city) text(field protowire.Number, s string) {
-	switch field {
-	case fieldCountry:
-		c.country = s
-	case fieldFeature:
-		c.feature = s
-	}
+	return city{
+		country:    texts[fieldCountry],
+		feature:    texts[fieldFeature],
+		population: int64(numbers[fieldPopulation]),
+		lon:        protowire.DecodeZigZag(numbers[fieldLon]),
+		lat:        protowire.DecodeZigZag(numbers[fieldLat]),
+	}, nil
 }

@@ -136,11 +136,7 @@ func pack(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := zw.Write(data); err != nil {
-		return nil, err
-	}
-	if err := zw.Close(); err != nil {
-		return nil, err
-	}
-	return b.Bytes(), nil
+	_, err = zw.Write(data)
+	err = errors.Join(err, zw.Close())
+	return b.Bytes(), err
 }
