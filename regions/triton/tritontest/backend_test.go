@@ -169,7 +169,7 @@ func TestQueueDurations(t *testing.T) {
 	}
 	<-done
 	<-done
-	g := p.current().core.Loaded()[0].Engine.Gauges()
+	g := p.proc.Load().core.Loaded()[0].Engine.Gauges()
 	if g.Success != 2 || g.Queue < 15*time.Millisecond || g.Request < g.Queue+g.Infer-time.Millisecond {
 		t.Errorf("%+v", g)
 	}

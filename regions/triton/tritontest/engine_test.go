@@ -67,7 +67,7 @@ func TestQueueIsFirstInFirstOutAndLimited(t *testing.T) {
 	for i := range 2 {
 		c := dial(t, p.Addr())
 		send(t, c, "POST /v2/models/llama/generate_stream", fmt.Sprintf(`{"id":"%d","text_input":"hi","stream":true,"max_tokens":1}`, i))
-		eventually(t, "queued", func() bool { return p.current().core.Loaded()[0].Engine.Gauges().Waiting == i+1 })
+		eventually(t, "queued", func() bool { return p.proc.Load().core.Loaded()[0].Engine.Gauges().Waiting == i+1 })
 	}
 	for id, want := range map[string]string{
 		`"id":"42",`: `{"error":"[request id: 42] Exceeds maximum queue size"}`,

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
@@ -139,30 +138,21 @@ func response(m Model, q core.Request, s core.Step) []byte {
 	out := map[string]string{
 		"model_name":    quoted(m.Name),
 		"model_version": quoted(strconv.Itoa(m.Version)),
-		"text_output":   quoted(q.Text(s)),
 	}
 	if q.ID != "" {
 		out["id"] = quoted(q.ID)
 	}
 	if m.Flavour == core.TRTLLM {
-		out["cum_log_probs"], out["output_log_probs"] = "0.0", "0.0"
-		if s.Tokens > 1 {
-			out["output_log_probs"] = "[0.0" + strings.Repeat(",0.0", s.Tokens-1) + "]"
-		}
 		out["sequence_end"], out["sequence_id"], out["sequence_start"] = "false", "0", "false"
 	}
-	if q.FinishReason {
-		out["finish_reason"] = quoted(s.Finish)
+	for _, o := range q.Shown(m, s) {
+		out[o.Name] = string(elements(o))
+		if o.Shape > 1 {
+			out[o.Name] = "[" + out[o.Name] + "]"
+		}
 	}
-	if q.NumInput {
-		out["num_input_tokens"] = strconv.Itoa(q.PromptTokens)
-	}
-	if q.NumOutput {
-		out["num_output_tokens"] = strconv.Itoa(s.Tokens)
-	}
-	keys := slices.Sorted(maps.Keys(out))
 	b := []byte{'{'}
-	for i, k := range keys {
+	for i, k := range slices.Sorted(maps.Keys(out)) {
 		if i > 0 {
 			b = append(b, ',')
 		}

@@ -161,12 +161,11 @@ func serveMemory(w http.ResponseWriter, r *http.Request, kind, region, action st
 	switch {
 	case action == "status" && region == "":
 		reply(w, http.StatusOK, jsonType, "[]")
-		return
 	case action == "status":
 		replyError(w, jsonType, core.NotFound("Unable to find %s shared memory region: '%s'", kind, region))
-		return
+	default:
+		replyError(w, jsonType, core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable."))
 	}
-	replyError(w, jsonType, core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable."))
 }
 
 // allowed reports whether the request uses one of methods, and responds with 405 if not.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
@@ -31,11 +32,11 @@ type Pod struct {
 	log    *slog.Logger
 	ledger *core.Ledger
 
-	lifecycleMu sync.Mutex // serializes starting and stopping
-	reserved    []*os.File // hold the chosen ports until the Pod is collected; guarded by lifecycleMu
-	mu          sync.Mutex // guards the fields below
-	proc        *process
-	addrs       map[port]string // configured addresses, replaced by the bound ones on the first Start
+	lifecycleMu sync.Mutex              // serializes starting and stopping
+	reserved    []*os.File              // hold the chosen ports until the Pod is collected; guarded by lifecycleMu
+	proc        atomic.Pointer[process] // nil while stopped; changed under lifecycleMu
+	mu          sync.Mutex              // guards addrs
+	addrs       [ports]string           // configured addresses, replaced by the bound ones on the first Start
 }
 
 // port is one of a pod's listeners.
@@ -46,18 +47,18 @@ const (
 	grpcPort
 	openaiPort
 	metricsPort
+	ports
 )
 
 // New returns a pod that is not yet listening. Start reports invalid options.
 func New(opts Options) *Pod {
-	log := opts.Logger
-	log = cmp.Or(log, slog.New(slog.DiscardHandler))
+	log := cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	log = log.With("component", "tritontest", "pod", opts.Name)
 	p := &Pod{
 		Faults: core.NewFaults(log),
 		opts:   opts,
 		log:    log,
-		addrs: map[port]string{
+		addrs: [ports]string{
 			apiPort: opts.Addr, grpcPort: opts.GRPCAddr, openaiPort: opts.OpenAIAddr, metricsPort: opts.MetricsAddr,
 		},
 	}
@@ -87,7 +88,7 @@ func (p *Pod) Run(ctx context.Context) error {
 func (p *Pod) Start(ctx context.Context) error {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
-	if p.current() != nil {
+	if p.proc.Load() != nil {
 		return fmt.Errorf("start pod %s: %w: call Crash, Close or Shutdown first", p.opts.Name, ErrRunning)
 	}
 	if err := p.opts.validate(); err != nil {
@@ -98,9 +99,7 @@ func (p *Pod) Start(ctx context.Context) error {
 		return fmt.Errorf("start pod %s: %w", p.opts.Name, err)
 	}
 	proc := newProcess(p, ls)
-	p.mu.Lock()
-	p.proc = proc
-	p.mu.Unlock()
+	p.proc.Store(proc)
 	proc.start()
 	p.log.Info("pod started", "addr", p.Addr(), "grpc", p.GRPCAddr(), "openai", p.OpenAIAddr(), "metrics", p.MetricsAddr())
 	return nil
@@ -109,30 +108,25 @@ func (p *Pod) Start(ctx context.Context) error {
 // listen opens all listeners or none.
 func (p *Pod) listen(ctx context.Context) (listeners, error) {
 	var ls listeners
-	for _, want := range []struct {
-		port port
-		what string
-		ln   **socket.Listener
-	}{
-		{apiPort, "HTTP", &ls.api}, {grpcPort, "gRPC", &ls.grpc}, {openaiPort, "OpenAI", &ls.openai}, {metricsPort, "metrics", &ls.metrics},
-	} {
-		addr := p.addrOf(want.port)
-		if addr == "" && (want.port != apiPort || p.opts.OpenAIAddr != "") {
+	names := [ports]string{"HTTP", "gRPC", "OpenAI", "metrics"}
+	for which := range ports {
+		addr := p.addrOf(which)
+		if addr == "" && (which != apiPort || p.opts.OpenAIAddr != "") {
 			continue
 		}
 		ln, err := p.opts.Listen(ctx, "tcp", addr)
 		if err != nil {
-			err = fmt.Errorf("listen for %s: %w", want.what, err)
+			err = fmt.Errorf("listen for %s: %w", names[which], err)
 			for _, open := range ls.all() {
 				err = errors.Join(err, open.Close())
 			}
 			return listeners{}, err
 		}
-		*want.ln = socket.New(ln)
+		ls[which] = socket.New(ln)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for which, ln := range map[port]*socket.Listener{apiPort: ls.api, grpcPort: ls.grpc, openaiPort: ls.openai, metricsPort: ls.metrics} {
+	for which, ln := range ls {
 		if ln != nil {
 			p.addrs[which] = ln.Addr().String()
 		}
@@ -170,25 +164,16 @@ func (p *Pod) OpenAIAddr() string { return p.addrOf(openaiPort) }
 func (p *Pod) MetricsAddr() string { return p.addrOf(metricsPort) }
 
 // Running reports whether the pod is listening.
-func (p *Pod) Running() bool { return p.current() != nil }
-
-func (p *Pod) current() *process {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.proc
-}
+func (p *Pod) Running() bool { return p.proc.Load() != nil }
 
 // stopProcess kills proc if it is still the pod's current process. It waits for the process's
 // goroutines, so Stats are final afterwards.
 func (p *Pod) stopProcess(proc *process, reset bool, why string) {
 	p.lifecycleMu.Lock()
 	defer p.lifecycleMu.Unlock()
-	if proc == nil || p.current() != proc {
+	if proc == nil || !p.proc.CompareAndSwap(proc, nil) {
 		return
 	}
-	p.mu.Lock()
-	p.proc = nil
-	p.mu.Unlock()
 	proc.kill(reset)
 	p.log.Info("pod stopped", "why", why, "addr", p.Addr())
 }
@@ -196,11 +181,11 @@ func (p *Pod) stopProcess(proc *process, reset bool, why string) {
 // Crash simulates kill -9 or a lost node. It closes all listeners and connections immediately,
 // resetting those that implement SetLinger, and leaves responses and chunked bodies
 // unterminated. When it returns, Stats and Requests include every request that was in flight.
-func (p *Pod) Crash() { p.stopProcess(p.current(), true, "crash") }
+func (p *Pod) Crash() { p.stopProcess(p.proc.Load(), true, "crash") }
 
 // Close stops the pod like Crash, but without TCP resets. It is meant for cleanup and does
 // nothing on a stopped pod.
-func (p *Pod) Close() { p.stopProcess(p.current(), false, "close") }
+func (p *Pod) Close() { p.stopProcess(p.proc.Load(), false, "close") }
 
 // Shutdown stops the pod in the same phases as Triton on SIGTERM.
 //
@@ -214,7 +199,7 @@ func (p *Pod) Close() { p.stopProcess(p.current(), false, "close") }
 // If Options.ExitTimeout expires or ctx is canceled, Shutdown closes the remaining connections
 // and returns ErrExitTimeout. The metrics port closes last.
 func (p *Pod) Shutdown(ctx context.Context) error {
-	proc := p.current()
+	proc := p.proc.Load()
 	if proc == nil {
 		return nil
 	}
@@ -232,12 +217,12 @@ func (p *Pod) Shutdown(ctx context.Context) error {
 // running. CutStreams returns the number of connections closed. A stream that was writing its
 // last byte may still complete; Stats has the exact counts.
 func (p *Pod) CutStreams() int {
-	proc := p.current()
+	proc := p.proc.Load()
 	if proc == nil {
 		return 0
 	}
 	var begun []*socket.Conn // collect first: closing one frees a slot and starts another stream
-	for _, ln := range proc.all() {
+	for _, ln := range proc.listeners.all() {
 		for _, c := range ln.Conns() {
 			if c.Streams() {
 				begun = append(begun, c)

@@ -25,16 +25,16 @@ type process struct {
 	cancel context.CancelFunc // cancels the process's lifetime context
 	killed chan struct{}      // closed when the process is killed
 
-	listeners // disabled listeners are nil
+	listeners listeners // disabled listeners are nil
 	servers   []*http.Server
 	chat      *http.Server // serves the OpenAI frontend
 }
 
-type listeners struct{ api, grpc, openai, metrics *socket.Listener }
+type listeners [ports]*socket.Listener
 
 // all returns the enabled listeners, starting with the HTTP API.
 func (l listeners) all() []*socket.Listener {
-	return slices.DeleteFunc([]*socket.Listener{l.api, l.grpc, l.openai, l.metrics}, func(ln *socket.Listener) bool { return ln == nil })
+	return slices.DeleteFunc(l[:], func(ln *socket.Listener) bool { return ln == nil })
 }
 
 // newProcess takes ownership of the listeners. Nothing runs until start is called.
@@ -76,20 +76,20 @@ func (p *process) server(lifetime context.Context, h http.Handler) *http.Server 
 func (p *process) start() {
 	lifetime, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
-	if p.api != nil {
-		p.serve(p.server(lifetime, http.HandlerFunc(p.serveAPI)), p.api)
+	if ln := p.listeners[apiPort]; ln != nil {
+		p.serve(p.server(lifetime, http.HandlerFunc(p.serveAPI)), ln)
 	}
-	if p.metrics != nil {
-		p.serve(p.server(lifetime, http.HandlerFunc(p.serveMetrics)), p.metrics)
+	if ln := p.listeners[metricsPort]; ln != nil {
+		p.serve(p.server(lifetime, http.HandlerFunc(p.serveMetrics)), ln)
 	}
-	if p.openai != nil {
+	if ln := p.listeners[openaiPort]; ln != nil {
 		p.chat = p.server(lifetime, openai.New(lifetime, p.core, p.metricsText))
 		p.chat.IdleTimeout = openai.KeepAlive
-		p.serve(p.chat, p.openai)
+		p.serve(p.chat, ln)
 	}
-	if p.grpc != nil {
+	if ln := p.listeners[grpcPort]; ln != nil {
 		p.rpc = rpc.New(lifetime, p.core)
-		p.wg.Go(func() { p.logListenerExit(p.grpc, p.rpc.Serve(p.grpc)) })
+		p.wg.Go(func() { p.logListenerExit(ln, p.rpc.Serve(ln)) })
 	}
 	p.core.Start(lifetime)
 }
@@ -127,9 +127,10 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	if p.chat != nil {
 		chat.Go(func() { _ = p.chat.Shutdown(ctx) }) // remaining connections are counted below
 	}
-	if p.api != nil {
+	api := p.listeners[apiPort]
+	if api != nil {
 		select {
-		case <-p.api.Refuse():
+		case <-api.Refuse():
 		case <-ctx.Done():
 		case <-p.killed:
 			cancel() // the pod crashed during the drain
@@ -137,9 +138,9 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	}
 	chat.Wait()
 	left := 0
-	if p.api != nil {
-		left = len(p.api.Conns())
-		for _, c := range p.api.Conns() {
+	if api != nil {
+		left = len(api.Conns())
+		for _, c := range api.Conns() {
 			c.Cut(false)
 		}
 	}
@@ -147,8 +148,8 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 		p.rpc.Drain(ctx)
 		left += p.rpc.Streams()
 	}
-	if p.openai != nil {
-		left += len(p.openai.Conns())
+	if ln := p.listeners[openaiPort]; ln != nil {
+		left += len(ln.Conns())
 	}
 	p.core.Exit()
 	select {
@@ -162,17 +163,17 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 // kill closes every socket, the API's first, and waits for all goroutines.
 func (p *process) kill(reset bool) {
 	close(p.killed)
-	for _, ln := range p.all() {
+	for _, ln := range p.listeners.all() {
 		ln.Silence(reset) // block all writes first, so a freed slot cannot start another response
 	}
-	for _, ln := range p.all() {
+	for _, ln := range p.listeners.all() {
 		ln.Kill(reset)
 	}
 	p.cancel()
 	if p.rpc != nil {
 		p.rpc.Stop()
 	}
-	for _, ln := range p.all() {
+	for _, ln := range p.listeners.all() {
 		ln.Wait()
 	}
 	p.core.Wait()

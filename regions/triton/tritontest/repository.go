@@ -1,7 +1,6 @@
 package tritontest
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -31,21 +30,16 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 		text, err = p.index(fields)
 	case repo != "":
 		err = core.Unsupported("'repository_name' specification is not supported")
+	case action == "unload":
+		err = p.core.Unload(model)
 	default:
-		err = p.control(lifetimeOf(r.Context()), model, action)
+		err = p.core.Load(lifetimeOf(r.Context()), model)
 	}
 	if err != nil {
 		replyError(w, jsonType, err)
 		return
 	}
 	reply(w, http.StatusOK, jsonType, text)
-}
-
-func (p *process) control(lifetime context.Context, model, action string) *core.Error {
-	if action == "unload" {
-		return p.core.Unload(model)
-	}
-	return p.core.Load(lifetime, model)
 }
 
 // index returns the body of /v2/repository/index.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -81,9 +82,7 @@ func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*seque
 	}
 	var expired <-chan time.Time
 	if e.model.Queues() && timeout > 0 {
-		timer := time.NewTimer(timeout)
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(timeout)
 	}
 	select {
 	case s := <-t.granted:
@@ -136,17 +135,15 @@ func (e *Engine) releaseSlot(s *sequence) {
 // ctx is canceled.
 func (e *Engine) generate(ctx context.Context, j *Job, q Request, emit func(Step) error) error {
 	t := timing{arrived: time.Now()}
+	if !e.model.Queues() {
+		t.begun = t.arrived // Triton counts waiting inside a backend as compute time
+	}
 	s, err := e.acquireSlot(ctx, q.Timeout)
 	if err != nil {
-		if !e.model.Queues() {
-			t.begun = t.arrived
-		}
 		e.count(t, err)
 		return err
 	}
-	if t.begun = time.Now(); !e.model.Queues() {
-		t.begun = t.arrived // Triton counts waiting inside a backend as compute time
-	}
+	t.begun = cmp.Or(t.begun, time.Now())
 	var text strings.Builder
 	n, last := 0, t.begun
 	err = e.decode(ctx, s, q, func(one Step) error {

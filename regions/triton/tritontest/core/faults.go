@@ -89,21 +89,18 @@ func (f *Faults) NotReady(model string, on bool) {
 // ErrorRate makes the given share of requests fail with an internal error before their first
 // token. Failures are deterministic and evenly spread: after n requests, exactly n × permille /
 // 1000, rounded down, have failed. Each call resets the count.
-func (f *Faults) ErrorRate(permille int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.permille, f.accumulator, f.message = min(max(permille, 0), 1000), 0, simulatedFailure
-	f.log.Info("fault setting changed", "error_permille", f.permille)
-}
+func (f *Faults) ErrorRate(permille int) { f.setFailures(permille, simulatedFailure) }
 
 // DeadRate is like ErrorRate but uses the error message of a dead vLLM engine. Triton reports
 // both with status 400 if it has sent nothing yet, so only the message distinguishes a server
 // fault from a bad request.
-func (f *Faults) DeadRate(permille int) {
-	f.ErrorRate(permille)
+func (f *Faults) DeadRate(permille int) { f.setFailures(permille, deadText) }
+
+func (f *Faults) setFailures(permille int, message string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.message = deadText
+	f.permille, f.accumulator, f.message = min(max(permille, 0), 1000), 0, message
+	f.log.Info("fault setting changed", "error_permille", f.permille)
 }
 
 // FailInBand makes the given number of streams send an error event after the given number of

@@ -82,9 +82,8 @@ type Ledger struct {
 	mu     sync.Mutex
 	seq    int64
 	models map[string]*Stats
-	ring   []Record
+	log    []Record // oldest first
 	size   int
-	next   int
 }
 
 // NewLedger returns a ledger for the given models that logs the last size requests.
@@ -187,15 +186,8 @@ func (l *Ledger) settle(s *Stats, r Record) {
 			s.CutStreams++
 		}
 	}
-	if l.size == 0 {
-		return
-	}
-	if len(l.ring) < l.size {
-		l.ring = append(l.ring, r)
-		return
-	}
-	l.ring[l.next] = r
-	l.next = (l.next + 1) % l.size
+	l.log = append(l.log, r)
+	l.log = l.log[max(0, len(l.log)-l.size):]
 }
 
 // Stats returns a model's counters, or zero for an unknown model.
@@ -212,7 +204,5 @@ func (l *Ledger) Stats(model string) Stats {
 func (l *Ledger) Records() []Record {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out := make([]Record, 0, len(l.ring))
-	out = append(out, l.ring[l.next:]...)
-	return append(out, l.ring[:l.next]...)
+	return append([]Record{}, l.log...)
 }

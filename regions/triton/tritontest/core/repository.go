@@ -23,7 +23,6 @@ const (
 
 // repository holds the models of one server.
 type repository struct {
-	server   *Server
 	explicit bool
 	names    []string // sorted, since Triton lists models in that order
 
@@ -39,8 +38,8 @@ type entry struct {
 	took   time.Duration // duration of the latest load
 }
 
-func newRepository(server *Server, opts Options) *repository {
-	r := &repository{server: server, explicit: opts.Explicit, models: make(map[string]*entry)}
+func newRepository(opts Options) *repository {
+	r := &repository{explicit: opts.Explicit, models: make(map[string]*entry)}
 	for _, m := range opts.Models {
 		r.names = append(r.names, m.Name)
 		r.models[m.Name] = &entry{model: m}
@@ -49,64 +48,65 @@ func newRepository(server *Server, opts Options) *repository {
 	return r
 }
 
-// loadAll starts loading every model that is not marked Unloaded.
-func (r *repository) loadAll(lifetime context.Context) {
-	for _, name := range r.names {
-		if !r.models[name].model.Unloaded {
-			r.load(lifetime, name)
+// Start begins loading every model that is not marked Unloaded. Canceling lifetime aborts the
+// loads.
+func (s *Server) Start(lifetime context.Context) {
+	for _, name := range s.repo.names {
+		if !s.repo.models[name].model.Unloaded {
+			s.startLoading(lifetime, name)
 		}
 	}
 }
 
-// load starts loading a model unless it is loaded or loading. It returns a channel that is
+// startLoading starts loading a model unless it is loaded or loading. It returns a channel that is
 // closed when the load finishes, or nil for an unknown model.
-func (r *repository) load(lifetime context.Context, name string) <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e := r.models[name]
+func (s *Server) startLoading(lifetime context.Context, name string) <-chan struct{} {
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
+	e := s.repo.models[name]
 	if e == nil {
 		return nil
 	}
-	if state := r.stateLocked(e); state == StateReady || state == StateLoading {
+	if state := e.stateLocked(); state == StateReady || state == StateLoading {
 		return e.loaded
 	}
-	e.state, e.loaded, e.engine = StateLoading, make(chan struct{}), newEngine(r.server, e.model)
+	e.state, e.loaded, e.engine = StateLoading, make(chan struct{}), newEngine(s, e.model)
 	begin, eng, done := time.Now(), e.engine, e.loaded
 	if e.model.LoadDelay == 0 {
-		r.finishLocked(e, eng, begin)
+		s.finishLocked(e, eng, begin)
 		close(done)
 		return done
 	}
-	r.server.wg.Go(func() {
+	s.wg.Go(func() {
 		defer close(done)
-		if r.server.Pause(lifetime, e.model.LoadDelay) != nil {
+		if s.Pause(lifetime, e.model.LoadDelay) != nil {
 			return // the process has ended
 		}
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.finishLocked(e, eng, begin)
+		s.repo.mu.Lock()
+		defer s.repo.mu.Unlock()
+		s.finishLocked(e, eng, begin)
 	})
 	return done
 }
 
 // finishLocked makes the model READY, if it was not unloaded meanwhile.
-func (r *repository) finishLocked(e *entry, eng *Engine, begin time.Time) {
+func (s *Server) finishLocked(e *entry, eng *Engine, begin time.Time) {
 	if e.engine == eng && e.state == StateLoading {
 		e.state, e.took = StateReady, time.Since(begin)
-		r.server.log.Info("model ready", "model", e.model.Name, "took", e.took)
+		s.log.Info("model ready", "model", e.model.Name, "took", e.took)
 	}
 }
 
 // stateLocked returns the current state, completing an unload if no request remains.
-func (r *repository) stateLocked(e *entry) State {
+func (e *entry) stateLocked() State {
 	if e.state == StateUnloading && e.engine.idle() {
 		e.state = StateUnloaded
 	}
 	return e.state
 }
 
-// lookup returns the engine of a ready model version. Its errors match Triton's.
-func (r *repository) lookup(name, version string) (*Engine, *Error) {
+// Lookup returns the engine of a ready model. An empty version matches any version. The errors match Triton's.
+func (s *Server) Lookup(name, version string) (*Engine, *Error) {
 	number := -1
 	if version != "" {
 		n, err := strconv.Atoi(version)
@@ -116,15 +116,15 @@ func (r *repository) lookup(name, version string) (*Engine, *Error) {
 		}
 		number = n
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e := r.models[name]
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
+	e := s.repo.models[name]
 	switch {
 	case e == nil || e.state == StateNone:
 		return nil, NotFound("Request for unknown model: '%s' is not found", name)
 	case number != -1 && number != e.model.Version:
 		return nil, NotFound("Request for unknown model: '%s' version %d is not found", name, number)
-	case r.stateLocked(e) == StateReady:
+	case e.stateLocked() == StateReady:
 		return e.engine, nil
 	case number == -1:
 		return nil, NotFound("Request for unknown model: '%s' has no available versions", name)
@@ -132,24 +132,24 @@ func (r *repository) lookup(name, version string) (*Engine, *Error) {
 	return nil, Unavailable("Request for unknown model: '%s' version %d is not at ready state", name, number)
 }
 
-// ready implements --strict-readiness: every model that was ever loaded must be either READY and
-// healthy, or unloaded.
-func (r *repository) ready() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, name := range r.names {
-		e := r.models[name]
-		switch r.stateLocked(e) {
+// Ready reports server readiness under --strict-readiness: every model that was ever loaded must
+// be either READY and healthy, or unloaded.
+func (s *Server) Ready() bool {
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
+	for _, name := range s.repo.names {
+		e := s.repo.models[name]
+		switch e.stateLocked() {
 		case StateNone, StateUnloaded:
 		case StateReady:
-			if r.server.faults.isNotReady(name) {
+			if s.faults.isNotReady(name) {
 				return false
 			}
 		default:
 			return false
 		}
 	}
-	return true
+	return !s.Exiting()
 }
 
 // Loaded describes a model that is loaded and ready.
@@ -159,13 +159,13 @@ type Loaded struct {
 	Took   time.Duration // load duration
 }
 
-// loaded returns the ready models, sorted by name.
-func (r *repository) loaded() []Loaded {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// Loaded returns the ready models, sorted by name.
+func (s *Server) Loaded() []Loaded {
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
 	var out []Loaded
-	for _, name := range r.names {
-		if e := r.models[name]; r.stateLocked(e) == StateReady {
+	for _, name := range s.repo.names {
+		if e := s.repo.models[name]; e.stateLocked() == StateReady {
 			out = append(out, Loaded{e.model, e.engine, e.took})
 		}
 	}
@@ -180,13 +180,14 @@ type IndexRow struct {
 	Reason  string
 }
 
-func (r *repository) index(readyOnly bool) []IndexRow {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// Index returns the repository's models, sorted by name.
+func (s *Server) Index(readyOnly bool) []IndexRow {
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
 	var rows []IndexRow
-	for _, name := range r.names {
-		e := r.models[name]
-		row := IndexRow{Name: name, State: r.stateLocked(e)}
+	for _, name := range s.repo.names {
+		e := s.repo.models[name]
+		row := IndexRow{Name: name, State: e.stateLocked()}
 		if readyOnly && row.State != StateReady {
 			continue
 		}
@@ -201,15 +202,19 @@ func (r *repository) index(readyOnly bool) []IndexRow {
 	return rows
 }
 
-// unload makes the model reject new requests. In-flight requests finish.
-func (r *repository) unload(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e := r.models[name]; e != nil && e.state != StateNone {
-		e.state = StateUnloading
-		r.stateLocked(e)
-		r.server.log.Info("model unloaded", "model", name)
+// Unload makes a model reject new requests. In-flight requests finish.
+func (s *Server) Unload(model string) *Error {
+	if err := s.repo.controllable(); err != nil {
+		return err
 	}
+	s.repo.mu.Lock()
+	defer s.repo.mu.Unlock()
+	if e := s.repo.models[model]; e != nil && e.state != StateNone {
+		e.state = StateUnloading
+		e.stateLocked()
+		s.log.Info("model unloaded", "model", model)
+	}
+	return nil
 }
 
 func (r *repository) controllable() *Error {

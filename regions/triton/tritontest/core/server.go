@@ -49,14 +49,8 @@ type Server struct {
 
 // New returns a server whose models are not loaded yet.
 func New(opts Options) *Server {
-	s := &Server{faults: opts.Faults, ledger: opts.Ledger, log: opts.Logger, interval: opts.MetricsInterval}
-	s.repo = newRepository(s, opts)
-	return s
+	return &Server{faults: opts.Faults, ledger: opts.Ledger, log: opts.Logger, repo: newRepository(opts), interval: opts.MetricsInterval}
 }
-
-// Start begins loading every model that is not marked Unloaded. Canceling lifetime aborts the
-// loads.
-func (s *Server) Start(lifetime context.Context) { s.repo.loadAll(lifetime) }
 
 // Wait returns when no model is loading any more.
 func (s *Server) Wait() { s.wg.Wait() }
@@ -75,16 +69,9 @@ func (s *Server) Serving() *Error {
 	return nil
 }
 
-// Ready reports server readiness under --strict-readiness: every model that was ever loaded must
-// be either READY and healthy, or unloaded.
-func (s *Server) Ready() bool { return !s.Exiting() && s.repo.ready() }
-
-// Lookup returns the engine of a ready model. An empty version matches any version.
-func (s *Server) Lookup(name, version string) (*Engine, *Error) { return s.repo.lookup(name, version) }
-
 // ModelReady returns nil if the model version is loaded and its backend reports healthy.
 func (s *Server) ModelReady(name, version string) *Error {
-	e, err := s.repo.lookup(name, version)
+	e, err := s.Lookup(name, version)
 	if err != nil {
 		return err
 	}
@@ -97,18 +84,12 @@ func (s *Server) ModelReady(name, version string) *Error {
 	return nil
 }
 
-// Loaded returns the ready models, sorted by name.
-func (s *Server) Loaded() []Loaded { return s.repo.loaded() }
-
-// Index returns the repository's models, sorted by name.
-func (s *Server) Index(readyOnly bool) []IndexRow { return s.repo.index(readyOnly) }
-
 // Load loads a model and blocks until it is READY or lifetime is canceled.
 func (s *Server) Load(lifetime context.Context, model string) *Error {
 	if err := s.repo.controllable(); err != nil {
 		return err
 	}
-	done := s.repo.load(lifetime, model)
+	done := s.startLoading(lifetime, model)
 	if done == nil {
 		return Internal("failed to load '%s', failed to poll from model repository", model)
 	}
@@ -119,15 +100,6 @@ func (s *Server) Load(lifetime context.Context, model string) *Error {
 	return nil
 }
 
-// Unload makes a model reject new requests. In-flight requests finish.
-func (s *Server) Unload(model string) *Error {
-	if err := s.repo.controllable(); err != nil {
-		return err
-	}
-	s.repo.unload(model)
-	return nil
-}
-
 // Begin records the start of a request in the ledger.
 func (s *Server) Begin(frontend string, m Model, q Request, stream bool) *Job {
 	return s.ledger.Begin(frontend, m, q, stream)
@@ -135,10 +107,10 @@ func (s *Server) Begin(frontend string, m Model, q Request, stream bool) *Job {
 
 // Pause sleeps for d multiplied by the [Faults.Slow] factor, then blocks while the pod hangs.
 func (s *Server) Pause(ctx context.Context, d time.Duration) error {
-	if err := sleep(ctx, d*time.Duration(s.faults.slowness())); err != nil {
-		return err
+	if d > 0 {
+		wakeup.Sleep(ctx, d*time.Duration(s.faults.slowness()))
 	}
-	if !s.faults.waitWhileHung(ctx) {
+	if ctx.Err() != nil || !s.faults.waitWhileHung(ctx) {
 		return ctx.Err()
 	}
 	return nil
@@ -146,14 +118,6 @@ func (s *Server) Pause(ctx context.Context, d time.Duration) error {
 
 // Pass blocks while the pod hangs. It returns false if ctx is canceled first.
 func (s *Server) Pass(ctx context.Context) bool { return s.faults.waitWhileHung(ctx) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	wakeup.Sleep(ctx, d)
-	return ctx.Err()
-}
 
 // GPU returns GPU utilization: the fraction of the last complete interval in which any sequence
 // ran.

@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
-	"math"
 	"net/http"
 	"strings"
 
@@ -102,10 +101,7 @@ func (v *embeddingWriter) Events() bool { return false }
 func (v *embeddingWriter) Send(m core.Model, q core.Request, _ core.Step) error {
 	var embedding any = core.Embedding(m, q.Prompt, v.request.Dimensions)
 	if floats := embedding.([]float32); v.request.EncodingFormat == "base64" {
-		var raw []byte
-		for _, f := range floats {
-			raw = binary.LittleEndian.AppendUint32(raw, math.Float32bits(f))
-		}
+		raw, _ := binary.Append(nil, binary.LittleEndian, floats) // cannot fail for floats
 		embedding = base64.StdEncoding.EncodeToString(raw)
 	}
 	reply(v.w, http.StatusOK, object{

@@ -4,6 +4,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -124,19 +125,13 @@ func (s *Server) accepting() *core.Error {
 }
 
 // statusError converts a Triton error to a gRPC status.
-func statusError(err *core.Error) error { return status.Error(codeOf(err), err.Text) }
+func statusError(err *core.Error) error {
+	return status.Error(cmp.Or(statusCodes[err.Status], codes.InvalidArgument), err.Text)
+}
 
-func codeOf(err *core.Error) codes.Code {
-	switch err.Status {
-	case http.StatusInternalServerError:
-		return codes.Internal
-	case http.StatusNotFound:
-		return codes.NotFound
-	case http.StatusServiceUnavailable:
-		return codes.Unavailable
-	case http.StatusNotImplemented:
-		return codes.Unimplemented
-	default:
-		return codes.InvalidArgument
-	}
+var statusCodes = map[int]codes.Code{
+	http.StatusInternalServerError: codes.Internal,
+	http.StatusNotFound:            codes.NotFound,
+	http.StatusServiceUnavailable:  codes.Unavailable,
+	http.StatusNotImplemented:      codes.Unimplemented,
 }

@@ -45,10 +45,8 @@ func (s *Server) ModelStreamInfer(stream grpc.BidiStreamingServer[pb.ModelInferR
 	ctx, cancel := context.WithCancel(stream.Context())
 	x := &inferStream{server: s, stream: stream, order: make(chan struct{})}
 	close(x.order)
-	if md, ok := metadata.FromIncomingContext(ctx); ok {
-		values := md.Get("triton_grpc_error")
-		x.strict = len(values) > 0 && values[0] == "true"
-	}
+	values := metadata.ValueFromIncomingContext(ctx, "triton_grpc_error")
+	x.strict = len(values) > 0 && values[0] == "true"
 	requests := make(chan *pb.ModelInferRequest)
 	var recvErr error // set by the reader; valid once requests is closed
 	s.wg.Go(func() {

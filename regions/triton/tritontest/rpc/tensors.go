@@ -61,17 +61,10 @@ func parameter(p *pb.InferParameter) json.RawMessage {
 	case *pb.InferParameter_DoubleParam:
 		return fmt.Appendf(nil, "%v", v.DoubleParam)
 	case *pb.InferParameter_StringParam:
-		return quoted(v.StringParam)
+		quoted, _ := json.Marshal(v.StringParam) // cannot fail for a string
+		return quoted
 	}
 	return nil
-}
-
-func quoted(s string) json.RawMessage {
-	b, err := json.Marshal(s)
-	if err != nil {
-		return nil // unreachable: any string can be marshaled
-	}
-	return b
 }
 
 // fromContents decodes the only element of a tensor's typed contents.
