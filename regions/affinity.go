@@ -17,10 +17,7 @@ type Affinity struct {
 }
 
 // affinities lists the affinity kinds and whether each requires a name.
-var affinities = []struct {
-	by    string
-	named bool
-}{{"header", true}, {"cookie", true}, {"key", false}, {"uri", false}, {"client", false}, {"prompt", false}}
+var affinities = map[string]bool{"header": true, "cookie": true, "key": false, "uri": false, "client": false, "prompt": false}
 
 // ParseAffinity parses header:NAME, cookie:NAME, key, uri, client or prompt.
 // Empty text yields the zero value.
@@ -30,19 +27,15 @@ func ParseAffinity(text string) (Affinity, error) {
 	}
 	by, name, named := strings.Cut(text, ":")
 	name = strings.TrimSpace(name)
-	for _, a := range affinities {
-		if a.by != by {
-			continue
-		}
-		switch {
-		case a.named && (name == "" || strings.ContainsFunc(name, notInToken)):
-			return Affinity{}, fmt.Errorf("affinity %q: a valid name must follow %s:, like %s:x-session", text, by, by)
-		case !a.named && named:
-			return Affinity{}, fmt.Errorf("affinity %q: %s does not take a name", text, by)
-		}
-		return Affinity{By: by, Name: name}, nil
+	switch takesName, known := affinities[by]; {
+	case !known:
+		return Affinity{}, fmt.Errorf("unknown affinity %q: use header:NAME, cookie:NAME, key, uri, client or prompt", text)
+	case takesName && (name == "" || strings.ContainsFunc(name, notInToken)):
+		return Affinity{}, fmt.Errorf("affinity %q: a valid name must follow %s:, like %s:x-session", text, by, by)
+	case !takesName && named:
+		return Affinity{}, fmt.Errorf("affinity %q: %s does not take a name", text, by)
 	}
-	return Affinity{}, fmt.Errorf("unknown affinity %q: use header:NAME, cookie:NAME, key, uri, client or prompt", text)
+	return Affinity{By: by, Name: name}, nil
 }
 
 // notInToken reports whether r is forbidden in an HTTP token (RFC 9110 section

@@ -2,6 +2,7 @@ package regions
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -24,12 +25,7 @@ func NewTrustedProxies(networks []netip.Prefix) TrustedProxies {
 
 // Has reports whether addr belongs to a trusted proxy.
 func (t TrustedProxies) Has(addr netip.Addr) bool {
-	for _, p := range t {
-		if p.Contains(addr) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 // Client returns the client address of a request. This is peer ("address:port")

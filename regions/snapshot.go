@@ -2,6 +2,7 @@ package regions
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -55,14 +56,7 @@ type Region struct {
 }
 
 // Model returns the merged status of a model, or nil if no agent reports it.
-func (r *Region) Model(name ModelName) *ModelStatus {
-	for i := range r.Models {
-		if r.Models[i].Name == name {
-			return &r.Models[i]
-		}
-	}
-	return nil
-}
+func (r *Region) Model(name ModelName) *ModelStatus { return findModel(r.Models, name) }
 
 // agentTimeout is how far an agent's report may lag its region's latest report
 // and still count toward the region's load. After ten missed reports the agent
@@ -112,21 +106,12 @@ func (s Snapshot) merge() []Region {
 }
 
 func mergeRegion(reports []Report) Region {
-	newest := reports[0]
-	for _, r := range reports[1:] {
-		if r.Heard.After(newest.Heard) {
-			newest = r
-		}
-	}
+	newest := slices.MaxFunc(reports, func(a, b Report) int { return a.Heard.Compare(b.Heard) })
 	out := Region{
 		ID: newest.Status.Region, Location: newest.Status.Location,
 		Endpoints: newest.Status.Endpoints, Heard: newest.Heard, Geographies: slices.Clone(newest.Status.Geographies),
 	}
-	for _, r := range reports {
-		if r.Said.After(out.Said) {
-			out.Said = r.Said
-		}
-	}
+	out.Said = slices.MaxFunc(reports, func(a, b Report) int { return a.Said.Compare(b.Said) }).Said
 	takes, drains := false, false
 	models := map[ModelName]ModelStatus{}
 	for _, r := range reports {
@@ -145,10 +130,7 @@ func mergeRegion(reports []Report) Region {
 		}
 	}
 	out.Draining, out.Stopping = !takes && drains, !takes && !drains
-	for _, m := range models {
-		out.Models = append(out.Models, m)
-	}
-	slices.SortFunc(out.Models, func(a, b ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
+	out.Models = slices.SortedFunc(maps.Values(models), func(a, b ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -102,10 +102,12 @@ func (s *Status) Newer(old *Status) bool {
 }
 
 // Model returns the status of a model, or nil if the agent does not report it.
-func (s *Status) Model(name ModelName) *ModelStatus {
-	for i := range s.Models {
-		if s.Models[i].Name == name {
-			return &s.Models[i]
+func (s *Status) Model(name ModelName) *ModelStatus { return findModel(s.Models, name) }
+
+func findModel(models []ModelStatus, name ModelName) *ModelStatus {
+	for i := range models {
+		if models[i].Name == name {
+			return &models[i]
 		}
 	}
 	return nil

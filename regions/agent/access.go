@@ -54,10 +54,13 @@ func (o *Options) checkAccess() error {
 func (a *Agent) newAccess(o *Options) *access {
 	a.tokens.Set(o.Issuers, o.IssuerCache)
 	x := &access{
-		policy: o.policy(), configuredKeys: o.Keys, configuredRoutes: o.Routes,
+		policy: gateway.Policy{
+			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls,
+			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses,
+		},
+		configuredKeys: o.Keys, configuredRoutes: o.Routes,
 		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(),
 	}
-	x.policy.Tokens, x.policy.Origins, x.policy.ShareResponses = a.tokens, o.Origins, o.ShareResponses
 	if a.gossip != nil {
 		x.policy.KeysPending = a.keysPending(x)
 		set, _ := a.gossip.ChangeSet()

@@ -71,7 +71,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	token := login.Token(map[string]any{"groups": "ml"})
 
 	const path = "/v1/completions"
-	sealed, err := ticket.Seal([][]byte{us.tickets.publicKey()}, ticket.Scope{Region: "us-east", Method: http.MethodPost, Path: path}, token, time.Now())
+	sealed, err := ticket.Seal([][]byte{us.ticketKey()}, ticket.Scope{Region: "us-east", Method: http.MethodPost, Path: path}, token, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

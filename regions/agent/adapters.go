@@ -4,43 +4,34 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
-	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// adapterRouter wraps the proxy so that a request for a LoRA adapter counts
-// against the adapter's base model and goes only to pods that have the adapter.
-type adapterRouter struct {
-	*proxy.Proxy
-	catalog    func() *catalog
-	restricted *atomic.Bool // set by the first request that is bound to regions
-}
-
 // Forward implements gateway.Forwarder.
-func (p adapterRouter) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
-	if adapter, ok := p.catalog().Adapters[req.Model]; ok {
+func (p forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model = req.Model, adapter.Base
 		if req.Pods == nil {
 			req.Pods = adapter.Pods
 		}
 	}
 	if len(req.Only) > 0 {
-		p.restricted.Store(true)
+		p.agent.restricted.Store(true)
 	}
 	p.Proxy.Forward(w, r, req)
 }
 
 // RouteOf tells the gateway how a model recovers from a lost pod. An adapter has its base model's settings.
-func (p adapterRouter) RouteOf(name regions.ModelName) proxy.Route {
-	return p.Proxy.RouteOf(cmp.Or(p.catalog().Adapters[name].Base, name))
+func (p forwarder) RouteOf(name regions.ModelName) proxy.Route {
+	return p.Proxy.RouteOf(cmp.Or(p.agent.catalog.Load().Adapters[name].Base, name))
 }
 
 // IsAdapter tells the gateway whether a name is that of a LoRA adapter.
-func (p adapterRouter) IsAdapter(name regions.ModelName) bool {
-	_, ok := p.catalog().Adapters[name]
+func (p forwarder) IsAdapter(name regions.ModelName) bool {
+	_, ok := p.agent.catalog.Load().Adapters[name]
 	return ok
 }
 

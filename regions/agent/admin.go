@@ -64,12 +64,10 @@ func (p *adminPod) add(r *signals.Reading) {
 		p.Active = &f.Active
 	}
 	if r.Full >= 0 {
-		full := float64(r.Full) / float64(regions.Whole)
-		p.KV = &full
+		p.KV = new(float64(r.Full) / float64(regions.Whole))
 	}
 	if r.Age >= 0 {
-		age := r.Age.Seconds()
-		p.Age = &age
+		p.Age = new(r.Age.Seconds())
 	}
 	if f.Fingerprint != (regions.Fingerprint{}) {
 		p.Version, p.Config = f.Fingerprint.Version, fmt.Sprintf("%016x", f.Fingerprint.ConfigHash)

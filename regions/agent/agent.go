@@ -33,6 +33,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/scale"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 	"github.com/rhumb-lb/rhumb/regions/spill"
+	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
 // Agent is a region's daemon. Create it with [New] and call [Agent.Run] once.
@@ -71,7 +72,7 @@ type Agent struct {
 	restricted atomic.Bool // a key that is bound to regions has been used here
 
 	clients    *clients.Table
-	tickets    *tickets // nil if standalone
+	tickets    *ticket.Opener // nil if standalone
 	tokens     *issuer.Verifier
 	access     atomic.Pointer[access]
 	extraPaths atomic.Pointer[[]string]
@@ -126,18 +127,12 @@ func New(o Options) (*Agent, error) {
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.queueWaits.Store(&o.Admit.Waits)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
-	if err := a.openRecords(); err != nil {
-		_ = a.closeRecords() // there are no records yet
-		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
-	}
-	if err := a.assemble(); err != nil {
-		_ = a.closeRecords() // there are no records yet
-		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
-	}
-	if err := a.bind(); err != nil {
-		_ = a.closeRecords() // there are no records yet
-		a.closeListeners()
-		return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
+	for _, step := range []func() error{a.openRecords, a.assemble, a.bind} {
+		if err := step(); err != nil {
+			_ = a.closeRecords() // there are no records yet
+			a.closeListeners()
+			return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
+		}
 	}
 	return a, nil
 }

@@ -7,39 +7,41 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
-// describingRouter is the gateway's Forwarder. It also tells the gateway what the pods report about their models.
-type describingRouter struct {
-	adapterRouter
+// forwarder is the gateway's Forwarder. It wraps the proxy so that a request for a LoRA adapter counts against the
+// adapter's base model and goes only to pods that have the adapter. It also tells what the pods report about their models.
+type forwarder struct {
+	*proxy.Proxy
+	agent      *Agent
 	statistics *modelstats.Collector
-	loading    func() bool
 }
 
-func (a *Agent) newRouter() describingRouter {
+func (a *Agent) newForwarder() forwarder {
 	client := triton.New(triton.Options{Dial: a.inventory.Dial, Prepare: a.inventory.Prepare})
 	fetch := func(ctx context.Context, at netip.AddrPort) ([]byte, error) {
 		body, _, err := client.Fetch(ctx, at, modelstats.Path, "")
 		return body, err
 	}
-	return describingRouter{adapterRouter{a.proxy, a.catalog.Load, &a.restricted}, modelstats.NewCollector(a.tritonPods, fetch), a.loading}
+	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, fetch)}
 }
 
 // loading reports whether a model that is unknown now may be that of a pod that is still starting.
 func (a *Agent) loading() bool { return a.inventory.Loading(a.opts.Now(), len(a.models()) > 0) }
 
 // Loading tells the gateway the result of [Agent.loading].
-func (r describingRouter) Loading() bool { return r.loading() }
+func (p forwarder) Loading() bool { return p.agent.loading() }
 
 // Details returns the engines' fields for a model's entry in /v1/models.
-func (r describingRouter) Details(model regions.ModelName) engine.Details {
-	return r.catalog().Details[model]
+func (p forwarder) Details(model regions.ModelName) engine.Details {
+	return p.agent.catalog.Load().Details[model]
 }
 
 // Statistics returns the sum of the Triton pods' statistics.
-func (r describingRouter) Statistics(ctx context.Context) (modelstats.Report, error) {
-	return r.statistics.Collect(ctx)
+func (p forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {
+	return p.statistics.Collect(ctx)
 }
 
 func (a *Agent) tritonPods() []modelstats.Pod {

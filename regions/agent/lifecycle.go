@@ -114,10 +114,8 @@ func (a *Agent) shutDown(ctx context.Context) error {
 	a.log.Info("stopping", "linger", last.linger, "grace", last.grace)
 	a.requestPublish()
 	a.guard.LeaveAll(last.linger)
-	linger := time.NewTimer(last.linger)
-	defer linger.Stop()
 	select {
-	case <-linger.C:
+	case <-time.After(last.linger):
 	case <-a.killed:
 		return nil
 	case <-ctx.Done():

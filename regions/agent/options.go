@@ -194,21 +194,11 @@ func DefaultOptions() Options {
 	}
 }
 
-// balance returns the name of a model's balancing algorithm.
-func (o *Options) balance(name regions.ModelName) string {
-	for _, m := range o.Models {
-		if m.Name == name && m.Balance != "" {
-			return m.Balance
-		}
-	}
-	return o.Balance
-}
-
 // balances returns the names of all configured balancing algorithms.
 func (o *Options) balances() []string {
 	out := []string{o.Balance}
 	for _, m := range o.Models {
-		out = append(out, o.balance(m.Name))
+		out = append(out, cmp.Or(m.Balance, o.Balance))
 	}
 	return out
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 
 	"github.com/rhumb-lb/rhumb/internal/multidial"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -35,7 +34,7 @@ func withPublishedAddrs(dial link.DialFunc, snapshot func() regions.Snapshot) li
 // publishedAddrs returns the addresses of the endpoint that has the given host and port, unless several regions have it.
 func publishedAddrs(s regions.Snapshot, address string) (all []netip.Addr) {
 	for _, r := range s.Regions() {
-		i := slices.IndexFunc(r.Endpoints, func(e regions.Endpoint) bool { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) == address })
+		i := slices.IndexFunc(r.Endpoints, func(e regions.Endpoint) bool { return e.HostPort() == address })
 		if i < 0 {
 			continue
 		}

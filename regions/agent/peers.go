@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -180,11 +181,7 @@ func (a *Agent) forgetPeers(now time.Time) {
 	if len(a.peers) == 0 {
 		return
 	}
-	for agent, w := range a.peers {
-		if now.Sub(w.received) > peersKept {
-			delete(a.peers, agent)
-		}
-	}
+	maps.DeleteFunc(a.peers, func(_ string, w peerReport) bool { return now.Sub(w.received) > peersKept })
 	for _, m := range a.gossip.Members() {
 		if _, known := a.peers[m.Name]; known && m.State == gossip.MemberLeft {
 			delete(a.peers, m.Name)

@@ -6,15 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 )
-
-// policy returns the gateway's access policy.
-func (o *Options) policy() gateway.Policy {
-	return gateway.Policy{TrustedProxies: o.TrustedProxies, Keys: o.Keys, ExtraPaths: o.ExtraPaths, Controls: o.Controls}
-}
 
 // connections returns the connection limits, with trusted proxies exempt.
 func (o *Options) connections() guard.Limits {

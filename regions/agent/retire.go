@@ -70,13 +70,7 @@ func (a *Agent) withWithdrawn(s regions.Status) regions.Status {
 	return s
 }
 
-// withoutRetired is a spiller that knows no retired model, so that requests for one fail at once and do not queue.
-type withoutRetired struct {
-	spillover
-	agent *Agent
-}
-
-// Knows implements place.Spiller.
-func (s withoutRetired) Knows(m regions.ModelName) bool {
-	return !slices.Contains(s.agent.catalog.Load().retired, m) && s.spillover.Knows(m)
+// Knows implements place.Spiller. It knows no retired model, so that requests for one fail at once and do not queue.
+func (s spillover) Knows(m regions.ModelName) bool {
+	return !slices.Contains(s.agent.catalog.Load().retired, m) && s.Spiller.Knows(m)
 }

@@ -17,7 +17,10 @@ import (
 )
 
 // spillover adapts a spill.Spiller to the proxy's interface.
-type spillover struct{ *spill.Spiller }
+type spillover struct {
+	*spill.Spiller
+	agent *Agent
+}
 
 // Spill implements place.Spiller.
 func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
@@ -28,7 +31,7 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 }
 
 // HealthOf returns what another region reports about its pods, for the requests that wait for it.
-func (s withoutRetired) HealthOf(region regions.ID, model regions.ModelName) evict.Health {
+func (s spillover) HealthOf(region regions.ID, model regions.ModelName) evict.Health {
 	return evict.PeerHealth(s.agent.gossip.Snapshot(), region, model)
 }
 

@@ -33,7 +33,7 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
 		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,
-		TicketKey: a.tickets.publicKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
+		TicketKey: a.ticketKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
 		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
 		Access: a.accessReport(access),
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/internal/outage"
@@ -121,10 +122,8 @@ func (a *Agent) closeRecords() (lost error) {
 	r := &a.records
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
 	for r.running.Load() > 0 && ctx.Err() == nil {
-		<-poll.C
+		wakeup.Sleep(ctx, 10*time.Millisecond)
 	}
 	if a.gateway != nil {
 		a.gateway.Close()

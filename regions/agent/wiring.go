@@ -153,7 +153,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
-		to.Spill = withoutRetired{spillover{a.spill}, a}
+		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 	}
@@ -175,7 +175,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
 	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[regions.Seat]standing{}}
-	gw := gateway.DefaultOptions(a.newRouter())
+	gw := gateway.DefaultOptions(a.newForwarder())
 	gw.Ready = a.ready
 	gw.Health = a.checkHealth
 	gw.Models = a.models
@@ -202,8 +202,8 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		gw.LedgerWait = ledgerWait
 		gw.HashPrompts = true // directors compare regions by their uncached prompts
 		gw.Status = a.statusResponder()
-		a.tickets = newTickets(a)
-		gw.Redeem = a.tickets.redeem
+		a.openTickets()
+		gw.Redeem = a.redeem
 	}
 	a.clients = clients.New(o.Now())
 	gw.Arrived = a.recordArrival

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
@@ -163,12 +165,8 @@ func (d *DNS) Run(ctx context.Context, emit func([]regions.Pod)) error {
 			begun, emitted = true, all
 			emit(pods)
 		}
-		wait := time.NewTimer(refreshDelay(answers))
-		select {
-		case <-ctx.Done():
-			wait.Stop()
+		if !wakeup.Sleep(ctx, refreshDelay(answers)) {
 			return nil
-		case <-wait.C:
 		}
 	}
 }
@@ -210,17 +208,20 @@ func (d *DNS) lookup(ctx context.Context) [families]answer {
 		return out
 	}
 	var g sync.WaitGroup
-	for f, network := range networks {
-		if d.usesFamily(network) {
-			g.Go(func() { out[f] = d.lookupAddrs(ctx, d.opts.Name, types[f], d.opts.HTTPPort) })
-		}
+	for _, f := range d.usedFamilies() {
+		g.Go(func() { out[f] = d.lookupAddrs(ctx, d.opts.Name, types[f], d.opts.HTTPPort) })
 	}
 	g.Wait()
 	return out
 }
 
-// usesFamily reports whether an address family is enabled.
-func (d *DNS) usesFamily(network string) bool { return d.opts.Family == "" || d.opts.Family == network }
+// usedFamilies returns the indices of the address families to look up, IPv4 first.
+func (d *DNS) usedFamilies() []int {
+	if f := slices.Index(networks[:], d.opts.Family); f >= 0 {
+		return []int{f}
+	}
+	return []int{0, 1}
+}
 
 // lookupAddrs resolves name in one family and adds port to each address.
 func (d *DNS) lookupAddrs(ctx context.Context, name string, t resolver.Type, port uint16) answer {
@@ -271,19 +272,10 @@ func (d *DNS) lookupSRV(ctx context.Context) answer {
 // and deduplicated.
 func preferredTargets(targets []resolver.Target) []resolver.Target {
 	slices.SortFunc(targets, func(a, b resolver.Target) int {
-		if a.Priority != b.Priority {
-			return int(a.Priority) - int(b.Priority)
-		}
-		if a.Name != b.Name {
-			return strings.Compare(a.Name, b.Name)
-		}
-		return int(a.Port) - int(b.Port)
+		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port))
 	})
-	for i, t := range targets {
-		if t.Priority != targets[0].Priority {
-			targets = targets[:i]
-			break
-		}
+	if i := slices.IndexFunc(targets, func(t resolver.Target) bool { return t.Priority != targets[0].Priority }); i >= 0 {
+		targets = targets[:i]
 	}
 	return slices.CompactFunc(targets, func(a, b resolver.Target) bool { return a.Name == b.Name && a.Port == b.Port })
 }
@@ -292,20 +284,14 @@ func preferredTargets(targets []resolver.Target) []resolver.Target {
 // is enabled.
 func (d *DNS) resolveTarget(ctx context.Context, t resolver.Target) answer {
 	given := answer{ttl: maxRefresh}
-	for f, network := range networks {
-		if !d.usesFamily(network) {
-			continue
-		}
+	for _, f := range d.usedFamilies() {
 		given.set(withPort(slices.DeleteFunc(slices.Clone(t.Addrs), func(x netip.Addr) bool { return family(x) != f }), t.Port))
 		if len(given.at) > 0 {
 			return given
 		}
 	}
 	out := answer{ttl: maxRefresh}
-	for f, network := range networks {
-		if !d.usesFamily(network) {
-			continue
-		}
+	for _, f := range d.usedFamilies() {
 		a := d.lookupAddrs(ctx, t.Name, types[f], t.Port)
 		a.ttl = min(a.ttl, out.ttl)
 		if out = a; a.err != nil || len(a.at) > 0 {
@@ -327,7 +313,7 @@ func (d *DNS) recordLookups(answers [families]answer) {
 	var failed error
 	for f, a := range answers {
 		failed = errors.Join(failed, a.err)
-		if d.opts.SRV && f == 0 || !d.opts.SRV && d.usesFamily(networks[f]) {
+		if d.opts.SRV && f == 0 || !d.opts.SRV && slices.Contains(d.usedFamilies(), f) {
 			d.metrics.lookedUp(d.opts.Name, a)
 		}
 	}

@@ -53,7 +53,7 @@ func (j *Journal) Wrong(err error) {
 // Found records the size of an emitted pod set.
 func (j *Journal) Found(pods int) {
 	j.log.Info("pods found", "pods", pods, "before", j.pods)
-	j.metrics.found(j.name, pods)
+	j.metrics.pods.WithLabelValues(j.name).Set(float64(pods))
 	j.pods = pods
 }
 
@@ -63,11 +63,12 @@ func (j *Journal) Healed(differences int) {
 	if differences > 0 {
 		j.log.Warn("a full listing of pods found changes that the watch missed", "differences", differences)
 	}
-	j.metrics.missed(j.name, differences)
+	j.metrics.healed.WithLabelValues(j.name).Add(float64(differences))
 }
 
 // End resets the journal and deletes the source's gauges.
 func (j *Journal) End() {
-	j.metrics.forget(j.name)
+	j.metrics.unavailable.DeleteLabelValues(j.name)
+	j.metrics.pods.DeleteLabelValues(j.name)
 	j.unavailable, j.lastError, j.pods = false, "", 0
 }

@@ -1,6 +1,8 @@
 package discovery
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
@@ -16,10 +18,7 @@ type Metrics struct {
 
 // NewMetrics creates the metrics and registers them if registry is not nil.
 func NewMetrics(registry *prometheus.Registry) *Metrics {
-	var factory promauto.Factory // the zero value registers nothing
-	if registry != nil {
-		factory = promauto.With(registry)
-	}
+	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
 	return &Metrics{
 		lookups: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_discovery_lookups_total",
@@ -55,22 +54,10 @@ func (m *Metrics) lookedUp(name string, a answer) {
 	m.lookups.WithLabelValues(name, result).Inc()
 }
 
-func (m *Metrics) missed(name string, differences int) {
-	m.healed.WithLabelValues(name).Add(float64(differences))
-}
-
 func (m *Metrics) setUnavailable(name string, is bool) {
 	v := 0.0
 	if is {
 		v = 1
 	}
 	m.unavailable.WithLabelValues(name).Set(v)
-}
-
-func (m *Metrics) found(name string, pods int) { m.pods.WithLabelValues(name).Set(float64(pods)) }
-
-// forget drops the gauges of a source that has ended.
-func (m *Metrics) forget(name string) {
-	m.unavailable.DeleteLabelValues(name)
-	m.pods.DeleteLabelValues(name)
 }

@@ -14,8 +14,9 @@ import (
 
 // Static is a [Source] with a fixed list of pods. It may be run several times at once.
 type Static struct {
-	pods []regions.Pod
-	name string
+	pods   []regions.Pod
+	name   string
+	lookup lookupFunc
 	// reporting holds the logger and metrics that Report has set. Each run uses a copy.
 	reporting atomic.Pointer[Journal]
 }
@@ -30,7 +31,7 @@ func NewStatic(pods []regions.Pod) (*Static, error) {
 	if len(pods) > 0 {
 		name += " " + string(pods[0].ID) // an agent may have several lists
 	}
-	return &Static{pods: clone(pods), name: name}, nil
+	return &Static{pods: clone(pods), name: name, lookup: net.DefaultResolver.LookupNetIP}, nil
 }
 
 // Report gives the source a logger and metrics, which it uses if it has names to resolve. Call it before Run.
@@ -44,12 +45,8 @@ func (s *Static) Report(log *slog.Logger, m *Metrics) {
 
 // Run emits the pods, and again whenever a host name moves, until ctx is done. It returns nil.
 func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
-	return s.run(ctx, net.DefaultResolver.LookupNetIP, emit)
-}
-
-func (s *Static) run(ctx context.Context, lookup lookupFunc, emit func([]regions.Pod)) error {
 	journal := *cmp.Or(s.reporting.Load(), NewJournal(s.name))
-	r := &hostResolver{journal: &journal, lookup: lookup, emit: emit}
+	r := &hostResolver{journal: &journal, lookup: s.lookup, emit: emit}
 	defer r.journal.End()
 	r.set(ctx, s.pods)
 	<-ctx.Done()

@@ -2,7 +2,6 @@ package discovery
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -14,12 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
-
-// urlSource is a [Source] that emits a single pod: the server at a URL.
-type urlSource struct {
-	Static
-	lookup lookupFunc
-}
 
 // NewURL returns a source with a single pod: the server at an http or https
 // URL, which serves [regions.AnyModel]. A host name is resolved by the system,
@@ -51,12 +44,7 @@ func NewURL(raw string) (Source, error) {
 		pod.Host, addr = "localhost", netip.Addr{} // engines print their wildcard listen address, which users copy
 	}
 	pod.HTTP = netip.AddrPortFrom(addr.Unmap(), uint16(port))
-	return &urlSource{Static{pods: []regions.Pod{pod}, name: id}, net.DefaultResolver.LookupNetIP}, nil
-}
-
-// Run implements [Source].
-func (s *urlSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
-	return s.run(ctx, s.lookup, emit)
+	return &Static{pods: []regions.Pod{pod}, name: id, lookup: net.DefaultResolver.LookupNetIP}, nil
 }
 
 var (

@@ -30,7 +30,7 @@ func TestURLPrefersTheListeningAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.(*urlSource).lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+	s.(*Static).lookup = func(context.Context, string, string) ([]netip.Addr, error) {
 		return []netip.Addr{at.Addr().Next(), at.Addr()}, nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/peek"
@@ -136,9 +137,7 @@ func (g *Gateway) detach(v *requestState) func() {
 func (g *Gateway) follow(v *requestState, id string) (_ usage.Tokens, ok bool) {
 	began := time.Now()
 	for seen := began; time.Since(seen) < maxPollFailure && time.Since(began) < maxBackgroundAge; {
-		select {
-		case <-time.After(min(max(time.Since(began)/10, minPollGap), maxPollGap)):
-		case <-g.background.ctx.Done():
+		if !wakeup.Sleep(g.background.ctx, min(max(time.Since(began)/10, minPollGap), maxPollGap)) {
 			return usage.Tokens{}, false
 		}
 		switch p := g.poll(v, id); {

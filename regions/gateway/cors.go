@@ -21,13 +21,13 @@ func (d *accessPolicy) allowOrigin(v *requestState, r *http.Request) (allowed bo
 
 // preflight answers a CORS preflight request. Browsers send it without credentials, and it must not
 // use up a redirect ticket in its URL, so it is answered before authentication.
-func preflight(v *requestState, r *http.Request, allowed bool) {
+func preflight(v *requestState, allowed bool) error {
 	v.route = route{name: routePreflight}
 	if !allowed {
-		writeError(v, r, &refusal{status: http.StatusForbidden, text: cors.RefusedText})
-		return
+		return &refusal{status: http.StatusForbidden, text: cors.RefusedText}
 	}
 	v.WriteHeader(http.StatusNoContent)
+	return nil
 }
 
 // corsWriter sets the CORS headers just before a response starts, so that they replace the pod's.

@@ -39,7 +39,7 @@ func notFound() error { return &refusal{status: http.StatusNotFound, text: "Not 
 
 // tooMany returns a 429. Retry-After is in whole seconds (RFC 9110 section 10.2.3), rounded up
 // so that a client that obeys it is admitted.
-func tooMany(wait time.Duration) error {
+func tooMany(wait time.Duration) *refusal {
 	return &refusal{
 		status: http.StatusTooManyRequests, text: "too many requests for this API key",
 		retry: int((wait + time.Second - 1) / time.Second),

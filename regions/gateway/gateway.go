@@ -290,73 +290,68 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = g.begin(v, r)
 	defer g.finish(v, r)
 	setDeadlines(v, r)
-	g.handle(v, r)
+	if err := g.handle(v, r); err != nil {
+		writeError(v, r, err)
+	}
 	v.done = true
 }
 
-// handle runs the steps listed in the package comment.
-func (g *Gateway) handle(v *requestState, r *http.Request) {
+// handle runs the steps listed in the package comment. If it returns an error, it has not responded.
+func (g *Gateway) handle(v *requestState, r *http.Request) error {
 	d := g.policy.Load()
 	originAllowed := d.allowOrigin(v, r)
 	path, err := validate(r)
 	if err != nil {
-		writeError(v, r, err)
-		return
+		return err
 	}
 	g.bindHost(v, r) // before clientOf removes X-Forwarded-Host
 	var direct bool
 	v.client, direct = clientOf(r, d.trusted)
 	if len(d.origins) > 0 && cors.IsPreflight(r) {
-		preflight(v, r, originAllowed)
-		return
+		return preflight(v, originAllowed)
 	}
 	if path == statusPath && g.status(v, r) {
-		return
+		return nil
 	}
 	if path == termsPath && r.Method == http.MethodGet {
-		g.serveTerms(d, v, r)
-		return
+		return g.serveTerms(d, v, r)
 	}
 	if model, ok := regionHealthModel(r.Method, path); ok {
-		g.serveRegionHealth(v, r, model)
-		return
+		return g.serveRegionHealth(v, r, model)
 	}
 	// Resolve the route for logs and metrics, but report its error only after authentication.
 	v.route, err = routeOf(r, path, d.extraPaths)
 	if err := g.identify(d, v, r, path); err != nil {
-		writeError(v, r, err)
-		return
+		return err
 	}
 	if err == nil {
 		err = g.admit(d, v, r)
 	}
 	if err != nil {
-		writeError(v, r, err)
-		return
+		return err
 	}
 	if v.route.serve != nil {
 		v.route.serve(g, v)
-		return
+		return nil
 	}
 	if v.route.asksStatistics() && g.statistics(v, r) {
-		return
+		return nil
 	}
 	v.url = *r.URL
 	v.url.Path, v.url.RawPath = v.route.path(), ""
 	r.URL = &v.url
 	if v.route.model == "" {
-		g.findResponse(d, v, r)
-		return
+		return g.findResponse(d, v, r)
 	}
 	if err := g.reserve(r.Context(), v); err != nil {
-		writeError(v, r, err)
-		return
+		return err
 	}
 	req := g.request(v, r)
 	if req.From == "" && g.hasModel(req.Model) {
 		g.opts.Arrived(r, req, direct)
 	}
 	g.forward(d, v, r, req)
+	return nil
 }
 
 // admit reads a routed request's options and body, and checks that its key may use the region

@@ -224,8 +224,7 @@ func (s *limitedStream) checkRate() (time.Duration, *refusal) {
 	if ok {
 		return 0, nil
 	}
-	no, _ := errors.AsType[*refusal](tooMany(wait))
-	return wait, no
+	return wait, tooMany(wait)
 }
 
 func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration, *refusal) {

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"io"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -23,25 +21,20 @@ func regionHealthModel(method, path string) (model regions.ModelName, ok bool) {
 }
 
 // serveRegionHealth tells a global balancer whether to send a model's clients here. It needs no key.
-func (g *Gateway) serveRegionHealth(v *requestState, r *http.Request, model regions.ModelName) {
+func (g *Gateway) serveRegionHealth(v *requestState, r *http.Request, model regions.ModelName) error {
 	v.route.name = routeHealth
 	v.Header().Set("Cache-Control", "no-store")
 	if err := g.checkResidency(v, r); err != nil {
-		writeError(v, r, err)
-		return
+		return err
 	}
 	state, passes := g.opts.Health(model, v.residency)
 	if state == "" {
-		writeError(v, r, notFound())
-		return
+		return notFound()
 	}
 	status := http.StatusServiceUnavailable
 	if passes {
 		status = http.StatusOK
 	}
-	body := state + "\n"
-	v.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	v.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	v.WriteHeader(status)
-	_, _ = io.WriteString(v, body) // fails only if the client has disconnected
+	writeBody(v, status, "text/plain; charset=utf-8", []byte(state+"\n"))
+	return nil
 }

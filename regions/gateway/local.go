@@ -15,7 +15,11 @@ func writeJSON(w http.ResponseWriter, v any) {
 	if err != nil {
 		status, body = http.StatusInternalServerError, []byte(`{"error":"internal error"}`)
 	}
-	w.Header().Set("Content-Type", "application/json")
+	writeBody(w, status, "application/json", body)
+}
+
+func writeBody(w http.ResponseWriter, status int, contentType string, body []byte) {
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // fails only if the client has disconnected
@@ -67,10 +71,8 @@ func (g *Gateway) status(v *requestState, r *http.Request) bool {
 		return false
 	}
 	v.route.name = routeStatus
-	v.Header().Set("Content-Type", "application/octet-stream")
 	v.Header().Set("Cache-Control", "no-store")
-	v.Header().Set("Content-Length", strconv.Itoa(len(answer)))
-	_, _ = v.Write(answer) // fails only if the client has disconnected
+	writeBody(v, http.StatusOK, "application/octet-stream", answer)
 	return true
 }
 

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 	"time"
@@ -37,10 +38,7 @@ type metrics struct {
 
 // newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
-	var factory promauto.Factory
-	if reg != nil {
-		factory = promauto.With(reg)
-	}
+	factory := promauto.With(cmp.Or(reg, prometheus.NewRegistry()))
 	m := &metrics{
 		tokenKeys: map[string]bool{},
 		requests: factory.NewCounterVec(prometheus.CounterOpts{

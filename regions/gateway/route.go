@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -204,10 +205,7 @@ func find(path string) (r route, allow string, ok bool) {
 	if !ok {
 		return route{}, "", false
 	}
-	if r.name == routeMetadata {
-		return r, http.MethodGet, true
-	}
-	return r, verbs[r.name], true
+	return r, cmp.Or(verbs[r.name], http.MethodGet), true // the metadata route has no verb
 }
 
 // findModel matches what follows "/models/": M[/versions/N][/verb].

@@ -130,7 +130,7 @@ func (f *stateFields) of(r route) regions.State {
 
 // findResponse serves a request that names a stored response but no model. It
 // tries each model that the client's key allows.
-func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request) {
+func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request) error {
 	r.Body, r.ContentLength = http.NoBody, 0 // these routes take no body
 	models := g.opts.Models()
 	if v.routing.stored.engine != "" {
@@ -143,12 +143,12 @@ func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request
 		v.route.model = model
 		w := &missFilter{ResponseWriter: v, header: http.Header{}, judge: discardNotFound}
 		if g.opts.Forward.Forward(d.sealResponseIDs(w, v), r, g.request(v, r)); w.fate == deliver {
-			return
+			return nil
 		}
 	}
 	v.route.model = ""
 	id := cmp.Or(v.routing.stored.client, v.route.response)
-	writeError(v, r, &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + id})
+	return &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + id}
 }
 
 // discardNotFound discards the response of a model that does not have a stored response.

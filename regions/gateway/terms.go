@@ -30,16 +30,14 @@ type recoverer interface {
 
 // serveTerms needs a key, but does not count against its rate: the request that follows must not be refused because
 // of this one. It is also served in regions that the key may not use.
-func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) {
+func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) error {
 	v.route.name = routeTerms
 	if d.pending {
-		writeError(v, r, errKeysPending)
-		return
+		return errKeysPending
 	}
 	if d.keys != nil {
 		if err := g.findKey(d, v, r, ""); err != nil {
-			writeError(v, r, err)
-			return
+			return err
 		}
 	}
 	route := g.recoveryOf(d, v, regions.ModelName(r.URL.Query().Get("model")))
@@ -48,6 +46,7 @@ func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) 
 		Regions: v.key.Bound(), Geography: v.key.Residency(),
 		Profile: profileName(route.Profile), NoReplay: route.NoReplay, NoResume: route.NoResume,
 	})
+	return nil
 }
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -219,12 +220,7 @@ func (p *Pool) trialPodLocked(req *regions.Request) int {
 // claimSlotlessLocked spreads requests that take no slot round-robin over the
 // candidates.
 func (p *Pool) claimSlotlessLocked() *Lease {
-	best := p.backends[0]
-	for _, s := range p.backends[1:] {
-		if s.pod.lastSlotless < best.pod.lastSlotless {
-			best = s
-		}
-	}
+	best := slices.MinFunc(p.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
 	best.pod.lastSlotless = p.claims
 	best.slotless++
 	return p.leaseLocked(Lease{backend: best, slotless: true})

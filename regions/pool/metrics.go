@@ -1,6 +1,8 @@
 package pool
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -32,10 +34,7 @@ func byResult[R result](vec *prometheus.CounterVec) *series.Cache[labels[R], pro
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
-	var factory promauto.Factory // the zero value registers nothing
-	if registry != nil {
-		factory = promauto.With(registry)
-	}
+	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
 	return &metrics{
 		claims: byResult[Refusal](factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",

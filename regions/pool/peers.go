@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -165,12 +166,7 @@ func (s *backend) unreportedByPeers(now time.Time) int {
 func (p *Pool) Loaded() <-chan struct{} { return p.loaded }
 
 // notifyLoaded signals the Loaded channel without blocking.
-func (p *Pool) notifyLoaded() {
-	select {
-	case p.loaded <- struct{}{}:
-	default:
-	}
-}
+func (p *Pool) notifyLoaded() { wakeup.Notify(p.loaded) }
 
 // Loads returns this agent's nonzero in-flight counts for its peers, sorted by
 // pod and model.

@@ -230,7 +230,7 @@ func (p *pod) sweep() bool {
 	p.backends = slices.DeleteFunc(p.backends, func(s *backend) bool {
 		ended := !s.listed && s.idle()
 		if ended {
-			s.model.removeBackend(s)
+			s.model.backends = slices.DeleteFunc(s.model.backends, func(other *backend) bool { return other == s })
 		}
 		return ended
 	})
@@ -243,10 +243,4 @@ func (m *model) addBackend(s *backend) {
 		return cmp.Compare(a.pod.id, b.pod.id)
 	})
 	m.backends = slices.Insert(m.backends, i, s)
-}
-
-func (m *model) removeBackend(s *backend) {
-	if i := slices.Index(m.backends, s); i >= 0 {
-		m.backends = slices.Delete(m.backends, i, i+1)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
@@ -133,14 +134,7 @@ func (p *Pool) restoreOrCreateLocked(spec regions.Pod) *pod {
 
 // sweepLocked deletes removed pods that have finished draining.
 func (p *Pool) sweepLocked() {
-	kept := p.leaving[:0]
-	for _, left := range p.leaving {
-		if left.sweep() {
-			kept = append(kept, left)
-		}
-	}
-	clear(p.leaving[len(kept):])
-	p.leaving = kept
+	p.leaving = slices.DeleteFunc(p.leaving, func(left *pod) bool { return !left.sweep() })
 }
 
 // modelLocked returns a model's pool, creating it if needed.
@@ -201,9 +195,4 @@ func (p *Pool) notifyAllFree() {
 }
 
 // notify signals the Changed channel without blocking.
-func (p *Pool) notify() {
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
-}
+func (p *Pool) notify() { wakeup.Notify(p.changed) }

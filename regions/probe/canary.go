@@ -3,6 +3,7 @@ package probe
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -60,12 +61,7 @@ func (p Policy) DueCanary(s State, lastStart time.Time) (time.Time, bool) {
 	case s.canaryDown, s.canaries > 0:
 		return lastStart.Add(min(p.EveryOut, p.Canary)), true
 	}
-	last := s.since
-	for _, t := range []time.Time{lastStart, s.served} {
-		if t.After(last) {
-			last = t
-		}
-	}
+	last := slices.MaxFunc([]time.Time{s.since, lastStart, s.served}, time.Time.Compare)
 	return last.Add(p.Canary), true
 }
 

@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -15,10 +17,7 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
-	var factory promauto.Factory // the zero value registers nothing
-	if registry != nil {
-		factory = promauto.With(registry)
-	}
+	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
 	return &metrics{
 		observations: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_sights_total",
@@ -48,10 +47,6 @@ func (m *metrics) observed(obs regions.Observation) prometheus.Counter {
 
 func (m *metrics) countCanary(obs regions.Observation) {
 	m.canaries.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
-}
-
-func (m *metrics) changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
-	m.changes.WithLabelValues(string(model), string(pod), to.String()).Inc()
 }
 
 // forget deletes a removed pod's series, so that pod churn does not grow

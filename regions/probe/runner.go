@@ -53,21 +53,12 @@ func NewRunner(o Options, prober Prober) *Runner {
 	if o.OnSuspect == nil {
 		o.OnSuspect = func(regions.PodID, regions.ModelName, bool) {}
 	}
-	if o.Concurrency <= 0 {
-		o.Concurrency = DefaultOptions().Concurrency
-	}
-	if o.Timeout <= 0 {
-		o.Timeout = DefaultOptions().Timeout
-	}
-	if o.PortsTimeout <= 0 {
-		o.PortsTimeout = DefaultOptions().PortsTimeout
-	}
-	if o.CanaryConcurrency <= 0 {
-		o.CanaryConcurrency = DefaultOptions().CanaryConcurrency
-	}
-	if o.CanaryTimeout <= 0 {
-		o.CanaryTimeout = DefaultOptions().CanaryTimeout
-	}
+	d := DefaultOptions()
+	o.Concurrency = cmp.Or(max(0, o.Concurrency), d.Concurrency)
+	o.Timeout = cmp.Or(max(0, o.Timeout), d.Timeout)
+	o.PortsTimeout = cmp.Or(max(0, o.PortsTimeout), d.PortsTimeout)
+	o.CanaryConcurrency = cmp.Or(max(0, o.CanaryConcurrency), d.CanaryConcurrency)
+	o.CanaryTimeout = cmp.Or(max(0, o.CanaryTimeout), d.CanaryTimeout)
 	r := &Runner{
 		options: o, prober: prober, metrics: newMetrics(o.Registry),
 		probeSem:  make(chan struct{}, o.Concurrency),
@@ -320,7 +311,7 @@ func (r *Runner) step(w *watch, m *seat, obs regions.Observation, by func(State,
 		return
 	}
 	if from != to {
-		r.metrics.changed(w.id, m.name, to)
+		r.metrics.changes.WithLabelValues(string(m.name), string(w.id), to.String()).Inc()
 	}
 	was := from.String()
 	if first {

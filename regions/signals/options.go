@@ -83,19 +83,12 @@ func DefaultOptions() Options {
 
 func (o *Options) complete() {
 	d := DefaultOptions()
-	for _, x := range []struct{ given, fallback *time.Duration }{
-		{&o.Busy, &d.Busy}, {&o.Idle, &d.Idle}, {&o.Timeout, &d.Timeout}, {&o.Renew, &d.Renew},
-	} {
-		if *x.given <= 0 {
-			*x.given = *x.fallback
-		}
-	}
-	if o.Concurrency <= 0 {
-		o.Concurrency = d.Concurrency
-	}
-	if o.Slots <= 0 {
-		o.Slots = d.Slots
-	}
+	o.Busy = cmp.Or(max(0, o.Busy), d.Busy)
+	o.Idle = cmp.Or(max(0, o.Idle), d.Idle)
+	o.Timeout = cmp.Or(max(0, o.Timeout), d.Timeout)
+	o.Renew = cmp.Or(max(0, o.Renew), d.Renew)
+	o.Concurrency = cmp.Or(max(0, o.Concurrency), d.Concurrency)
+	o.Slots = cmp.Or(max(0, o.Slots), d.Slots)
 	if o.OnFacts == nil {
 		o.OnFacts = func(regions.PodID, regions.ModelName, regions.Facts) {}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
@@ -212,7 +213,7 @@ func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelN
 		return
 	}
 	before := m.slots.Slots()
-	m.observe(now, inFlight, ahead, out)
+	m.slots = slots.DefaultPolicy().Step(m.slots, slots.Observation{InFlight: inFlight, Ahead: ahead, Outcome: out}, now)
 	if after := m.slots.Slots(); after != before {
 		s.options.Logger.Debug("slot estimate changed", "pod", pod, "model", model, "from", before, "to", after)
 		s.publishLocked(w, model, m, now)

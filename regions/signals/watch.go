@@ -101,10 +101,6 @@ func (w *watch) end() {
 	close(w.ended)
 }
 
-func (m *model) observe(now time.Time, inFlight, ahead int, out regions.Outcome) {
-	m.slots = slots.DefaultPolicy().Step(m.slots, slots.Observation{InFlight: inFlight, Ahead: ahead, Outcome: out}, now)
-}
-
 // scrape reads the pod's metrics, if it has any and they are due.
 func (s *Signals) scrape(ctx context.Context, w *watch) {
 	w.mu.Lock()

@@ -3,13 +3,13 @@ package triton
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -44,13 +44,8 @@ func (a response) statusError() error {
 	var decoded struct {
 		Error string `json:"error"`
 	}
-	message := ""
-	if json.Unmarshal(a.body, &decoded) == nil {
-		message = decoded.Error
-	}
-	if message == "" {
-		message = strings.ToValidUTF8(string(a.body), "?")
-	}
+	_ = json.Unmarshal(a.body, &decoded) // any other body is the message itself
+	message := cmp.Or(decoded.Error, strings.ToValidUTF8(string(a.body), "?"))
 	if a.status == http.StatusUnauthorized {
 		message = "" // some servers quote the key that they rejected
 	}
@@ -87,8 +82,7 @@ func (f *failure) Unwrap() error { return f.err }
 
 // classifyError returns the health observation for an error from exchange.
 func classifyError(err error) regions.Sight {
-	var f *failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*failure](err); ok {
 		return f.sight
 	}
 	return 0
@@ -172,12 +166,9 @@ func (c *Client) request(at netip.AddrPort, req call) []byte {
 
 // dialFailure classifies a failure to connect.
 func dialFailure(ctx context.Context, err error) error {
-	sight := regions.SawRefused
-	switch {
-	case cancelled(ctx), link.Scarce(err): // or an agent without file descriptors would empty every pool
+	sight := classifyIOError(ctx, err, regions.SawRefused)
+	if link.Scarce(err) { // or an agent without file descriptors would empty every pool
 		sight = 0
-	case timedOut(ctx, err):
-		sight = regions.SawTimeout
 	}
 	return &failure{sight, fmt.Errorf("connect: %w", err)}
 }
@@ -198,20 +189,11 @@ func badResponseFailure(ctx context.Context, err error) error {
 
 func classifyIOError(ctx context.Context, err error, otherwise regions.Sight) regions.Sight {
 	switch {
-	case cancelled(ctx):
+	case errors.Is(ctx.Err(), context.Canceled): // unlike a deadline, this implies nothing about the pod
 		return 0
-	case timedOut(ctx, err):
+	case ctx.Err() != nil, link.TimedOut(err):
 		return regions.SawTimeout
 	default:
 		return otherwise
 	}
-}
-
-// cancelled reports whether the caller canceled ctx. Unlike a deadline, that
-// implies nothing about the pod.
-func cancelled(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
-
-func timedOut(ctx context.Context, err error) bool {
-	var network net.Error
-	return ctx.Err() != nil || errors.As(err, &network) && network.Timeout()
 }

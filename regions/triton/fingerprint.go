@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -18,20 +19,15 @@ import (
 // metadata holds the fields used from a KServe model metadata response.
 type metadata struct {
 	Versions []string `json:"versions"`
-	Inputs   []struct {
-		Name string `json:"name"`
-	} `json:"inputs"`
+	Inputs   []input  `json:"inputs"`
+}
+
+type input struct {
+	Name string `json:"name"`
 }
 
 // hasInput reports whether the model has the named input.
-func (m *metadata) hasInput(input string) bool {
-	for _, i := range m.Inputs {
-		if i.Name == input {
-			return true
-		}
-	}
-	return false
-}
+func (m *metadata) hasInput(name string) bool { return slices.Contains(m.Inputs, input{name}) }
 
 // version returns the highest version, which Triton serves by default.
 func (m *metadata) version() (uint32, error) {
@@ -140,10 +136,8 @@ func withoutDefaults(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		for key, member := range v {
-			if member = withoutDefaults(member); isDefault(member) {
+			if isDefault(withoutDefaults(member)) {
 				delete(v, key)
-			} else {
-				v[key] = member
 			}
 		}
 	case []any:

@@ -1,6 +1,7 @@
 package triton
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -92,20 +93,16 @@ func (l *Load) json(text string) error {
 	if err := json.Unmarshal([]byte(text), &decoded); err != nil {
 		return fmt.Errorf("decode load report as JSON: %w", err)
 	}
+	var err error
 	for _, m := range []metrics{decoded.metrics, decoded.Named} {
-		for _, x := range []struct {
-			name  string
-			value *float64
-		}{{kvUtilization, m.KV}, {tokenCapacity, m.Capacity}} {
-			if x.value == nil {
-				continue
-			}
-			if err := l.set(x.name, *x.value); err != nil {
-				return err
-			}
+		if m.KV != nil {
+			err = cmp.Or(err, l.set(kvUtilization, *m.KV))
+		}
+		if m.Capacity != nil {
+			err = cmp.Or(err, l.set(tokenCapacity, *m.Capacity))
 		}
 	}
-	return nil
+	return err
 }
 
 // These are the load report metrics that ParseLoad reads.

@@ -60,10 +60,10 @@ func (m *Metrics) add(s *model.Sample) error {
 		return nil
 	}
 	fine := value >= 0 && value <= maxValue // false for NaN
-	switch metric {
-	case metricMemoryUsed, metricMemoryTotal:
+	memory := map[string]*int64{metricMemoryUsed: &m.MemoryUsed, metricMemoryTotal: &m.MemoryTotal}
+	if sum := memory[metric]; sum != nil {
 		if fine {
-			m.addMemory(metric, int64(value))
+			*sum += int64(value)
 		}
 		return nil
 	}
@@ -91,15 +91,6 @@ func (m *Metrics) add(s *model.Sample) error {
 	}
 	m.Models[name] = of
 	return nil
-}
-
-// addMemory accumulates a GPU memory gauge.
-func (m *Metrics) addMemory(metric string, bytes int64) {
-	if metric == metricMemoryUsed {
-		m.MemoryUsed += bytes
-	} else {
-		m.MemoryTotal += bytes
-	}
 }
 
 // addBatch accumulates an in-flight batching gauge.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -141,13 +142,7 @@ func (l *Ledger) Expire(now time.Time) (empty bool) {
 }
 
 // All returns one page with all rows.
-func (l *Ledger) All() Page {
-	p, changed := l.changed(0)
-	for _, e := range changed {
-		p.Rows = append(p.Rows, e.Row)
-	}
-	return p
-}
+func (l *Ledger) All() Page { return l.page(0, math.MaxInt) }
 
 // Since returns the page that follows the one with the given run and version. For any other run, it
 // starts from the beginning.
@@ -155,10 +150,15 @@ func (l *Ledger) Since(run string, version uint64) Page {
 	if run != l.run {
 		version = 0
 	}
-	p, changed := l.changed(version)
-	if len(changed) > maxPage {
+	return l.page(version, maxPage)
+}
+
+// page returns the first limit rows that changed after a version.
+func (l *Ledger) page(after uint64, limit int) Page {
+	p, changed := l.changed(after)
+	if len(changed) > limit {
 		slices.SortFunc(changed, func(a, b entry) int { return cmp.Compare(a.version, b.version) })
-		changed, p.Version, p.More = changed[:maxPage], changed[maxPage-1].version, true
+		changed, p.Version, p.More = changed[:limit], changed[limit-1].version, true
 	}
 	for _, e := range changed {
 		p.Rows = append(p.Rows, e.Row)

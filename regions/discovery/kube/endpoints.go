@@ -3,6 +3,7 @@ package kube
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -172,11 +173,7 @@ func unique(seen map[string]podEndpoint) []regions.Pod {
 		}
 		return n
 	}
-	keys := make([]string, 0, len(seen))
-	for key := range seen {
-		keys = append(keys, key)
-	}
-	slices.SortFunc(keys, func(a, b string) int {
+	keys := slices.SortedFunc(maps.Keys(seen), func(a, b string) int {
 		x, y := seen[a], seen[b]
 		return cmp.Or(rank(x)-rank(y), cmp.Compare(x.pod.ID, y.pod.ID), cmp.Compare(a, b))
 	})

@@ -3,6 +3,7 @@ package kube
 import (
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -229,7 +230,7 @@ func TestReadArbitrarySlices(t *testing.T) {
 			t.Fatalf("not in order: %s", formatPods(pods))
 		}
 		again, _ := o.read(all)
-		if !slices.EqualFunc(again, pods, equalPod) {
+		if !reflect.DeepEqual(again, pods) {
 			t.Fatalf("%s, then %s of the same", formatPods(pods), formatPods(again))
 		}
 		for _, s := range all {

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/klog/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -141,12 +143,10 @@ type run struct {
 	*Source
 	target       target
 	emit         func([]regions.Pod)
-	slices       map[string]*discoveryv1.EndpointSlice // by name
-	listed       bool
-	watchHealthy bool // the watch ran without error until the scheduled relist
-	begun        bool
-	emitted      []regions.Pod
-	ignored      string // last logged reasons for ignoring endpoints
+	slices       map[string]*discoveryv1.EndpointSlice // by name; nil before the first list
+	watchHealthy bool                                  // the watch ran without error until the scheduled relist
+	emitted      []regions.Pod                         // nil before the first set, which is never nil
+	ignored      string                                // last logged reasons for ignoring endpoints
 }
 
 // Run lists and watches the Service's slices, and emits the pod set after the
@@ -176,14 +176,10 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 				continue
 			}
 		}
-		wait := time.NewTimer(backoff(failures, err))
-		failures++
-		select {
-		case <-ctx.Done():
-			wait.Stop()
+		if !wakeup.Sleep(ctx, backoff(failures, err)) {
 			return nil
-		case <-wait.C:
 		}
+		failures++
 	}
 }
 
@@ -238,13 +234,13 @@ func (r *run) list(ctx context.Context) (version string, err error) {
 	for i := range list.Items {
 		now[list.Items[i].Name] = &list.Items[i]
 	}
-	if r.listed && r.watchHealthy {
+	if r.watchHealthy {
 		r.Healed(differences(r.slices, now))
 	}
-	if len(now) == 0 && (!r.listed || len(r.slices) > 0) {
+	if len(now) == 0 && (r.slices == nil || len(r.slices) > 0) {
 		r.target.warnEmpty(r.Log())
 	}
-	r.slices, r.listed = now, true
+	r.slices = now
 	r.emitIfChanged(r.pods())
 	return list.ResourceVersion, nil
 }
@@ -318,19 +314,14 @@ func (r *run) pods() []regions.Pod {
 
 // emitIfChanged emits pods unless they equal the previous set.
 func (r *run) emitIfChanged(pods []regions.Pod) {
-	if r.begun && slices.EqualFunc(pods, r.emitted, equalPod) {
+	if reflect.DeepEqual(pods, r.emitted) {
 		return
 	}
-	r.begun, r.emitted = true, pods
+	r.emitted = pods
 	r.Found(len(pods))
 	out := slices.Clone(pods)
 	for i := range out {
 		out[i].Models = slices.Clone(r.opts.Models)
 	}
 	r.emit(out)
-}
-
-// equalPod ignores Models, which is the same for all pods of a source.
-func equalPod(a, b regions.Pod) bool {
-	return a.ID == b.ID && a.HTTP == b.HTTP && a.GRPC == b.GRPC && a.OpenAI == b.OpenAI && a.Metrics == b.Metrics && a.Terminating == b.Terminating
 }

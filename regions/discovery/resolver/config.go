@@ -3,6 +3,7 @@ package resolver
 import (
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,10 +34,7 @@ type config struct {
 // readConfig reads resolv.conf. If the file is missing, the server is
 // localhost, as resolv.conf(5) specifies.
 func readConfig(path string) config {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		text = nil
-	}
+	text, _ := os.ReadFile(path) // the defaults apply without the file
 	return parseConfig(string(text))
 }
 
@@ -129,7 +127,6 @@ func hosts(path, name string) (out []netip.Addr) {
 	if err != nil {
 		return nil
 	}
-	name = strings.TrimSuffix(name, ".")
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
@@ -140,11 +137,8 @@ func hosts(path, name string) (out []netip.Addr) {
 		if err != nil {
 			continue
 		}
-		for _, w := range words[1:] {
-			if strings.EqualFold(strings.TrimSuffix(w, "."), name) {
-				out = append(out, a.Unmap())
-				break
-			}
+		if slices.ContainsFunc(words[1:], func(w string) bool { return equalNames(w, name) }) {
+			out = append(out, a.Unmap())
 		}
 	}
 	return out

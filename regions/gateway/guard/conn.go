@@ -163,8 +163,7 @@ func (g *Guard) assignLocked(c *conn, client netip.Addr) {
 
 // makeRoomLocked closes one unused or idle connection and reports whether it found one.
 func (g *Guard) makeRoomLocked(p *connSet, reason string) bool {
-	oldest := p.silent.Front()
-	oldest = cmp.Or(oldest, p.idle.Front())
+	oldest := cmp.Or(p.silent.Front(), p.idle.Front())
 	if oldest == nil {
 		return false
 	}

@@ -1,6 +1,8 @@
 package guard
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
@@ -14,10 +16,7 @@ type metrics struct {
 
 // newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry, connections func() int) *metrics {
-	var factory promauto.Factory
-	if reg != nil {
-		factory = promauto.With(reg)
-	}
+	factory := promauto.With(cmp.Or(reg, prometheus.NewRegistry()))
 	m := &metrics{
 		refused: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_guard_refused_total",

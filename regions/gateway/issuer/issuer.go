@@ -151,8 +151,7 @@ func (c claims) values(path string) []string {
 
 // keyFor returns the key for the claims of a verified token.
 func (i *Issuer) keyFor(c claims) (*keyring.Key, error) {
-	claim := i.SubjectClaim
-	claim = cmp.Or(claim, "sub")
+	claim := cmp.Or(i.SubjectClaim, "sub")
 	if c.unverified(claim) {
 		return nil, fmt.Errorf("the token's issuer has not verified the claim %q, so it does not identify the bearer", claim)
 	}

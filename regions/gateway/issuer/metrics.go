@@ -1,16 +1,15 @@
 package issuer
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // registerMetrics creates the verifier's counters and registers them if reg is not nil.
 func (v *Verifier) registerMetrics(reg *prometheus.Registry) {
-	var factory promauto.Factory
-	if reg != nil {
-		factory = promauto.With(reg)
-	}
+	factory := promauto.With(cmp.Or(reg, prometheus.NewRegistry()))
 	v.fetches = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_issuer_fetches_total",
 		Help: "Attempts to fetch a token issuer's signing keys, by result: ok or error. After an error the previous keys stay in use.",

@@ -61,7 +61,7 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
 	}
-	var synonyms synonyms
+	synonyms := synonyms{}
 	for _, s := range states {
 		pod := s.addresses()
 		pod.Models = s.withAdapterNames(pod.Models)

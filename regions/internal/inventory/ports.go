@@ -148,12 +148,10 @@ func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	return nil
 }
 
-// transportSight converts the result of a network operation to a health observation. It returns
+// transportSight converts the error of a network operation to a health observation. It returns
 // failed for any error other than a timeout, a cancellation or a lack of local resources.
 func transportSight(ctx context.Context, err error, failed regions.Sight) regions.Sight {
 	switch {
-	case err == nil:
-		return regions.SawReady
 	case errors.Is(ctx.Err(), context.Canceled), link.Scarce(err):
 		return 0
 	case link.TimedOut(err):

@@ -24,14 +24,12 @@ func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodMod
 	return models
 }
 
-// synonyms collects the short names of the models that pods serve. The zero value is empty.
-type synonyms struct {
-	// meanings maps a name to the model that it stands for, or to "" if pods disagree or one serves the name itself.
-	meanings map[regions.ModelName]regions.ModelName
-}
+// synonyms collects the short names of the models that pods serve. It maps a name to the model that it stands for,
+// or to "" if pods disagree or one serves the name itself.
+type synonyms map[regions.ModelName]regions.ModelName
 
 // add records the names of one pod.
-func (s *synonyms) add(server *Server, pod regions.Pod) {
+func (s synonyms) add(server *Server, pod regions.Pod) {
 	for _, configured := range pod.Models {
 		m, listed := server.Engine.Find(server.Models, configured.Name)
 		if !listed && !server.KServe {
@@ -44,18 +42,15 @@ func (s *synonyms) add(server *Server, pod regions.Pod) {
 	}
 }
 
-func (s *synonyms) mean(name, model regions.ModelName) {
-	if s.meanings == nil {
-		s.meanings = map[regions.ModelName]regions.ModelName{}
-	}
-	if earlier, seen := s.meanings[name]; seen && earlier != model {
+func (s synonyms) mean(name, model regions.ModelName) {
+	if earlier, seen := s[name]; seen && earlier != model {
 		model = ""
 	}
-	s.meanings[name] = model
+	s[name] = model
 }
 
 // unambiguous returns the short names that stand for exactly one model.
-func (s *synonyms) unambiguous() map[regions.ModelName]regions.ModelName {
-	maps.DeleteFunc(s.meanings, func(_, model regions.ModelName) bool { return model == "" })
-	return s.meanings
+func (s synonyms) unambiguous() map[regions.ModelName]regions.ModelName {
+	maps.DeleteFunc(s, func(_, model regions.ModelName) bool { return model == "" })
+	return s
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -56,9 +58,7 @@ func (c *Collector) Collect(ctx context.Context) (Report, error) {
 	if c.began.After(asked) {
 		return c.sum, nil
 	}
-	select {
-	case <-time.After(time.Until(c.ended.Add(roundGap))):
-	case <-ctx.Done():
+	if !wakeup.Sleep(ctx, time.Until(c.ended.Add(roundGap))) {
 		return Report{}, ctx.Err()
 	}
 	c.began = time.Now()

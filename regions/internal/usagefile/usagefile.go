@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -140,15 +141,8 @@ func (f *File) Add(r *usage.Record) {
 
 // Run writes records until ctx is canceled. A write that fails is logged and tried again.
 func (f *File) Run(ctx context.Context) {
-	tick := time.NewTicker(flushInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			f.report(f.disk.Do(f.flush))
-		}
+	for wakeup.Sleep(ctx, flushInterval) {
+		f.report(f.disk.Do(f.flush))
 	}
 }
 

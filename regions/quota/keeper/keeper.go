@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -82,17 +83,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 	if k.opts.Path == "" {
 		return nil
 	}
-	timer := time.NewTimer(saveEvery)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			k.save()
-			return nil
-		case <-timer.C:
-			timer.Reset(saveEvery * time.Duration(1+k.save()/bytesPerSave))
-		}
+	for wait := saveEvery; wakeup.Sleep(ctx, wait); {
+		wait = saveEvery * time.Duration(1+k.save()/bytesPerSave)
 	}
+	k.save()
+	return nil
 }
 
 // save writes the file if the counts have changed, and returns the number of bytes written.
