@@ -26,7 +26,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.closeRecords()) }()
 	defer a.closeListeners()
 	defer a.proxy.CloseIdle()
-	a.providers.CloseIdle()
+	defer a.providers.CloseIdle()
 	// Components must outlive ctx, because they keep running during shutdown.
 	parts, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)

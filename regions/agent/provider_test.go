@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -278,4 +280,24 @@ func TestProviderThatRejectsStreamOptions(t *testing.T) {
 			t.Errorf("%s after %d requests to the provider, want %d", got, s.calls.Load(), calls)
 		}
 	}
+}
+
+func TestAgentClosesItsConnectionsToProviders(t *testing.T) {
+	t.Parallel()
+	var open atomic.Int64
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		open.Add(map[http.ConnState]int64{http.StateNew: 1, http.StateClosed: -1}[state])
+	}
+	server.Start()
+	t.Cleanup(server.Close)
+	s := &hostedSite{}
+	s.start(newMembers(t), server.URL, nil)
+	probe := backends.Probe{Backend: backends.Backend{Provider: "acme", Model: "llama"}, Path: backends.ChatPath}
+	if _, reply := s.providers.Probe(t.Context(), probe); reply.Error != "" {
+		t.Fatal(reply.Error)
+	}
+	s.stop()
+	const beforeIdleTimeout = 20 * time.Second
+	regionstest.Eventually(t, beforeIdleTimeout, func() bool { return open.Load() == 0 }, "the connection is closed")
 }
