@@ -15,7 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // changeKeysAndRoutes runs the commands on a joined machine whose gateway serves llama. Each returns only once its
@@ -53,8 +55,14 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("retire model llama", exitFailed, "strand the clients of the route chat")
 	run("keys create typos --region ue --geography eu --model chat,lama", exitOK,
 		`warning: no region has the model "lama"; did you mean llama? warning: there is no region "ue" warning: no region has the geography "eu" created`)
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		var list backends.List
+		getAdmin(t, backends.Path, &list)
+		return len(list.Warnings) == 0
+	}, "the director has heard from all agents, and so knows every provider")
 	run("keys limit typos --region all --provider absent", exitOK, `no region has the provider "absent"`)
 	run("keys limit typos --provider none", exitOK, "applied in eu")
+	replaceDuring(t, &completionTimeout, waitTimeout)
 	run("__complete keys revoke ty", exitOK, "typos :4")
 	run("routes list", exitOK, "chat llama=1 next=0 operator")
 	expect(token, "chat", http.StatusOK)

@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,8 +20,16 @@ func TestDrillFuzz(t *testing.T) {
 	if code != exitOK || stderr != "" || report.Drills != 2 || report.Requests == 0 || report.Virtual < 4*time.Minute {
 		t.Errorf("exit %d, %+v, %q", code, report, stderr)
 	}
-	const known = "../../simulations/hunt/testdata/impatient-clients.yaml"
-	if code, stdout, _ := rhumb(t, "drill", "fuzz", "--again", known); code != exitFailed || !strings.Contains(stdout, "1 violated converged") {
+	// These clients give up before any pod could respond, so they fail beside free slots.
+	text, err := os.ReadFile("../../simulations/hunt/testdata/impatient-clients.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	hopeless := filepath.Join(t.TempDir(), "hopeless.yaml")
+	if err := os.WriteFile(hopeless, []byte(strings.Replace(string(text), "first: 10s", "first: 10ms", 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, stdout, _ := rhumb(t, "drill", "fuzz", "--again", hopeless); code != exitFailed || !strings.Contains(stdout, "1 violated converged") {
 		t.Errorf("exit %d with %q of a drill that fails", code, stdout)
 	}
 	for _, wrong := range []string{"--for -1s", "--for 0", "--drills -1", "--except clam", "--again absent.yaml", "now"} {
