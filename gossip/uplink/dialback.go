@@ -73,6 +73,9 @@ func (h *Hub) deliverDialBack(name string, conn net.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(callTimeout))
 	l.callers[0] <- conn
 	l.callers = l.callers[1:]
+	if len(l.callers) > 0 { // both sides merge requests that are pending at once
+		l.put(dialBackMarker, []byte(dialBackMarker))
+	}
 	return true
 }
 

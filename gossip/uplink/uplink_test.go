@@ -178,6 +178,36 @@ func TestCall(t *testing.T) {
 	})
 }
 
+func TestSimultaneousCallsAreAllAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := authority(t)
+		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
+		eu.opts.Serve = func(c net.Conn) {
+			<-time.After(time.Millisecond) // all requests arrive meanwhile
+			_, _ = io.Copy(io.Discard, c)
+			_ = c.Close()
+		}
+		var running, calls sync.WaitGroup
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		dial := pipe(t, d.Accept, &running, func() bool { return false })
+		running.Go(func() { eu.Keep(ctx, "ns1:7946", dial) })
+		synctest.Wait()
+		for range 5 {
+			calls.Go(func() {
+				c, err := d.Call(ctx, "eu/a")
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				_ = c.Close()
+			})
+		}
+		calls.Wait()
+		cancel()
+		running.Wait()
+	})
+}
+
 // A link requires a region certificate that covers the agent's name, and a director at the
 // other end.
 func TestLinkAuthentication(t *testing.T) {
