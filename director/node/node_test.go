@@ -367,13 +367,23 @@ func TestDirectorLifecycle(t *testing.T) {
 	if err := d.end(); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	for _, address := range []string{d.Addrs()[0].String(), d.listeners[0].Addr().String(), d.private.Addr().String()} {
-		if c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address); err == nil {
-			_ = c.Close()
-			t.Errorf("%s is still open", address)
-		}
-	}
+	awaitClosed(t, d.Addrs()[0].String(), d.listeners[0].Addr().String(), d.private.Addr().String())
 	regionstest.Eventually(t, waitLimit, func() bool { return stateOf(us.Node, "ns1") == gossip.MemberLeft }, "it announced its departure")
+}
+
+// awaitClosed waits until the addresses refuse connections. One attempt is not enough: if two goroutines close a
+// listener, the second returns before the socket is closed, and another test may briefly get the free port.
+func awaitClosed(t *testing.T, addresses ...string) {
+	t.Helper()
+	for _, address := range addresses {
+		regionstest.Eventually(t, waitLimit, func() bool {
+			c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
+			if err == nil {
+				_ = c.Close()
+			}
+			return err != nil
+		}, address+" is closed")
+	}
 }
 
 func stateOf(n *gossip.Node, name string) gossip.MemberState {
@@ -405,12 +415,7 @@ func TestKill(t *testing.T) {
 	t.Parallel()
 	_, d, _, us := twoRegions(t)
 	d.Kill()
-	for _, address := range []string{d.Addrs()[0].String(), d.redirectURL()[len("http://"):], d.adminURL()[len("http://"):], d.gossip.Addrs()[0].String()} {
-		if c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address); err == nil {
-			_ = c.Close()
-			t.Errorf("%s is still open", address)
-		}
-	}
+	awaitClosed(t, d.Addrs()[0].String(), d.redirectURL()[len("http://"):], d.adminURL()[len("http://"):], d.gossip.Addrs()[0].String())
 	if err := d.end(); err != nil {
 		t.Errorf("a killed director ends with %v", err)
 	}

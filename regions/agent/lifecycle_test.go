@@ -88,9 +88,7 @@ func TestGracefulEnd(t *testing.T) {
 	if err := s.end(); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	if !refused(s.adminListener.Addr().String()) {
-		t.Error("the admin API is still there")
-	}
+	awaitClosed(t, s.adminListener.Addr().String())
 	regionstest.Eventually(t, testTimeout, func() bool { return m.stateOf(o.Gossip.Name) == gossip.MemberLeft }, "the agent leaves gossip")
 }
 
@@ -137,11 +135,7 @@ func TestKill(t *testing.T) {
 		t.Fatalf("no stream: %v", err)
 	}
 	s.Kill()
-	for _, address := range []string{s.Addrs()[0].String(), s.adminListener.Addr().String(), s.gossip.Addrs()[0].String()} {
-		if !refused(address) {
-			t.Errorf("%s is still open", address)
-		}
-	}
+	awaitClosed(t, s.Addrs()[0].String(), s.adminListener.Addr().String(), s.gossip.Addrs()[0].String())
 	if events, err := x.readRemaining(); err == nil {
 		t.Errorf("a stream of a killed agent ended cleanly after %d more events", events)
 	}
@@ -234,7 +228,5 @@ func TestComponentFailureStopsAgent(t *testing.T) {
 		t.Errorf("ended with %v", err)
 	}
 	s.err = nil // it was expected
-	if !refused(s.Addrs()[0].String()) {
-		t.Error("the gateway is still there")
-	}
+	awaitClosed(t, s.Addrs()[0].String())
 }

@@ -341,6 +341,15 @@ func refused(address string) bool {
 	return err != nil
 }
 
+// awaitClosed waits until the addresses refuse connections. One attempt is not enough: if two goroutines close a
+// listener, the second returns before the socket is closed, and another test may briefly get the free port.
+func awaitClosed(t *testing.T, addresses ...string) {
+	t.Helper()
+	for _, address := range addresses {
+		regionstest.Eventually(t, testTimeout, func() bool { return refused(address) }, address+" is closed")
+	}
+}
+
 // stream is an event stream as its client reads it.
 type stream struct {
 	res   *http.Response
