@@ -38,7 +38,7 @@ type framing struct {
 // raw opens a connection.
 func (s *site) raw(settings ...http2.Setting) *framing {
 	s.t.Helper()
-	c, err := new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Addrs()[0].String())
+	c, err := s.memory.dial(s.t.Context(), "tcp", s.Addrs()[0].String())
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -154,8 +154,7 @@ func TestAStatusAloneStaysAlone(t *testing.T) {
 	}
 }
 
-// TestDeadlines checks that queue time is subtracted from the forwarded
-// grpc-timeout, and that an expired call always ends with a status.
+// TestDeadlines checks that queue time is subtracted from the forwarded grpc-timeout.
 func TestDeadlines(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
@@ -167,22 +166,13 @@ func TestDeadlines(t *testing.T) {
 	s := m.start(o, m.script(&o, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		told <- r.Header.Get("Grpc-Timeout")
-		switch r.Header.Get("Act") {
-		case "hold":
-			<-release
-		case "begin":
-			accept(w)
-			writeMessages(w, reply("1"))
-			<-r.Context().Done()
-		case "silent":
-			<-r.Context().Done()
-		}
+		<-release
 		accept(w)
 		writeMessages(w, reply("1"))
 		endCall(w, "0", "")
 	}))
 	first, second := s.raw(), s.raw()
-	first.call("ModelInfer", streamRequest("llama", "1", "hi", 1), "act", "hold")
+	first.call("ModelInfer", streamRequest("llama", "1", "hi", 1))
 	if got := <-told; got != "" {
 		t.Errorf("pod got timeout %q, but the client set none", got)
 	}
@@ -203,25 +193,41 @@ func TestDeadlines(t *testing.T) {
 	if kinds, fields := second.answer(); fields["grpc-status"] != "0" {
 		t.Errorf("%v %v", kinds, fields)
 	}
-	for _, method := range []string{"ModelInfer", "ModelStreamInfer"} {
-		for act, want := range map[string]string{"silent": "HEADERS end", "begin": "HEADERS,DATA,HEADERS end"} {
-			w := s.raw()
-			begun := time.Now()
-			w.call(method, streamRequest("llama", "3", "hi", 1), "grpc-timeout", "150m", "act", act)
-			kinds, fields := w.answer()
-			if strings.Join(kinds, ",") != want || fields["grpc-status"] != "4" {
-				t.Errorf("%s %s: %v %v, want %s", method, act, kinds, fields, want)
+}
+
+func TestExpiredDeadlineEndsTheCall(t *testing.T) {
+	inVirtualTime(t, func(m *members) {
+		o, _ := m.options("eu-west", "llama")
+		s := m.start(o, m.script(&o, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if r.Header.Get("Act") == "begin" {
+				accept(w)
+				writeMessages(w, reply("1"))
 			}
-			if act == "silent" && fields["rhumb-reason"] != "deadline" {
-				t.Errorf("%s %s: for the reason %q", method, act, fields["rhumb-reason"])
+			<-r.Context().Done()
+		}))
+		for _, method := range []string{"ModelInfer", "ModelStreamInfer"} {
+			for act, want := range map[string]string{"silent": "HEADERS end", "begin": "HEADERS,DATA,HEADERS end"} {
+				w := s.raw()
+				begun := time.Now()
+				w.call(method, streamRequest("llama", "3", "hi", 1), "grpc-timeout", "150m", "act", act)
+				kinds, fields := w.answer()
+				if strings.Join(kinds, ",") != want || fields["grpc-status"] != "4" {
+					m.t.Errorf("%s %s: %v %v, want %s", method, act, kinds, fields, want)
+				}
+				if act == "silent" && fields["rhumb-reason"] != "deadline" {
+					m.t.Errorf("%s %s: reason %q, want deadline", method, act, fields["rhumb-reason"])
+				}
+				if took := time.Since(begun); took != 150*time.Millisecond {
+					m.t.Errorf("%s %s: ended after %v, want 150ms", method, act, took)
+				}
 			}
-			t.Logf("%s of a pod that is to %s: 150 ms ended after %v", method, act, time.Since(begun))
 		}
-	}
-	// A client's deadline does not count against the pod.
-	if n := s.counted("llama", regions.EndClientGone); n != 4 {
-		t.Errorf("%v have ended as the client's doing", n)
-	}
+		// A client's deadline does not count against the pod.
+		if n := s.counted("llama", regions.EndClientGone); n != 4 {
+			m.t.Errorf("%v calls count as ended by the client, want 4", n)
+		}
+	})
 }
 
 // TestAClientThatDoesNotReadIsCut checks that a stalled reader's slot is

@@ -31,7 +31,11 @@ const service = "/inference.GRPCInferenceService/"
 // script is a simulated pod with a test-supplied gRPC handler.
 func (m *members) script(o *Options, serve http.HandlerFunc) []*tritontest.Pod {
 	m.t.Helper()
-	server := httptest.NewUnstartedServer(serve)
+	l, err := m.memory.listen(m.t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: serve}}
 	server.Config.Protocols = new(http.Protocols)
 	server.Config.Protocols.SetUnencryptedHTTP2(true)
 	server.Start()
