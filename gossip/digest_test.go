@@ -139,11 +139,14 @@ func TestUnreachableDirectorIsKeptInformed(t *testing.T) {
 			}
 		}
 
-		// Once the agent stops, relaying understates the age only by transit time: 50 ms per hop, and
-		// four hops reach all 24 members.
+		// Relaying understates an age only by transit time. The number of hops is random, so remove that time, and
+		// wait for longer than a path through all members took.
+		w.net.Delay(oneWay(0))
+		advance(2 * time.Second)
 		w.kill(string(agent))
 		advance(20 * time.Second)
-		if age := directors[0].ages()[agent]; age < 20*time.Second-(1+4)*50*time.Millisecond {
+		const rounding = 24 * time.Millisecond // at most 1 ms per member
+		if age := directors[0].ages()[agent]; age < 20*time.Second-rounding {
 			t.Errorf("20 s after its end the status is %v old", age)
 		}
 	})
