@@ -206,12 +206,13 @@ JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 export RAPID_SEED ?= 1
 
 # Later packages compile while earlier ones run tests with real timers, which must get the CPU first.
-NICE := $(if $(shell command -v nice),-toolexec=nice)
+# The compiler and the linker are quicker with larger heaps. Tests keep the default.
+TOOLEXEC := -toolexec='env GOGC=400 $(if $(shell command -v nice),nice)'
 
 # -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
 .PHONY: test
 test: build ## run all tests; JOBS=2 runs fewer packages at once
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(NICE) -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -353,9 +354,11 @@ NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed
 NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
 	TestMeasurementsDoNotCauseFlapping TestAnswersMatchDecide TestLimitSurvivesFullTable TestMislocatedNetworkIsRelocated \
 	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption \
+	TestHandoverContinuesLikeProbesInOneRequest TestCutAtEveryEvent TestCutTwice TestStopsExhaustively TestCutAnyByte \
+	TestFloodsAreLimited TestScopesOfRandomClients TestDrillRunAsJSON TestAllDrills \
 	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
 	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall
-RACE_PACKAGES = go list -f '{{.Dir}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
+RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
 # These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
@@ -365,7 +368,7 @@ UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards255
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-		go test $(NICE) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off \
+		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off \
 		-skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
@@ -380,18 +383,14 @@ FOR ?= 10m
 hunt: build ## fuzz drill scenarios in virtual time; FOR=1h ARGS="--seed 7 --workers 1"
 	bin/rhumb drill fuzz --for $(FOR) --keep found $(ARGS)
 
-# The linter is built from its pinned source once, minutes on a small machine.
-LINT := .tools/bin/golangci-lint
-$(LINT): .tools/go.mod .tools/go.sum
-	cd .tools && go build -ldflags=-s -o bin/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-
 # The linter includes all analyzers of go vet.
 .PHONY: lint
-lint: $(LINT) ## check format, modules, vet and style
-	@unformatted=$$(gofmt -l .); \
+lint: ## check format, modules, vet and style
+	@unformatted=$$(gofmt -l */ .tools/apicheck); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi
 	go mod tidy -diff
-	$(LINT) run ./...
+	source $(ENGINES)/install.sh && install_linter 2.12.2
+	.tools/engines/golangci-lint/bin/golangci-lint run ./...
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
@@ -420,7 +419,7 @@ compat: compat-api ## check compatibility with every release
 
 .PHONY: tidy
 tidy: ## format the code and tidy the modules
-	gofmt -w .
+	gofmt -w */ .tools/apicheck
 	go mod tidy
 	cd .tools && go mod tidy
 

@@ -196,8 +196,9 @@ func (n *Node) compareDigest(peer string, digest uint64, conclusive bool) {
 
 // handleChangeMessage performs the next step of an exchange.
 func (n *Node) handleChangeMessage(raw []byte) {
-	m, sender := n.openChangeMessage(raw)
+	m, sender, refused := n.openChangeMessage(raw)
 	if sender == nil {
+		n.metrics.refused.WithLabelValues(string(refused)).Inc()
 		return
 	}
 	s, now, fromDirector := n.changeSync, n.now(), sender.Role == fleet.RoleDirector
@@ -301,28 +302,24 @@ func sealChangeMessage(by *fleet.Identity, m *changeMessage) []byte {
 	return slices.Concat([]byte{typeChanges}, by.Cert.KeyID[:], by.Sign(changeSyncDomain, text), text)
 }
 
-// openChangeMessage returns a message and the certificate of the member that signed it, or nil if it is not authentic.
-func (n *Node) openChangeMessage(raw []byte) (m changeMessage, sender *fleet.Cert) {
+// openChangeMessage returns a message and the certificate of the member that signed it, or the reason to refuse it.
+func (n *Node) openChangeMessage(raw []byte) (m changeMessage, sender *fleet.Cert, refused trust.Reason) {
 	const sigAt, textAt = len(fleet.KeyID{}), len(fleet.KeyID{}) + ed25519.SignatureSize
-	refuse := func(reason trust.Reason) (changeMessage, *fleet.Cert) {
-		n.metrics.refused.WithLabelValues(string(reason)).Inc()
-		return changeMessage{}, nil
-	}
 	if len(raw) < textAt || len(raw) > wire.MaxState {
-		return refuse(trust.Malformed)
+		return m, nil, trust.Malformed
 	}
 	n.metrics.recordBytes.WithLabelValues(changeKind, "received").Add(float64(len(raw)))
 	switch sender = n.validCert(fleet.KeyID(raw[:sigAt])); {
 	case sender == nil:
-		return refuse(trust.UnknownKey)
+		return m, nil, trust.UnknownKey
 	case sender.Verify(changeSyncDomain, raw[textAt:], raw[sigAt:textAt], n.now()) != nil:
-		return refuse(trust.Forged)
+		return m, nil, trust.Forged
 	case sender.Role == fleet.RoleOperator:
-		return refuse(trust.Role)
+		return m, nil, trust.Role
 	case json.Unmarshal(raw[textAt:], &m) != nil:
-		return refuse(trust.Malformed)
+		return m, nil, trust.Malformed
 	case !sender.Owns(m.From):
-		return refuse(trust.Name)
+		return m, nil, trust.Name
 	}
-	return m, sender
+	return m, sender, ""
 }

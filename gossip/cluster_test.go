@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -25,7 +26,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(gossiptest.Patient{M: m}) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // fleets in virtual time allocate quickly
+	goleak.VerifyTestMain(gossiptest.Patient{M: m})
+}
 
 var (
 	gossipKey = bytes.Repeat([]byte{7}, gossip.KeySize)

@@ -18,10 +18,10 @@ const (
 	inside = 3
 )
 
-// TestScopes checks what resolvers rely on when they keep an answer for all
+// TestScopesOfRandomClients checks what resolvers rely on when they keep an answer for all
 // clients in its scope: every address inside gets the same one, and scopes are
 // equal or disjoint. Some countries are split over two regions here.
-func TestScopes(t *testing.T) {
+func TestScopesOfRandomClients(t *testing.T) {
 	t.Parallel()
 	r := three(t)
 	a := r.answers()

@@ -28,8 +28,8 @@ func addresses(from string, n int) (all []netip.Addr) {
 	return all
 }
 
-// TestLimits floods from one address, from a network and from everywhere.
-func TestLimits(t *testing.T) {
+// TestFloodsAreLimited floods from one address, from a network and from everywhere.
+func TestFloodsAreLimited(t *testing.T) {
 	const rate = 100 // a burst of 100 more at first
 	spread := addresses("198.51.100.0", 256)
 	var everywhere, subnets []netip.Addr

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -71,7 +72,11 @@ func (f healthyFleet) mayStartTwice() bool {
 
 // TestHealthyEnginesLoseNoRequest sends the same requests to an engine and through a fleet of equal engines.
 func TestHealthyEnginesLoseNoRequest(t *testing.T) {
-	for seed := range *harmlessSeeds {
+	seeds := *harmlessSeeds
+	if gossiptest.Raced { // the detector makes a seed five times as slow
+		seeds = max(seeds/3, 1)
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			f := drawFleet(seed)
 			t.Logf("%+v", f)

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -31,6 +32,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)    // fleets in virtual time allocate quickly
 	regionstest.MinParallel(6) // these tests mostly wait for probes and heartbeats
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }

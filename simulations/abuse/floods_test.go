@@ -171,7 +171,7 @@ func TestFloodsWithUnreadReplies(t *testing.T) {
 			case <-time.After(time.Duration(scaled(5, 60)) * time.Second):
 				err = errors.New("still sending")
 				_ = f.conn.Close()
-				<-ended //nolint:errcheck // the sender was stopped on purpose
+				<-ended // the sender was stopped on purpose
 			}
 			b.name += fmt.Sprintf(" (%d sent, then %v)", n, err)
 			b.done(64)

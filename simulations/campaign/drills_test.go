@@ -11,17 +11,11 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// step selects every nth drill, and repeats says whether some are run again.
-var step, repeats = 1, true
-
 // TestAllDrills runs every built-in drill. Each must pass or be an expected failure, and
 // a second run of every eighth must be byte-identical.
 func TestAllDrills(t *testing.T) {
 	var all []*simulations.Drill
-	for i, name := range drills.Names() {
-		if i%step > 0 {
-			continue
-		}
+	for _, name := range drills.Names() {
 		d, err := drills.Load(name)
 		if err != nil {
 			t.Fatal(err)
@@ -33,7 +27,7 @@ func TestAllDrills(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, r := range runs {
-		if repeats && i%8 == 0 {
+		if i%8 == 0 {
 			again, err := campaign.Run(t.Context(), campaign.Options{Drills: all[i : i+1]})
 			var first, second bytes.Buffer
 			if err := errors.Join(err, report.JSON(&first, runs[i:i+1]), report.JSON(&second, again)); err != nil {

@@ -13,18 +13,31 @@ import (
 )
 
 func TestNames(t *testing.T) {
+	metrics := observeOnce(listMetrics)
 	for _, r := range releases() {
 		r.baseline(t, "config-keys", func(_ *testing.T, f *facts) { listKeys(f, "", reflect.TypeFor[config.Config]()) })
-		r.baseline(t, "metrics", listMetrics)
+		r.baseline(t, "metrics", metrics)
 		r.baseline(t, "make-targets", listMakeTargets)
 	}
 }
 
 func TestBinary(t *testing.T) {
 	bin := build(t)
+	commands := observeOnce(func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
 	for _, r := range releases() {
-		r.baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
+		r.baseline(t, "commands", commands)
 		r.baseline(t, "routes", func(t *testing.T, f *facts) { requestRoutes(t, f, bin, r.input()+"/requests.txt") })
+	}
+}
+
+// observeOnce caches an observation that is the same for every release.
+func observeOnce(observe func(*testing.T, *facts)) func(*testing.T, *facts) {
+	var observed facts
+	return func(t *testing.T, f *facts) {
+		if observed == nil {
+			observe(t, &observed)
+		}
+		*f = slices.Clone(observed)
 	}
 }
 

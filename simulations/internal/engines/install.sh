@@ -92,3 +92,17 @@ create_program() {
 install_program() {
   once "$1" "$2" create_program "$1" "$2"
 }
+
+create_linter() {
+  if find_conda >/dev/null; then
+    create_conda_environment "golangci-lint=$1" "$2"
+  else
+    GOBIN=$2/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$1"
+  fi
+}
+
+# install_linter VERSION provides $tools/golangci-lint/bin/golangci-lint. Without a conda client, it is compiled,
+# which takes minutes.
+install_linter() {
+  once golangci-lint "$1" create_linter "$1"
+}
