@@ -2,6 +2,7 @@ package node
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
+	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -40,18 +42,18 @@ func (o *Options) endpointClient() endpointClient { return endpointClient{o.Dial
 
 // check implements [addresses.Options.Check].
 func (c endpointClient) check(ctx context.Context, at regions.Endpoint, addr netip.Addr) addresses.Result {
-	ctx, cancel := context.WithTimeout(ctx, mind.ProbeTimeout)
-	defer cancel()
 	_, result := c.get(ctx, at, addr, livePath)
 	return result
 }
 
-// get sends a GET request. It returns the body if the status is 200.
+// get sends a GET request, with more time while this director is starved of CPU. It returns the body if the status is 200.
 func (c endpointClient) get(ctx context.Context, at regions.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
+	ctx, cancel := adaptive.WithTimeout(ctx, mind.ProbeTimeout)
+	defer cancel()
 	conn, err := c.dial(ctx, "tcp", netip.AddrPortFrom(addr, at.Port).String())
 	if err != nil {
 		return nil, addresses.Result{
-			Err: err, Reached: errors.Is(err, syscall.ECONNREFUSED),
+			Err: cmp.Or(context.Cause(ctx), err), Reached: errors.Is(err, syscall.ECONNREFUSED),
 			NoRoute: errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT),
 		}
 	}

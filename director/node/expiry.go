@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -55,8 +54,6 @@ func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region) bool {
 	if !p.expired(r.ID).explains(r.Heard) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, mind.ProbeTimeout)
-	defer cancel()
 	_, result := p.client.get(ctx, r.Endpoints[0], p.addresses.Next(r.ID, r.Endpoints[0]), readyPath)
 	return result.Status == http.StatusOK
 }

@@ -107,9 +107,7 @@ func (p *prober) forget(all []regions.Region) {
 
 func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	began := p.now()
-	signed, cancel := context.WithTimeout(ctx, mind.ProbeTimeout)
-	defer cancel()
-	reply, err := p.fetchStatus(signed, r)
+	reply, err := p.fetchStatus(ctx, r)
 	unsigned := reply == mind.Stranger && p.probeUnsigned(ctx, r)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return // shutting down, so not a probe failure

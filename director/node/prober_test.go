@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -358,4 +360,22 @@ func TestProbeResultsWakePlanner(t *testing.T) {
 			t.Errorf("step %d: woken is %v", i, woken > before)
 		}
 	}
+}
+
+// Virtual time has no scheduling delay, so the adaptive timeout must expire exactly on time.
+func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := endpointClient{dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			if !adaptive.Expired(ctx) {
+				t.Errorf("the dial ended with %v", context.Cause(ctx))
+			}
+			return nil, ctx.Err()
+		}}
+		began := time.Now()
+		result := c.check(t.Context(), regions.Endpoint{}, netip.IPv6Loopback())
+		if took := time.Since(began); took != mind.ProbeTimeout || fmt.Sprint(result.Err) != "probe timed out" {
+			t.Errorf("got %v after %v", result.Err, took)
+		}
+	})
 }

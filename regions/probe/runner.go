@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
@@ -262,10 +262,10 @@ func (r *Runner) probeEach(ctx context.Context, pod regions.Pod, report func(reg
 }
 
 func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Sight {
-	ctx, cancel := deadlines.Adaptive(ctx, timeout)
+	ctx, cancel := adaptive.WithTimeout(ctx, timeout)
 	defer cancel()
 	sight := p.Probe(ctx, pod, model).Sight
-	if sight == 0 && deadlines.Expired(ctx) {
+	if sight == 0 && adaptive.Expired(ctx) {
 		return regions.SawTimeout
 	}
 	return sight

@@ -1,5 +1,4 @@
-// Package deadlines holds timeouts that the standard library's do not suit: those of requests, which change twice
-// per token, and those of health checks, which must allow for a starved process.
+// Package deadlines sets the deadlines of requests cheaply, because they change twice per token.
 package deadlines
 
 import (

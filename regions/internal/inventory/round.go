@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
@@ -68,10 +68,10 @@ func (v *Inventory) within(ctx context.Context, timeout time.Duration, check fun
 	case v.checking <- struct{}{}:
 	}
 	defer func() { <-v.checking }()
-	ctx, cancel := deadlines.Adaptive(ctx, timeout)
+	ctx, cancel := adaptive.WithTimeout(ctx, timeout)
 	defer cancel()
 	sight := check(ctx)
-	if sight == 0 && deadlines.Expired(ctx) {
+	if sight == 0 && adaptive.Expired(ctx) {
 		return regions.SawTimeout
 	}
 	return sight
@@ -250,10 +250,10 @@ func healthOf(err error) regions.Sight {
 // sooner than a slow server.
 func (v *Inventory) reach(ctx context.Context, network, addr string) (net.Conn, error) {
 	return v.dialWith(ctx, network, addr, func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := deadlines.Adaptive(ctx, v.timeouts.Reach)
+		ctx, cancel := adaptive.WithTimeout(ctx, v.timeouts.Reach)
 		defer cancel()
 		conn, err := v.dial(ctx, network, addr)
-		if err != nil && deadlines.Expired(ctx) {
+		if err != nil && adaptive.Expired(ctx) {
 			return nil, os.ErrDeadlineExceeded
 		}
 		return conn, err

@@ -1,4 +1,5 @@
-package deadlines
+// Package adaptive provides the timeout of health checks, which allows for a process that is starved of CPU.
+package adaptive
 
 import (
 	"context"
@@ -51,12 +52,12 @@ func (p *adaptiveTimeout) advance(now time.Time) bool {
 	return p.left <= 0
 }
 
-// Expired reports whether a context from [Adaptive] has timed out.
+// Expired reports whether a context from [WithTimeout] has timed out.
 func Expired(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errTimeout) }
 
-// Adaptive returns a context for a health check that is canceled after wait, or later while this process is starved
+// WithTimeout returns a context for a health check that is canceled after wait, or later while this process is starved
 // of CPU.
-func Adaptive(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+func WithTimeout(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	p := newAdaptiveTimeout(wait, time.Now())
 	var mu sync.Mutex // guards p and the timer

@@ -1,4 +1,4 @@
-package deadlines
+package adaptive
 
 import (
 	"testing"
