@@ -135,7 +135,8 @@ func TestCommandsFindTheFleetFromAnotherDirectory(t *testing.T) {
 		"--director", "ns1,region=eu", "--region", "eu,lat=1,lon=1,address=192.0.2.1")
 	mustRun(t, dir, "renew")
 	mustRun(t, dir, "renew", "--dir", dir)
-	mustRun(t, "bob.pem", "keygen", "operator", "bob")
+	expectFailure(t, exitUsage, "fleet.pem", "keygen operator bob") // it would sign with a CA that nobody named
+	mustRun(t, "bob.pem", "keygen", "operator", "bob", "--fleet", dir+"/keys/fleet.pem")
 	expectFailure(t, exitUsage, "recorded no models", "check fleet")
 	expectFailure(t, exitUsage, "--listen", "invite --listen invalid")
 	expectFailure(t, exitUsage, "absent has no init.json", "check fleet --dir absent")

@@ -115,9 +115,9 @@ func fleetDir(given string) string {
 	return cmp.Or(given, defaultFleetDir)
 }
 
-// certificatesDir is like fleetDir for the directory that holds fleet.pem, which need not come from rhumb init.
-func certificatesDir(given string) string {
-	keys := filepath.Join(fleetDir(given), scaffold.KeysDir)
+// certificatesDir returns the directory that holds fleet.pem: the given or working one, or else the one in initDir.
+func certificatesDir(given, initDir string) string {
+	keys := filepath.Join(initDir, scaffold.KeysDir)
 	if isAbsent(filepath.Join(given, "fleet.pem")) && !isAbsent(keys) {
 		return keys
 	}

@@ -20,14 +20,14 @@ import (
 type caFlags struct{ cert, key string }
 
 func (f *caFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.cert, "fleet", "fleet.pem", "the fleet's certificate `file`; the default is also looked for in the fleet's directory")
+	flags.StringVar(&f.cert, "fleet", "fleet.pem", "the fleet's certificate `file`; the default is also looked for in fleet/keys")
 	flags.StringVar(&f.key, "fleet-key", "fleet.key", "the fleet's key `file`; the default is also looked for beside --fleet")
 }
 
 // load reads the CA. It first replaces each default that names no file by the place where rhumb init puts it.
 func (f *caFlags) load(cmd *cobra.Command) (*fleet.Authority, error) {
 	if !cmd.Flags().Changed("fleet") {
-		f.cert = filepath.Join(certificatesDir(""), f.cert)
+		f.cert = filepath.Join(certificatesDir("", defaultFleetDir), f.cert)
 	}
 	if !cmd.Flags().Changed("fleet-key") && isAbsent(f.key) {
 		f.key = filepath.Join(filepath.Dir(f.cert), f.key)

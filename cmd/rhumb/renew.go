@@ -83,7 +83,7 @@ func (all renewals) String() string {
 }
 
 func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) error {
-	f.dir = certificatesDir(f.dir)
+	f.dir = certificatesDir(f.dir, fleetDir(f.dir))
 	all, err := f.issue(cmd, names, time.Now())
 	if err != nil {
 		return badInput{err}

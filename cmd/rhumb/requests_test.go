@@ -28,11 +28,14 @@ func TestRequestsOnOneMachine(t *testing.T) {
 		code int
 		text string
 	}{
-		"requests unknown":          {exitFailed, "no record of request unknown"},
-		"requests <id>":             {exitUsage, "is not a request ID"},
-		"requests --limit 501":      {exitUsage, "from 1 to 500"},
-		"status errors --minutes 0": {exitUsage, "not in the past"},
-		"status pods --region mars": {exitUsage, "this agent is in region local"},
+		"requests unknown":           {exitFailed, "no record of request unknown"},
+		"requests <id>":              {exitUsage, "is not a request ID"},
+		"requests --limit 501":       {exitUsage, "from 1 to 500"},
+		"status errors --minutes 60": {exitOK, ""},
+		"status errors --minutes 61": {exitUsage, "from 1 to 60"},
+		"status errors --since 61m":  {exitOK, "only the last hour"},
+		"status errors --minutes 0":  {exitUsage, "not in the past"},
+		"status pods --region mars":  {exitUsage, "this agent is in region local"},
 	} {
 		if code, _, errs := rhumb(t, strings.Fields(args)...); code != want.code || !strings.Contains(errs, want.text) {
 			t.Errorf("%s: exit %d, %s", args, code, errs)

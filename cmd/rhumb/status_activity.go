@@ -49,6 +49,9 @@ func withActivity(daemon *adminclient.Options, format func(usage.Activity) fmt.S
 			return badInput{fmt.Errorf("--since %s: that is not in the past", cmd.Flag("since").Value)}
 		}
 		if minutes > keptMinutes {
+			if cmd.Flags().Changed("minutes") {
+				return badInput{fmt.Errorf("--minutes %d: want a number from 1 to %d", minutes, keptMinutes)}
+			}
 			cmd.PrintErrln("warning: this covers only the last hour, which is all that agents keep")
 		}
 		var a usage.Activity
