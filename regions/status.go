@@ -84,6 +84,8 @@ type Access struct {
 	Open     bool   // the agent requires no keys
 	Unusable uint32 // changes that the agent cannot read
 	Unsaved  bool   // the agent could not save the changes
+	// Audiences is a hash of the issuers' lists of audiences, which Keys leaves out. It is 0 up to release 0.3.0.
+	Audiences uint64 `json:",omitempty"`
 }
 
 // Spill counts an agent's running spillover requests for one model in one other region.

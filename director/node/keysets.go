@@ -109,6 +109,7 @@ func keySetWarnings(s regions.Snapshot, now time.Time) []string {
 	if sets == "" && slices.ContainsFunc(live, func(s *regions.Status) bool { return s.Access.Keys == 0 }) {
 		sets = describeSets(live, func(s *regions.Status) uint64 { return s.ConfigHash })
 	}
+	sets = cmp.Or(sets, describeSets(live, func(s *regions.Status) uint64 { return s.Access.Audiences }))
 	if sets == "" {
 		return nil
 	}

@@ -33,7 +33,7 @@ func TestAccessProblems(t *testing.T) {
 	m := newMembers(t)
 	d := m.director(m.options())
 	eu, us := m.agent("eu-west", dublin, serves("llama", 8, 0)), m.agent("us-east", virginia, serves("llama", 8, 0))
-	same := regions.Access{Changes: 1, Keys: 1, Routes: 1}
+	same := regions.Access{Changes: 1, Keys: 1, Routes: 1, Audiences: 1}
 	eu.publish(t, func(s *regions.Status) { s.Access = same })
 	expect := func(problem accessProblem, want string, access regions.Access) {
 		t.Helper()
@@ -43,7 +43,11 @@ func TestAccessProblems(t *testing.T) {
 			return len(found) == 1 && strings.Contains(found[0], want) && slices.Contains(d.accessWarnings(), found[0])
 		}, "a warning with "+want)
 	}
+	expect(keysDiffer, "different key sets", regions.Access{Changes: 1, Keys: 1, Routes: 1, Audiences: 2})
 	expect(routesDiffer, "different model routes", regions.Access{Changes: 1, Keys: 1, Routes: 2})
+	if found := d.accessProblems()[keysDiffer]; found != nil {
+		t.Errorf("got %q for a release that reports no audiences", found)
+	}
 	expect(keysDiffer, "different key sets", regions.Access{Changes: 1, Keys: 2, Routes: 1})
 	if found := d.accessWarnings(); len(found) != 1 {
 		t.Errorf("got %q, want only the keys to differ", found)

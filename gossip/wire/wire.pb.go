@@ -527,6 +527,7 @@ type Access struct {
 	Open          bool                   `protobuf:"varint,4,opt,name=open,proto3" json:"open,omitempty"`
 	Unusable      uint32                 `protobuf:"varint,5,opt,name=unusable,proto3" json:"unusable,omitempty"`
 	Unsaved       bool                   `protobuf:"varint,6,opt,name=unsaved,proto3" json:"unsaved,omitempty"`
+	Audiences     uint64                 `protobuf:"fixed64,7,opt,name=audiences,proto3" json:"audiences,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -601,6 +602,13 @@ func (x *Access) GetUnsaved() bool {
 		return x.Unsaved
 	}
 	return false
+}
+
+func (x *Access) GetAudiences() uint64 {
+	if x != nil {
+		return x.Audiences
+	}
+	return 0
 }
 
 // Spill counts the sender's running spillover requests for one model in one other region.
@@ -2177,14 +2185,15 @@ const file_wire_proto_rawDesc = "" +
 	"restricted\x18\r \x01(\bR\n" +
 	"restricted\x12.\n" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\x12/\n" +
-	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\"\x98\x01\n" +
+	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\"\xb6\x01\n" +
 	"\x06Access\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x06R\achanges\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x06R\x04keys\x12\x16\n" +
 	"\x06routes\x18\x03 \x01(\x06R\x06routes\x12\x12\n" +
 	"\x04open\x18\x04 \x01(\bR\x04open\x12\x1a\n" +
 	"\bunusable\x18\x05 \x01(\rR\bunusable\x12\x18\n" +
-	"\aunsaved\x18\x06 \x01(\bR\aunsaved\"J\n" +
+	"\aunsaved\x18\x06 \x01(\bR\aunsaved\x12\x1c\n" +
+	"\taudiences\x18\a \x01(\x06R\taudiences\"J\n" +
 	"\x05Spill\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +

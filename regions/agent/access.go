@@ -27,6 +27,7 @@ type access struct {
 	configuredRoutes []modelroute.Route
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
+	audiencesDigest  uint64
 }
 
 // checkAccess validates the issuers, origins and model routes.
@@ -59,7 +60,7 @@ func (a *Agent) newAccess(o *Options) *access {
 			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses,
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
-		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(),
+		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
 	}
 	if a.gossip != nil {
 		x.policy.KeysPending = a.keysPending(x)
@@ -118,6 +119,15 @@ func (o *Options) accessDigest() uint64 {
 	}
 	slices.Sort(parts[1:])
 	return max(1, xxhash.Sum64String(fmt.Sprint(parts)))
+}
+
+// audiencesDigest is separate from accessDigest, which must match that of older releases in the same fleet.
+func (o *Options) audiencesDigest() uint64 {
+	byIssuer := map[string][]string{}
+	for _, i := range o.Issuers {
+		byIssuer[i.Name] = slices.Sorted(slices.Values(i.Audiences))
+	}
+	return max(1, xxhash.Sum64String(fmt.Sprintf("%q", byIssuer))) // fmt sorts the keys
 }
 
 // withRoutes adds a status for each route, so that directors give it a DNS name and redirect its requests.

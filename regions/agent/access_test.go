@@ -196,3 +196,19 @@ func TestRouteStatuses(t *testing.T) {
 		t.Errorf("got the pools %v, want %s", got, want)
 	}
 }
+
+func TestAudiencesHaveTheirOwnDigest(t *testing.T) {
+	with := func(audiences ...string) *Options {
+		return &Options{Issuers: []issuer.Issuer{{Name: "corp", Audiences: audiences}}}
+	}
+	both := with("web", "cli")
+	if both.audiencesDigest() == with("web").audiencesDigest() {
+		t.Error("a missing audience goes unnoticed")
+	}
+	if both.audiencesDigest() != with("cli", "web").audiencesDigest() {
+		t.Error("the order matters")
+	}
+	if both.accessDigest() != with().accessDigest() {
+		t.Error("the key set differs from that of release 0.3.0")
+	}
+}

@@ -220,7 +220,7 @@ func (f *fleetAccess) complete(x *access) {
 	x.policy.Routes = f.over(x.configuredRoutes)
 	x.report = regions.Access{
 		Changes: f.applied.Digest(), Keys: (x.policy.Keys.Checksum() + x.issuersDigest) | 1, Routes: routesDigest(x.policy.Routes),
-		Open: x.policy.Keys == nil, Unusable: uint32(len(f.unusable)),
+		Open: x.policy.Keys == nil, Unusable: uint32(len(f.unusable)), Audiences: x.audiencesDigest,
 	}
 }
 
