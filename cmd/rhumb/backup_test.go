@@ -101,10 +101,15 @@ func TestRestoredFilesLackRevokedKeys(t *testing.T) {
 
 func TestRestoreReplacesOnlyEmptyUsage(t *testing.T) {
 	const totals = home.UsageName + ".totals"
+	const record = `{"time":"2026-01-02T03:04:05Z","outcome":`
+	const refused = record + `"refused"}` + "\n"
 	for name, c := range map[string]struct {
 		file, text string
 		kept       bool
 	}{
+		"a request was refused":     {home.UsageName, refused, false},
+		"another was served":        {home.UsageName, record + `"served"}` + "\n" + refused, true},
+		"records were lost":         {home.UsageName, record + `"refused","lost":1}`, true},
 		"nothing was served":        {totals, `{"format":1,"ledger":"a","rows":[]}`, false},
 		"the records were archived": {totals, `{"format":1,"through":2,"ledger":"a","rows":[{"requests":1}]}`, true},
 		"the totals are damaged":    {totals, `{"format":1,`, true},

@@ -113,16 +113,21 @@ func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error
 	return err
 }
 
-// recordsUsage reports whether a file of records or totals may account for a request. The totals outlast the records,
-// which are rotated and archived.
+// recordsUsage reports whether a file of records or totals may account for a request that was not refused. The totals
+// outlast the records, which are rotated and archived.
 func recordsUsage(file string) bool {
-	if filepath.Ext(file) != ".totals" {
-		info, err := os.Stat(file)
-		return err != nil || info.Size() > 0
+	in, err := os.Open(file)
+	if err != nil {
+		return true
 	}
-	var totals usage.Page
-	text, err := os.ReadFile(file)
-	return err != nil || json.Unmarshal(text, &totals) != nil || len(totals.Rows) > 0
+	defer func() { _ = in.Close() }()
+	if filepath.Ext(file) == ".totals" {
+		var totals usage.Page
+		return json.NewDecoder(in).Decode(&totals) != nil || len(totals.Rows) > 0
+	}
+	used := false
+	bad, _, err := usage.ReadRecords(in, func(r *usage.Record) { used = used || r.Outcome != usage.Refused || r.Lost > 0 })
+	return used || bad > 0 || err != nil
 }
 
 func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
