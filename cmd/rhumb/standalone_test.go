@@ -173,7 +173,7 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil {
 		t.Fatal(err)
 	}
-	expectOutput(t, "status --admin "+s.Dashboard, "warning: Configuration reload rejected")
+	expectOutput(t, "status --admin "+s.Dashboard, `warning: Configuration reload rejected\n  .*keys\.yaml`)
 	await("", 401, "a key is still needed")
 }
 

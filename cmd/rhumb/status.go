@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -77,8 +78,17 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
 	}
-	_, err = fmt.Fprintf(out, "%s\n%s", regionList(all), attention)
+	_, err = fmt.Fprintf(out, "%s%s", formatRegions(all, overview.Aliases), attention)
 	return err
+}
+
+// formatRegions removes the aliases from all, because they repeat their models' figures, and lists them below the table.
+func formatRegions(all regionList, aliases map[string]string) string {
+	for i := range all {
+		all[i].Models = slices.DeleteFunc(all[i].Models, func(m adminapi.Model) bool { return aliases[m.Name] != "" })
+	}
+	lines := mapSlice(slices.Sorted(maps.Keys(aliases)), func(name string) string { return name + " is an alias of " + aliases[name] + "\n" })
+	return all.String() + "\n" + strings.Join(lines, "")
 }
 
 // formatProviders returns a table of the hosted providers, if there are any.
@@ -103,6 +113,9 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n", f.Severity, f.Title)
+		if f.Kind == "config" { // the table cannot show why a reload failed
+			fmt.Fprintf(&b, "  %s\n", strings.ReplaceAll(f.Detail, "\n", "\n  "))
+		}
 		if !f.Since.IsZero() {
 			fmt.Fprintf(&b, "  since %s; %s\n", f.Since.Local().Format(timeLayout), f.Runbook)
 		}

@@ -78,3 +78,11 @@ func TestStatusListsFindingsOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStatusListsAliasesBelowTheTable(t *testing.T) {
+	all := regionList{{ID: "eu", State: "ready", Models: []adminapi.Model{{Name: "chat", Pods: 1}, {Name: "llama", Pods: 1}}}}
+	want := regionList{{ID: "eu", State: "ready", Models: all[0].Models[1:]}}.String() + "\nchat is an alias of llama\n"
+	if got := formatRegions(all, map[string]string{"chat": "llama"}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

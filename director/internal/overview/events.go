@@ -54,7 +54,8 @@ func (l *Log) ConfigFindings() (out []adminapi.Finding) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if all := l.byKind["config"]; len(all) > 0 && all[len(all)-1].Severity == adminapi.Warning {
-		out = append(out, ConfigRejected.Finding(adminapi.Warning, all[len(all)-1].Title, "The previous configuration stays in effect. The events give the reason."))
+		last := all[len(all)-1]
+		out = append(out, ConfigRejected.Finding(adminapi.Warning, last.Title, last.Detail+"\nThe previous configuration stays in effect."))
 	}
 	return out
 }
