@@ -42,7 +42,7 @@ type itinerary struct {
 // route has a fallback, it then passes the request on for that model. Hosted providers come last.
 func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
 	if v.route.name == routeChat && g.opts.Fields != nil {
-		g.opts.Fields.Sample(v.begun, func() *io.SectionReader { return g.storedBody(r).Content() })
+		g.opts.Fields.Sample(v.begun, v.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
 	fallback := mayFallBack(v, req)
 	v.resort = g.providersFor(v, &req, fallback)

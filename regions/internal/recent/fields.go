@@ -16,8 +16,9 @@ const (
 	// After a sample, the next waits for sampleGap and for gapPerByte of the body, which keeps sampling near 1% of a core.
 	sampleGap, gapPerByte = 10 * time.Millisecond, time.Microsecond
 	maxSampled            = 1 << 20
-	// Beyond maxFields only common names are added, so that no client can crowd those out.
+	// At most maxFields uncommon names are kept, and maxOfKey of one API key, so that no client can crowd others out.
 	maxFields  = 32
+	maxOfKey   = maxFields / 2
 	fieldsKept = 24 * time.Hour
 )
 
@@ -25,11 +26,17 @@ const (
 type Fields struct {
 	due  atomic.Int64 // Unix nanoseconds
 	mu   sync.Mutex
-	seen map[string]time.Time
+	seen map[string]sighting
+}
+
+// sighting is the latest use of a name, and the key that added it.
+type sighting struct {
+	at  time.Time
+	key string
 }
 
 // Sample notes the names in a valid JSON object, if a sample is due.
-func (f *Fields) Sample(now time.Time, open func() *io.SectionReader) {
+func (f *Fields) Sample(now time.Time, key string, open func() *io.SectionReader) {
 	if now.UnixNano() < f.due.Load() || !f.mu.TryLock() {
 		return
 	}
@@ -37,18 +44,31 @@ func (f *Fields) Sample(now time.Time, open func() *io.SectionReader) {
 	body := open()
 	f.due.Store(now.Add(sampleGap + gapPerByte*time.Duration(min(body.Size(), maxSampled))).UnixNano())
 	if f.seen == nil {
-		f.seen = map[string]time.Time{}
+		f.seen = map[string]sighting{}
 	}
-	maps.DeleteFunc(f.seen, func(_ string, at time.Time) bool { return now.Sub(at) > fieldsKept })
+	maps.DeleteFunc(f.seen, func(_ string, last sighting) bool { return now.Sub(last.at) > fieldsKept })
+	room := f.roomLocked(key)
 	note := func(m peek.Member) error {
-		hasRoom := len(f.seen) < maxFields || backends.IsCommon(m.Name)
 		isInEveryProbe := m.Name == "model" || m.Name == "messages" || m.Name == "stream"
-		if hasRoom && !isInEveryProbe && m.First != 'n' && backends.IsFieldName(m.Name) {
-			f.seen[m.Name] = now
+		switch last, isKnown := f.seen[m.Name]; {
+		case isInEveryProbe || m.First == 'n' || !backends.IsFieldName(m.Name):
+		case isKnown || backends.IsCommon(m.Name):
+			f.seen[m.Name] = sighting{now, last.key}
+		case room > 0:
+			f.seen[m.Name] = sighting{now, key}
+			room--
 		}
 		return nil
 	}
 	_, _ = io.CopyN(&peek.Object{Member: note}, body, min(body.Size(), maxSampled)) // a part is enough
+}
+
+// roomLocked returns how many uncommon names a key may add.
+func (f *Fields) roomLocked(key string) int {
+	uncommon := slices.DeleteFunc(slices.Collect(maps.Keys(f.seen)), backends.IsCommon)
+	free := maxFields - len(uncommon)
+	own := slices.DeleteFunc(uncommon, func(name string) bool { return f.seen[name].key != key })
+	return min(free, maxOfKey-len(own))
 }
 
 // Names returns the names in order.
