@@ -43,8 +43,12 @@ func warnOfUnmatched(cmd *cobra.Command, store routeStore, k *keyring.Key) {
 		}
 	}
 	var list backends.List
-	if len(k.Providers) == 0 || store.fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0 {
-		providers = slices.Clone(k.Providers) // an agent that did not answer may have them
+	isIncomplete := len(k.Providers) > 0 && (store.fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0)
+	if isIncomplete { // an agent that did not answer may have the providers, and they the models
+		providers = slices.Clone(k.Providers)
+		for _, m := range k.Models {
+			models = append(models, string(m))
+		}
 	}
 	for _, b := range list.Providers() {
 		providers = append(providers, b.Provider)

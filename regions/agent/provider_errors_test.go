@@ -190,3 +190,20 @@ func TestFirstTokenFromAProviderIncludesTheQueue(t *testing.T) {
 		t.Errorf("%q sent a token after %d ns, of which %d were in the queue", r.Provider, r.TTFT, r.Queue)
 	}
 }
+
+func TestErrorsOfAProvidersOwnModelCountUnderItsName(t *testing.T) {
+	withProvider(t, func(int64, string) hostedReply { return hostedReply{status: http.StatusUnauthorized} }, func(s *hostedSite) {
+		for _, model := range []string{"hosted-only", "hosted-only", "made-up"} { // the second finds the provider paused
+			s.model = model
+			s.ask("paid", "20s")
+		}
+		synctest.Wait()
+		counts := map[string]any{}
+		for _, c := range s.gateway.Activity(usage.Filter{Limit: 10, Minutes: 5}).Models {
+			counts[c.Model] = c.Requests
+		}
+		if got := fmt.Sprint(counts); got != "map[_other:1 hosted-only:2]" {
+			s.t.Error(got)
+		}
+	})
+}

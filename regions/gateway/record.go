@@ -86,10 +86,10 @@ func (g *Gateway) counted(v *requestState, tokens int64) {
 	}
 }
 
-// modelLabel returns the request's model as a metric label. A model that no region is known to have
+// modelLabel returns the request's model as a metric label. A model that no region or provider is known to have
 // may be made up by the client, and gets the label otherModel.
 func (g *Gateway) modelLabel(v *requestState) string {
-	if v.route.model != "" && v.rec.SpilledTo == "" && v.rec.Provider == "" && !g.hasModel(v.route.model) {
+	if v.route.model != "" && v.rec.SpilledTo == "" && v.resort == nil && !g.hasModel(v.route.model) {
 		return otherModel
 	}
 	return string(v.route.model)

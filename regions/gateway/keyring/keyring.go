@@ -160,7 +160,7 @@ func (k *Key) Validate() (setting string, err error) {
 		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")
 	case slices.ContainsFunc(k.Regions, func(r regions.ID) bool { return r.Validate() != nil }):
 		return "regions", fmt.Errorf("%v contains an invalid region name; use the names in the regions' certificates", k.Regions)
-	case slices.ContainsFunc(k.Providers, func(name string) bool { return !idPattern.MatchString(name) }):
+	case slices.ContainsFunc(k.Providers, func(name string) bool { return regions.ID(name).Validate() != nil }):
 		return "providers", fmt.Errorf("%q contains an invalid name; use the names in agent.providers", k.Providers)
 	case len(k.Providers) > 0 && len(k.Regions) > 0:
 		return "providers", errors.New("a key that is bound to regions cannot use a provider; bind it to geographies instead")

@@ -206,3 +206,12 @@ func TestChangedRateAppliesAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyMayNameAnyValidProvider(t *testing.T) {
+	for name, valid := range map[string]bool{strings.Repeat("a", 63): true, strings.Repeat("a", 64): false, "Acme": false, "": false} {
+		k := Key{ID: "a", Hash: [HashSize]byte{1}, Providers: []string{name}}
+		if _, err := k.Validate(); (err == nil) != valid {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
