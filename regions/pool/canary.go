@@ -118,6 +118,9 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 
 // judgePodLocked decides from a canary's result whether a pod has stalled.
 func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
+	if sight == regions.SawTimeout {
+		s.stall.timedOut = now
+	}
 	switch {
 	case sight == regions.SawReady:
 		s.model.health.canaryValid = true
@@ -125,6 +128,8 @@ func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
 	case !s.responsive():
 	case sight == regions.SawTimeout, s.inFlight > 0 && s.overdue() && !s.explainsSilence(now):
 		p.markStalled(now, s)
+	case sight != 0 && now.Sub(s.stall.timedOut) < evidenceFor:
+		// An error is no recovery. If only errors follow, though, the model may just reject canaries.
 	case s.inFlight == 0:
 		// The canary cannot tell, so let requests try the pod again.
 		s.stall.silent, s.stall.stalled = 0, false

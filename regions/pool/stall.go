@@ -48,6 +48,7 @@ type stall struct {
 	frozen, failing bool
 	checking        bool      // a canary is running
 	nextCanary      time.Time // when the next may start
+	timedOut        time.Time // when one last got no response
 	// readingUntil is when the pod should have read the prompts that it got before it fell under suspicion.
 	readingUntil time.Time
 	// readUpTo is when the newest stream was sent that has had output.

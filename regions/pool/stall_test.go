@@ -132,6 +132,25 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	}
 }
 
+func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
+	for sight, staysOut := range map[regions.Sight]bool{regions.SawNotReady: true, regions.SawReady: false, 0: false} {
+		r := newRegion(t, "a=llama:2")
+		r.canariesGet(regions.SawTimeout)
+		stuck := r.start(regions.Request{Streams: true})
+		r.wait(time.Minute)
+		stuck.Done(r.now, regions.Outcome{End: regions.EndFailed})
+		r.canariesGet(sight)
+		r.wait(20 * time.Second)
+		if got := r.pool.Diverts(r.now, "llama"); got != staysOut {
+			t.Errorf("after 20 s of %v: diverts is %t, want %t", sight, got, staysOut)
+		}
+		r.wait(20 * time.Second)
+		if r.pool.Diverts(r.now, "llama") {
+			t.Errorf("after 40 s of %v: requests are still diverted", sight)
+		}
+	}
+}
+
 func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
 	for sight, want := range map[regions.Sight]regions.Permille{regions.SawTimeout: evict.SilentShare, regions.SawReady: 0} {
 		r := newRegion(t, "a=llama:2 b=llama:2")
