@@ -18,8 +18,8 @@ type Basis struct {
 type Figures struct {
 	Region regions.ID
 	Model  regions.ModelName
-	// Capacity is as reported. [Verdict.Confidence] is applied later, because it must keep changing during a
-	// freeze.
+	// Capacity is as reported, or its average while the region is full. [Verdict.Confidence] is applied later, because
+	// it must keep changing during a freeze.
 	Capacity, Load regions.MilliSlots
 	// Lasting is Load smoothed to exclude spikes that end before clients can be rerouted, or that spillover absorbs.
 	Lasting   regions.MilliSlots
@@ -33,6 +33,7 @@ type Figures struct {
 	// Mean is the moving average of Load that Lasting follows, and Window its time constant.
 	Mean   regions.MilliSlots `json:",omitempty"`
 	Window regions.Micros     `json:",omitempty"`
+	Pods   int                `json:",omitempty"` // in rotation
 }
 
 func (f Figures) compare(g Figures) int {
@@ -104,9 +105,10 @@ func (p *planner) currentBasis() *Basis {
 				Region: r.ID, Model: ms.Name,
 				Capacity: capacityOf(&ms), Load: loadOf(&ms),
 				Wait: min(ms.Wait, maxWait), Residence: min(ms.Residence, maxWait), Stray: stray[ms.Name][i],
-				Slowdown: slowdowns[ms.Name][i],
+				Slowdown: slowdowns[ms.Name][i], Pods: ms.Pods.Taking(),
 			}
 			p.smoothLoad(i, &now, before.of(r.ID, ms.Name))
+			p.smoothCapacity(&now, before.of(r.ID, ms.Name))
 			b.Figures = append(b.Figures, now)
 		}
 	}

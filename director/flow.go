@@ -50,7 +50,7 @@ type flow struct {
 	// skipHeld is set if regions in hold-down (recently recovered, and used only for overflow) get no load, because the
 	// others have room for all demand.
 	skipHeld bool
-	// takesBack makes those others take back what they shed before any is planned beyond its capacity.
+	// takesBack divides load that fits nowhere by capacity before shedding. A large region would otherwise flood small ones.
 	takesBack    bool
 	cap          []microSlots // per region: capacity after load shedding
 	slots        []microSlots // per region: capacity before load shedding
@@ -218,8 +218,11 @@ func (f *flow) room(r int, level int64) microSlots {
 		return 0
 	}
 	limit := f.cap[r].part(max(level, f.fillLevel(r)))
-	if f.skipHeld && f.takesBack && level > million {
-		limit = min(f.slots[r], f.cap[r]+f.slots[r].part(level-million))
+	if f.takesBack && level > million {
+		limit = f.cap[r] + f.slots[r].part(level-million)
+		if f.skipHeld {
+			limit = min(limit, f.slots[r])
+		}
 	}
 	return max(0, limit-f.deviation[r]-f.hostLoad[r])
 }

@@ -26,8 +26,8 @@ func (p *planner) failingOver() bool {
 //
 // Answers are cached for at least [TurnEvery], so a spike of shorter requests is over before clients can move, and is
 // always averaged out. While spillover absorbs bursts, the time constant is half as long as the load has been
-// steady, up to calmWindow. Lasting rises with the average, but falls only to a standard deviation above it, so that
-// clients who were moved away are not called back by a lull.
+// steady, up to calmWindow. Lasting holds still within a band of one standard deviation. After a change, the band lies
+// above the average. It is centered as the window grows, or it would keep every peak and leave slots unused.
 func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
 	passed := p.now.Sub(p.in.Control.Landed)
 	spike := TurnEvery - f.Residence.Duration()
@@ -45,7 +45,17 @@ func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
 		window := min(before.Window.Duration()+passed/2, longestWindow(f.Load, before.Mean))
 		f.Window = regions.MicrosOf(window)
 		f.Mean = approach(before.Mean, f.Load, passed, max(spike, window))
-		f.Lasting = clamp(before.Lasting, f.Mean, f.Mean+loadSigma(f.Mean))
+		least := f.Mean - loadSigma(f.Mean)*regions.MilliSlots(window)/regions.MilliSlots(2*calmWindow)
+		f.Lasting = clamp(before.Lasting, least, least+loadSigma(f.Mean))
+	}
+}
+
+// smoothCapacity averages a full region's capacity while it has the same pods. Agents lower a pod's slots whenever
+// prompts queue in it, and raise them a second later.
+func (p *planner) smoothCapacity(f *Figures, before Figures) {
+	isFull := max(f.Load, f.Mean) > min(f.Capacity, before.Capacity)
+	if p.in.Calm && isFull && f.Pods == before.Pods {
+		f.Capacity = approach(before.Capacity, f.Capacity, p.now.Sub(p.in.Control.Landed).Abs(), TurnEvery)
 	}
 }
 

@@ -48,6 +48,43 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 	}
 }
 
+func TestPlansDoNotKeepAPeak(t *testing.T) {
+	w := newWorld().region("a", 0, model("llama", 24, 16, 0))
+	w.in.Calm = true
+	m := &w.status("a").Models[0]
+	m.Residence = regions.MicrosOf(TurnEvery)
+	now := epoch
+	for _, load := range []uint32{16, 17, 15, 17, 16} {
+		m.InFlight = load
+		for range 60 {
+			now = now.Add(time.Second)
+			if got := w.heard("a", now).plan(now).Services["llama"].Supply[0].Lasting; got != regions.Slots(16) {
+				t.Fatalf("at a load of %d: planned with %d millislots, want the mean of 16 slots", load, got)
+			}
+		}
+	}
+}
+
+func TestCapacityIsAveragedOnlyWhileTheSamePodsAreFull(t *testing.T) {
+	for name, c := range map[string]struct {
+		load, pods int
+		recorded   bool
+		want       regions.MilliSlots
+	}{
+		"prompts queue":           {load: 20, pods: 2, want: 14_550},
+		"a pod is lost":           {load: 20, pods: 1, want: 8000},
+		"slots are free":          {load: 4, pods: 2, want: 8000},
+		"a plan of release 0.3.0": {load: 20, pods: 2, recorded: true, want: 8000},
+	} {
+		p := planner{in: Inputs{Calm: !c.recorded, Control: Control{Landed: epoch}}, now: epoch.Add(time.Second)}
+		f := Figures{Capacity: regions.Slots(8), Load: regions.Slots(c.load), Pods: c.pods}
+		p.smoothCapacity(&f, Figures{Capacity: regions.Slots(16), Pods: 2})
+		if f.Capacity != c.want {
+			t.Errorf("%s: the capacity is %d millislots, want %d", name, f.Capacity, c.want)
+		}
+	}
+}
+
 func TestCountsIgnoreAFallByChance(t *testing.T) {
 	of := func(n int64) Demand {
 		return Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": n}}}

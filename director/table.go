@@ -97,7 +97,7 @@ type Supply struct {
 	// longer like prompts take here than in the fastest region. It is added to the RTT.
 	TTFT, Slowdown regions.Micros
 
-	// lull is the part of Lasting above the average load. It keeps clients away, but is no reason to shed more.
+	// lull is Lasting minus the average load. It holds the plan still, but has no bearing on shedding.
 	lull regions.MilliSlots
 }
 
