@@ -42,6 +42,7 @@ func TestDefaultKeepsUpWithRoundRobin(t *testing.T) {
 		sizes, fills, seeds = []int{8, 16, 32, 64, 128, 256, 512}, []float64{0.3, 0.5, 0.7, 0.9}, *sweep
 	}
 	for _, slots := range sizes {
+		seeds := max(seeds, 32/slots) // small pods serve so few requests that one run's median varies by 5%
 		for _, fill := range fills {
 			t.Run(fmt.Sprintf("%d slots at %g", slots, fill), func(t *testing.T) {
 				t.Parallel()
