@@ -49,6 +49,7 @@ func TestNewDirectorDistrustsRelayedStatus(t *testing.T) {
 	}
 	d := m.director(o)
 	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "it answers, and knows of both regions")
+	regionstest.Eventually(t, waitLimit, func() bool { return d.Table().Place("us-east").Verdict.State == director.Ready }, "it hears from the live region")
 	res, _ := get(t, d.redirectURL()+"/v2/models/llama", "X-Forwarded-For", "87.32.0.1")
 	if where := res.Header.Get("Location"); !strings.HasPrefix(where, us.endpoint.URL()) {
 		t.Errorf("a client in Dublin is sent to %q, %s", where, res.Status)
