@@ -254,13 +254,11 @@ func (w *World) rollout(f *simulations.Fault, pods []*pod, i int) {
 	}
 	old := pods[i]
 	r := old.region
-	replacement := r.newPod(old.model, old.kind)
-	replacement.load()
+	old.replaced = true
+	r.newPod(old.model, old.kind).load()
 	r.syncPods()
 	w.clock.After(old.kind.Load, func() {
-		if !replacement.deleted { // scaling down may have removed it
-			old.terminate(max(f.Grace, time.Second))
-		}
+		old.terminate(max(f.Grace, time.Second))
 		w.clock.After(f.Every, func() { w.rollout(f, pods, i+1) })
 	})
 }

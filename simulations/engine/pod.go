@@ -34,6 +34,7 @@ type pod struct {
 	fails     float64     // fraction of requests that fail
 	exchanges []*exchange // active requests
 	deleted   bool        // marked for deletion by Kubernetes
+	replaced  bool        // a rollout has started its successor, which counts in its place
 	starts    int
 	stalls    int           // active faults that keep it from generating
 	counter   int64         // its metric of progress

@@ -155,7 +155,7 @@ func (r *region) replicas(m regions.ModelName) []*pod {
 // scale sets the number of pods of a model. start is the delay until new pods are ready; zero means
 // their GPU's model load time.
 func (r *region) scale(m regions.ModelName, to int, start time.Duration) {
-	have := r.replicas(m)
+	have := slices.DeleteFunc(r.replicas(m), func(p *pod) bool { return p.replaced })
 	// Like Kubernetes, remove unready pods first, then the newest.
 	slices.SortStableFunc(have, func(a, b *pod) int { return cmp.Compare(a.unready(), b.unready()) })
 	for len(have) > to {
