@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
 // HTTP/2 pings end a single silent connection. The health checks here cover connections that have no pings, which are
@@ -185,25 +184,22 @@ func (r *region) record(err error) {
 	}
 }
 
-// lease is a request's use of a region. It implements [place.SpillLease].
-type lease struct{ region *region }
-
-func (r *region) lease() lease {
+// lease begins a request's use of the region, which Done ends.
+func (r *region) lease() place.SpillLease {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running++; r.running == 1 {
 		r.heard.Store(clock())
 		r.watchLocked()
 	}
-	return lease{r}
+	return r
 }
 
-func (l lease) Region() regions.ID { return l.region.id }
+func (r *region) Region() regions.ID { return r.id }
 
-func (l lease) Endpoint() regions.Endpoint { return *l.region.endpoint.Load() }
+func (r *region) Endpoint() regions.Endpoint { return *r.endpoint.Load() }
 
-func (l lease) Done(_ time.Time, out regions.Outcome) {
-	r := l.region
+func (r *region) Done(_ time.Time, out regions.Outcome) {
 	if out.End == regions.EndPodLost {
 		r.suspect()
 	}
@@ -215,6 +211,7 @@ func (l lease) Done(_ time.Time, out regions.Outcome) {
 // regionSet holds every region that a route has named. It is safe for concurrent use.
 type regionSet struct {
 	mu   sync.RWMutex
+	list []*region // only appended to, so that readers need no copy
 	byID map[regions.ID]*region
 	// byHost also has the hosts that a region had earlier, for requests that were routed before the change.
 	byHost map[string]*region
@@ -232,6 +229,7 @@ func (s *regionSet) set(id regions.ID, endpoint regions.Endpoint, create func(re
 	}
 	if s.byID[id] == nil {
 		s.byID[id] = create(id)
+		s.list = append(s.list, s.byID[id])
 	}
 	s.byID[id].endpoint.Store(&endpoint)
 	s.byHost[host] = s.byID[id]
@@ -253,5 +251,5 @@ func (s *regionSet) at(hostPort string) *region {
 func (s *regionSet) all() []*region {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Collect(maps.Values(s.byID))
+	return s.list
 }

@@ -66,15 +66,17 @@ func (t *trip) currentTerms(ctx context.Context) (terms, error) {
 		return terms{}, nil
 	}
 	lookup := trip{proxy: t.proxy, model: t.model[:min(len(t.model), maxModelName)], credential: t.credential, route: t.route, asksTerms: true}
-	identity := []string{string(lookup.model)}
-	for _, name := range credentialHeaders {
-		identity = append(append(identity, name), t.credential[name]...)
+	if t.termsKey == (termsKey{}) {
+		identity := []string{string(lookup.model)}
+		for _, name := range credentialHeaders {
+			identity = append(append(identity, name), t.credential[name]...)
+		}
+		t.termsKey = sha256.Sum256([]byte(strings.Join(identity, "\n")))
 	}
-	key := sha256.Sum256([]byte(strings.Join(identity, "\n")))
 	if t.needsTerms() {
-		return t.proxy.terms.get(ctx, key, termsLifetime, lookup.fetchTerms)
+		return t.proxy.terms.get(ctx, t.termsKey, termsLifetime, lookup.fetchTerms)
 	}
-	found, _ := t.proxy.terms.get(ctx, key, anyAge, lookup.fetchTerms)
+	found, _ := t.proxy.terms.get(ctx, t.termsKey, anyAge, lookup.fetchTerms)
 	return found, nil
 }
 
@@ -151,6 +153,9 @@ const errRebound = peek.BodyError("the regions of this stream's API key have cha
 // checkUnchanged returns an error unless the key still allows each region that it allowed when the request began.
 func (t *trip) checkUnchanged(ctx context.Context) error {
 	current, err := t.currentTerms(ctx)
+	if current.residency == t.terms.residency && slices.Equal(current.only, t.terms.only) {
+		return err
+	}
 	isLost := func(r *region) bool { return t.terms.admits(r) && r.within(t.bound) && !current.admits(r) }
 	if err == nil && slices.ContainsFunc(t.proxy.known.all(), isLost) {
 		return errRebound

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -22,6 +23,7 @@ type trip struct {
 	route      *route // may be nil if routeErr is set
 	routeErr   error  // of the route or the terms
 	terms      terms
+	termsKey   termsKey          // zero until the first lookup
 	bound      regions.Residency // of the request and the route
 	hurried    bool              // do not wait for a region to return
 	asksTerms  bool              // the request is the lookup of terms
@@ -38,21 +40,14 @@ func (t *trip) Regions() []regions.ID {
 	if t.route == nil {
 		return nil
 	}
-	var up, down []regions.ID
-	for _, id := range t.candidates(t.terms.only) {
-		if t.isDown(id) {
-			down = append(down, id)
-		} else {
-			up = append(up, id)
-		}
-	}
-	return append(up, down...)
+	return moveToEnd(t.candidates(t.terms.only), t.isDown)
 }
 
 // candidates returns the regions of [trip.ranked] that are in the request's geographies.
 func (t *trip) candidates(only []regions.ID) []regions.ID {
 	if t.asksTerms {
-		return t.labelledFirst(t.ranked(only))
+		// A region without geographies may be of an earlier release, which cannot tell that a key is bound to some.
+		return moveToEnd(t.ranked(only), func(id regions.ID) bool { return !t.proxy.known.get(id).hasGeographies() })
 	}
 	if t.residency() == "" {
 		return t.ranked(only)
@@ -60,18 +55,17 @@ func (t *trip) candidates(only []regions.ID) []regions.ID {
 	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency()) })
 }
 
-// labelledFirst moves the regions without geographies to the end. They may be of an earlier release, which cannot tell
-// that a key is bound to geographies.
-func (t *trip) labelledFirst(ranked []regions.ID) []regions.ID {
-	var labelled, others []regions.ID
+// moveToEnd returns a copy of ranked in which the regions that match come last.
+func moveToEnd(ranked []regions.ID, matches func(regions.ID) bool) []regions.ID {
+	var first, last []regions.ID
 	for _, id := range ranked {
-		if t.proxy.known.get(id).hasGeographies() {
-			labelled = append(labelled, id)
+		if matches(id) {
+			last = append(last, id)
 		} else {
-			others = append(others, id)
+			first = append(first, id)
 		}
 	}
-	return append(labelled, others...)
+	return append(first, last...)
 }
 
 func (r *region) hasGeographies() bool {
@@ -131,9 +125,7 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 			t.hurried = true
 			return t.proxy.known.get(candidates[0]).lease(), nil // in case only its health check fails
 		}
-		select {
-		case <-time.After(pollEvery):
-		case <-ctx.Done():
+		if !wakeup.Sleep(ctx, pollEvery) {
 			return nil, ctx.Err()
 		}
 	}
