@@ -132,7 +132,10 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 		if to := p.vacancy(now, r); !to.None() {
 			return Step{Do: Send, To: to}
 		}
-		return queueIf(mayMiss && p.Tries.Budgets.Error(now, p.Tries.Model))
+		if mayMiss && p.Tries.Budgets.Error(now, p.Tries.Model) {
+			return Step{Do: Queue}
+		}
+		return Step{Do: Fail}
 	}
 }
 
@@ -255,11 +258,4 @@ func next(r Result, to place.Place) Step {
 	default:
 		return Step{Do: Queue}
 	}
-}
-
-func queueIf(allowed bool) Step {
-	if allowed {
-		return Step{Do: Queue}
-	}
-	return Step{Do: Fail}
 }

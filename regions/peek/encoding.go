@@ -48,10 +48,6 @@ func decodeZstd(r io.Reader) (io.Reader, error) {
 		return nil, err
 	}
 	// With a concurrency of 1 the decoder starts no goroutine, and need not be closed.
-	decoder, err := zstd.NewReader(io.MultiReader(bytes.NewReader(deposit), r),
+	return zstd.NewReader(io.MultiReader(bytes.NewReader(deposit), r),
 		zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxZstdWindow))
-	if err != nil {
-		return nil, err
-	}
-	return decoder, nil
 }

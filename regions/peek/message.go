@@ -1,6 +1,10 @@
 package peek
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // ErrCompressed is returned for a compressed message. The caller of [Messages]
 // must decompress messages first. The text is part of the public API and cannot change.
@@ -56,14 +60,6 @@ const (
 	fieldName // the length of field 1
 	fieldText // the content of a field that is kept
 	fieldSkip
-)
-
-// These are the wire types of the protobuf encoding.
-const (
-	wireVarint  = 0
-	wireFixed64 = 1
-	wireBytes   = 2
-	wireFixed32 = 5
 )
 
 // Enough reports whether the first message's model is known.
@@ -198,20 +194,20 @@ func (m *Messages) tag(n uint64) error {
 		return errNoMessage
 	}
 	m.field = int(field)
-	switch wire := n & 7; {
-	case field == 1 && wire != wireBytes:
+	switch wire := protowire.Type(n & 7); {
+	case field == 1 && wire != protowire.BytesType:
 		return errNoMessage
 	case field == 1 && m.named:
 		return errNameTwice
 	case field == 1:
 		m.state = fieldName
-	case wire == wireVarint:
+	case wire == protowire.VarintType:
 		m.state = fieldVarint
-	case wire == wireFixed64:
+	case wire == protowire.Fixed64Type:
 		m.state, m.skip = fieldSkip, 8
-	case wire == wireBytes:
+	case wire == protowire.BytesType:
 		m.state = fieldLength
-	case wire == wireFixed32:
+	case wire == protowire.Fixed32Type:
 		m.state, m.skip = fieldSkip, 4
 	default:
 		return errNoMessage // groups, which proto3 does not have

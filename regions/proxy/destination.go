@@ -41,9 +41,9 @@ func (x *exchange) choose() (place.Place, error) {
 	case err == nil:
 		return x.found()
 	case isRefusal && x.req.From != "":
-		return place.Place{}, &refusedError{pool.Full, x.req.Model}
+		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
-		return place.Place{}, &queueError{refused, x.search.Podless(), x.req.Model}
+		return place.Place{}, queueError(refused, x.search.Podless(), x.req.Model)
 	default:
 		return place.Place{}, x.cause()
 	}
@@ -64,11 +64,11 @@ func (x *exchange) found() (place.Place, error) {
 	to, refusal := x.search.Found()
 	switch {
 	case refusal == pool.NoPort:
-		return to, &noPortError{x.req.Model, x.req.Frontend}
+		return to, noPortError(x.req.Model, x.req.Frontend)
 	case refusal == pool.UnknownModel && x.proxy.opts.Loading(): // SDKs do not retry a 404
-		return to, &refusedError{pool.NoPod, x.req.Model}
+		return to, refusedError(pool.NoPod, x.req.Model)
 	case to.None():
-		return to, &refusedError{refusal, x.req.Model}
+		return to, refusedError(refusal, x.req.Model)
 	}
 	x.countSpill(to)
 	return to, nil

@@ -1,13 +1,12 @@
 package proxy
 
 import (
-	"compress/gzip"
-	"compress/zlib"
 	"io"
 	"net/http"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
 // isEventStream reports whether res is a successful event stream in a content
@@ -50,12 +49,8 @@ type decodedResponse struct {
 
 // Read reads decoded bytes.
 func (d *decodedResponse) Read(p []byte) (int, error) {
-	switch {
-	case d.decoder != nil || d.err != nil:
-	case d.coding == "gzip":
-		d.decoder, d.err = gzip.NewReader(d.ReadCloser)
-	default:
-		d.decoder, d.err = zlib.NewReader(d.ReadCloser)
+	if d.decoder == nil && d.err == nil {
+		d.decoder, d.err = peek.Decode(d.ReadCloser, d.coding)
 	}
 	if d.err != nil {
 		return 0, d.err

@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/shape"
 )
@@ -39,85 +38,62 @@ var (
 	errUnfit            = fmt.Errorf("%w for this kind of request", errNoRoom)
 	errPodDied          = errors.New("the pod died before any output")
 	errAborted          = errors.New("the pod dropped the request before any output")
-	errDeadline         = errors.New("the client's deadline was exceeded")
-	errNotJSON          = errors.New("the request body is not JSON")
-	errClientGone       = errors.New("the client disconnected")
 	errLocalResources   = errors.New("the gateway lacks the file descriptors, ports or memory to connect")
 	errSwitched         = errors.New("unexpected 101 Switching Protocols response")
+
+	errDeadline   error = errorResponse{status: http.StatusGatewayTimeout, reason: "deadline", text: "the client's deadline was exceeded", client: true}
+	errNotJSON    error = errorResponse{status: http.StatusBadRequest, reason: "bad-body", text: "the request body is not JSON", client: true}
+	errClientGone error = errorResponse{status: statusClientGone, reason: "client-gone", text: "the client disconnected", client: true, closeConn: true}
 )
 
 // headerError reports an unacceptable request header.
-type headerError struct {
-	status int
-	text   string
+func headerError(status int, text string) errorResponse {
+	return errorResponse{status: status, reason: "bad-field", text: text, client: true, closeConn: true}
 }
 
-// Error returns the message for the client.
-func (e *headerError) Error() string { return e.text }
+// noPodText is the format of the message for a model that has no pod available.
+const noPodText = "no pod can take a request for model '%s' at the moment, try again"
 
 // refusedError reports that no pod or peer region can take a request.
-type refusedError struct {
-	refusal pool.Refusal
-	model   regions.ModelName
-}
-
-// Error returns the message for the client.
-func (e *refusedError) Error() string {
-	if e.refusal == pool.UnknownModel {
+func refusedError(refusal pool.Refusal, model regions.ModelName) errorResponse {
+	switch refusal {
+	case pool.UnknownModel:
 		// The message is the same as Triton's.
-		return fmt.Sprintf("Request for unknown model: '%s' is not found", e.model)
+		text := fmt.Sprintf("Request for unknown model: '%s' is not found", model)
+		return errorResponse{status: http.StatusNotFound, reason: "unknown-model", text: text}
+	case pool.PinnedOut:
+		text := fmt.Sprintf("the pod that holds this request's state for model '%s' is unavailable; start a new sequence or conversation", model)
+		return errorResponse{status: http.StatusServiceUnavailable, reason: refusal.String(), text: text, notStarted: true}
+	default:
+		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: fmt.Sprintf(noPodText, model), retry: retryAfter(), notStarted: true}
 	}
-	if e.refusal == pool.PinnedOut {
-		return fmt.Sprintf("the pod that holds this request's state for model '%s' is unavailable; start a new sequence or conversation", e.model)
-	}
-	return fmt.Sprintf("no pod can take a request for model '%s' at the moment, try again", e.model)
 }
 
 // noPortError reports a request for an API that none of the model's pods serves.
-type noPortError struct {
-	model    regions.ModelName
-	frontend regions.Frontend
-}
-
-// Error returns the cause and the remedy.
-func (e *noPortError) Error() string {
+func noPortError(model regions.ModelName, frontend regions.Frontend) errorResponse {
 	api, other := "KServe", "the OpenAI API under /v1"
-	switch e.frontend {
+	switch frontend {
 	case regions.OpenAI:
 		api, other = "OpenAI", "the KServe API under /v2"
 	case regions.GRPC:
 		api, other = "gRPC", "HTTP"
 	case regions.HTTP:
 	}
-	return fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", e.model, api, other, e.frontend)
+	text := fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", model, api, other, frontend)
+	return errorResponse{status: http.StatusNotImplemented, reason: pool.NoPort.String(), text: text, notStarted: true}
 }
 
-// queueError reports a rejection by the queue.
-type queueError struct {
-	err   *admit.RefusedError
-	none  bool // no pod was available, as opposed to all being busy
-	model regions.ModelName
-}
-
-// Error returns the message for the client.
-func (e *queueError) Error() string {
-	if e.none {
-		return (&refusedError{model: e.model, refusal: pool.NoPod}).Error()
+// queueError reports a rejection by the queue. podless means that no pod was available, as opposed to all being busy.
+func queueError(err *admit.RefusedError, podless bool, model regions.ModelName) errorResponse {
+	if podless {
+		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: fmt.Sprintf(noPodText, model), retry: err.RetryAfter}
 	}
-	return fmt.Sprintf("all pods of model '%s' are busy, try again", e.model)
+	text := fmt.Sprintf("all pods of model '%s' are busy, try again", model)
+	return errorResponse{status: http.StatusTooManyRequests, reason: err.Reason.String(), text: text, retry: err.RetryAfter}
 }
 
-// lostError reports a failed attempt on a pod or peer region.
-type lostError struct {
-	place place.Place
-	err   error
-}
-
-// Error includes the destination, for logs.
-func (e *lostError) Error() string { return fmt.Sprintf("%s: %v", e.place.String(), e.err) }
-
-// Unwrap returns the cause.
-func (e *lostError) Unwrap() error { return e.err }
+// lost adds the attempt's pod or region to its error, for logs.
+func (a *attempt) lost(err error) error { return fmt.Errorf("%s: %w", a.dest, err) }
 
 // errorResponse is an error response generated by the proxy.
 type errorResponse struct {
@@ -130,36 +106,26 @@ type errorResponse struct {
 	notStarted bool          // the request certainly did not start
 }
 
+// Error returns the message for the client.
+func (f errorResponse) Error() string { return f.text }
+
 // responseForError maps any error before the first response byte to a status and message for the client.
 func responseForError(err error) errorResponse {
-	if f, ok := responseForClientError(err); ok {
-		return f
+	if status, reason, text := client.Describe(err); status != 0 {
+		return errorResponse{status: status, reason: reason, text: text, client: true, closeConn: true}
 	}
-	var refused *refusedError
-	var waited *queueError
+	var ready errorResponse
 	var podErr *resume.PodError
 	var unfit *resume.RefusalError
 	switch {
+	case errors.As(err, &ready):
+		return ready
 	case errors.As(err, &unfit) && errors.Is(err, errHandover):
 		return errorResponse{status: http.StatusUnprocessableEntity, reason: notResumableReason, text: string(unfit.Reason)}
 	case errors.As(err, &podErr):
 		return errorResponse{status: podErr.Status(), reason: "pod-error", text: podErr.Text, retry: retryAfter()}
-	case errors.As(err, &refused) && refused.refusal == pool.UnknownModel:
-		return errorResponse{status: http.StatusNotFound, reason: "unknown-model", text: refused.Error()}
-	case errors.As(err, new(noRegionError)):
-		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-region", text: err.Error(), retry: retryAfter()}
 	case errors.Is(err, errNoRoom):
 		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: "no region could take the request, try again", retry: retryAfter()}
-	case errors.As(err, new(*noPortError)):
-		return errorResponse{status: http.StatusNotImplemented, reason: pool.NoPort.String(), text: err.Error(), notStarted: true}
-	case errors.As(err, &refused) && refused.refusal == pool.PinnedOut:
-		return errorResponse{status: http.StatusServiceUnavailable, reason: pool.PinnedOut.String(), text: refused.Error(), notStarted: true}
-	case errors.As(err, &refused):
-		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: refused.Error(), retry: retryAfter(), notStarted: true}
-	case errors.As(err, &waited) && waited.none:
-		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: waited.Error(), retry: waited.err.RetryAfter}
-	case errors.As(err, &waited):
-		return errorResponse{status: http.StatusTooManyRequests, reason: waited.err.Reason.String(), text: waited.Error(), retry: waited.err.RetryAfter}
 	case errors.Is(err, errLocalResources):
 		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-connections", text: "the gateway is out of connections, try again", retry: retryAfter(), notStarted: true}
 	case errors.Is(err, errNoConnection):
@@ -179,25 +145,6 @@ func responseForError(err error) errorResponse {
 	default:
 		return errorResponse{status: http.StatusBadGateway, reason: "pod-lost", text: "the connection to the pod was lost before it responded; the request may have run"}
 	}
-}
-
-// responseForClientError maps errors caused by the client.
-func responseForClientError(err error) (errorResponse, bool) {
-	f := errorResponse{client: true, closeConn: true}
-	var field *headerError
-	switch {
-	case errors.Is(err, errNotJSON):
-		f.status, f.reason, f.text, f.closeConn = http.StatusBadRequest, "bad-body", errNotJSON.Error(), false
-	case errors.Is(err, errDeadline):
-		f.status, f.reason, f.text, f.closeConn = http.StatusGatewayTimeout, "deadline", errDeadline.Error(), false
-	case errors.As(err, &field):
-		f.status, f.reason, f.text = field.status, "bad-field", field.text
-	case errors.Is(err, errClientGone):
-		f.status, f.reason, f.text = statusClientGone, "client-gone", "the client disconnected"
-	default:
-		f.status, f.reason, f.text = client.Describe(err)
-	}
-	return f, f.status != 0
 }
 
 // retryAfter returns 1 to 3 seconds. A crashed pod leaves rotation within a second, and the jitter

@@ -193,9 +193,7 @@ func (x *exchange) finish() {
 // cause returns why the request's context ended, or nil.
 func (x *exchange) cause() error {
 	switch cause := context.Cause(x.ctx); {
-	case cause == nil:
-		return nil
-	case errors.Is(cause, errTotal), errors.Is(cause, errDeadline):
+	case cause == nil, errors.Is(cause, errTotal), errors.Is(cause, errDeadline):
 		return cause
 	default:
 		return errClientGone

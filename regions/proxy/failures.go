@@ -20,9 +20,6 @@ func (f *failureCounts) count(model regions.ModelName, end regions.End) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.byModel == nil {
-		f.byModel = map[regions.ModelName]uint64{}
-	}
 	f.byModel[model]++
 }
 

@@ -25,20 +25,11 @@ type Fleet interface {
 	Lost(ctx context.Context, region regions.ID) bool
 }
 
-// Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
-// credential and headers, and retries and resumes it in other regions. It does not use the proxy's pods or queue.
-func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
-	p.serve(w, r, req, fleet)
-}
-
 // provider returns the transport of the hosted provider that serves the request, or nil.
 func (x *exchange) provider() http.RoundTripper {
 	transport, _ := x.fleet.(http.RoundTripper)
 	return transport
 }
-
-// noRegionError reports that a Fleet has no region for a request.
-type noRegionError struct{ error }
 
 // regionError marks the interruption of a response from a Fleet's region, as opposed to one from a pod.
 type regionError struct{ error }
@@ -62,7 +53,7 @@ func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 	case x.cause() != nil:
 		return place.Place{}, x.cause()
 	default:
-		return place.Place{}, noRegionError{err}
+		return place.Place{}, errorResponse{status: http.StatusServiceUnavailable, reason: "no-region", text: err.Error(), retry: retryAfter()}
 	}
 }
 

@@ -74,7 +74,7 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	case !errors.Is(s.end, io.EOF):
 		return nil, s.end
 	case s.lost != nil:
-		return nil, &lostError{x.current.dest, s.lost}
+		return nil, x.current.lost(s.lost)
 	}
 	status, body, size := s.object.OpenResult()
 	return withJSON(res, status, body, size), nil
@@ -93,7 +93,7 @@ func (s *stream) handleErrorResponse(res *http.Response) (*http.Response, error)
 	decodeResponse(res)
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxRefusal))
 	if err != nil {
-		return nil, &lostError{s.x.current.dest, err}
+		return nil, s.x.current.lost(err)
 	}
 	s.object.Hear(text)
 	if status, body, failed := s.object.Failed(res.StatusCode); failed {
@@ -122,8 +122,5 @@ func withJSON(res *http.Response, status int, body io.Reader, size int64) *http.
 // gatheredBody reads replacement content and closes the original body.
 type gatheredBody struct {
 	io.Reader
-	from io.Closer
+	io.Closer
 }
-
-// Close closes the original body.
-func (b *gatheredBody) Close() error { return b.from.Close() }

@@ -52,7 +52,7 @@ func checkToolCalls(h http.Header) error {
 	case "", wholeCalls, streamedCalls:
 		return nil
 	default:
-		return &headerError{http.StatusBadRequest, "the " + toolCallsHeader + " header must be " + wholeCalls + " or " + streamedCalls}
+		return headerError(http.StatusBadRequest, "the "+toolCallsHeader+" header must be "+wholeCalls+" or "+streamedCalls)
 	}
 }
 
@@ -63,11 +63,4 @@ func (x *exchange) toolCalls() string {
 		configured = wholeCalls
 	}
 	return cmp.Or(strings.ToLower(header.Get(x.in.Header, toolCallsHeader)), configured)
-}
-
-// shareToolCalls passes that choice on to a peer region, which can then generate a cut call again by itself.
-func (x *exchange) shareToolCalls(h http.Header) {
-	if choice := x.toolCalls(); choice != "" {
-		h.Set(toolCallsHeader, choice)
-	}
 }

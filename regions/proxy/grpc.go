@@ -30,17 +30,13 @@ func (a *attempt) checkGRPCResponse(res *http.Response) error {
 	if a.status = codeStatus(code); isBusy(message) {
 		a.cause = retry.Busy
 	}
-	switch {
-	case code != rpc.Unavailable:
-		return nil
-	case strings.Contains(message, "shutting down") && a.rerun() != retry.Never:
-		return errDraining
-	case strings.Contains(message, "shutting down"):
+	if code == rpc.Unavailable && strings.Contains(message, "shutting down") {
+		if a.rerun() != retry.Never {
+			return errDraining
+		}
 		a.observe(regions.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
-		return nil
-	default:
-		return nil
 	}
+	return nil
 }
 
 // callEnded sets the trailers when a gRPC response ends. An interrupted call gets an explicit
@@ -201,7 +197,7 @@ func (s *stream) await() error {
 	defer stop(nil)
 	idle := time.AfterFunc(s.x.limits.Idle, func() { stop(errIdle) })
 	defer idle.Stop()
-	defer s.x.proxy.idleStreams.begin(s, stop)()
+	defer context.AfterFunc(s.x.proxy.dismissed, func() { stop(errShuttingDown) })()
 	return s.calls.Await(ctx)
 }
 

@@ -31,14 +31,14 @@ func checkHeaders(h http.Header) error {
 		for option := range strings.SplitSeq(v, ",") {
 			option = strings.ToLower(textproto.TrimString(option))
 			if option != "" && !connectionOptions[option] {
-				return &headerError{http.StatusBadRequest, "the Connection header may list only hop-by-hop headers"}
+				return headerError(http.StatusBadRequest, "the Connection header may list only hop-by-hop headers")
 			}
 		}
 	}
 	// Go's server accepts any value that contains 100-continue, but pods cannot meet other
 	// expectations (RFC 9110 section 10.1.1).
 	if v, ok := h["Expect"]; ok && (len(v) != 1 || !strings.EqualFold(textproto.TrimString(v[0]), "100-continue")) {
-		return &headerError{http.StatusExpectationFailed, "only Expect: 100-continue is supported"}
+		return headerError(http.StatusExpectationFailed, "only Expect: 100-continue is supported")
 	}
 	return checkToolCalls(h)
 }

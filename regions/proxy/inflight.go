@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -19,9 +18,6 @@ func (f *inFlight) begin(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s := a.seat()
-	if f.at == nil {
-		f.at = map[regions.Seat]map[*attempt]struct{}{}
-	}
 	if f.at[s] == nil {
 		f.at[s] = map[*attempt]struct{}{}
 	}
@@ -70,38 +66,4 @@ func (p *Proxy) Keep([]regions.Pod) {
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
 	maps.DeleteFunc(p.inFlight.at, func(_ regions.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
-}
-
-// idleStreams tracks idle gRPC streams so that shutdown can cancel them.
-type idleStreams struct {
-	mu   sync.Mutex
-	over bool
-	ends map[*stream]context.CancelCauseFunc
-}
-
-// begin registers a stream's cancel function and returns a function that unregisters it.
-func (r *idleStreams) begin(s *stream, end context.CancelCauseFunc) (done func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.over {
-		end(errShuttingDown)
-	}
-	if r.ends == nil {
-		r.ends = map[*stream]context.CancelCauseFunc{}
-	}
-	r.ends[s] = end
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.ends, s)
-	}
-}
-
-func (r *idleStreams) dismiss() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.over = true
-	for _, end := range r.ends {
-		end(errShuttingDown)
-	}
 }

@@ -64,6 +64,6 @@ func (a *attempt) roundTripDetached(to link.Target, req *http.Request) (*http.Re
 func (a *attempt) linger() {
 	a.lingering.Store(true)
 	a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
-	defer a.x.proxy.idleStreams.begin(new(stream), a.stop)()
+	defer context.AfterFunc(a.x.proxy.dismissed, func() { a.stop(errShuttingDown) })()
 	<-a.finished
 }

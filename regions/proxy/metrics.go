@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/series"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -59,11 +61,9 @@ func (m *metrics) newModelSeries(model regions.ModelName) *modelSeries {
 
 // newMetrics creates the metrics and registers them if reg is not nil.
 func newMetrics(reg *prometheus.Registry) *metrics {
-	var factory promauto.Factory
-	if reg != nil {
-		factory = promauto.With(reg)
-	}
+	factory := promauto.With(cmp.Or(reg, prometheus.NewRegistry()))
 	m := &metrics{
+		failures: failureCounts{byModel: map[regions.ModelName]uint64{}},
 		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_requests_total",
 			Help: "Proxied requests by model and outcome.",

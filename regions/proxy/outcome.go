@@ -74,24 +74,24 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		return regions.EndClientGone, err
 	case errors.As(err, new(*resume.PodError)):
 		a.cause, a.bodyErr = retry.Told, err
-		return regions.EndFailed, &lostError{a.dest, err}
+		return regions.EndFailed, a.lost(err)
 	case errors.Is(err, errSwitched):
-		return regions.EndPodError, &lostError{a.dest, err}
+		return regions.EndPodError, a.lost(err)
 	case errors.Is(err, errDraining):
 		a.observe(regions.SawClosed, took)
 		fallthrough
 	case errors.Is(err, link.ErrNotBegun):
 		a.cause = retry.NotBegun
-		return regions.EndNotStarted, &lostError{a.dest, err}
+		return regions.EndNotStarted, a.lost(err)
 	case errors.Is(err, errUnfit):
 		a.cause = retry.Unfit
-		return regions.EndNotStarted, &lostError{a.dest, err}
+		return regions.EndNotStarted, a.lost(err)
 	case errors.Is(err, errNoRoom):
 		a.cause = retry.NoRoom
-		return regions.EndNotStarted, &lostError{a.dest, err}
+		return regions.EndNotStarted, a.lost(err)
 	case errors.Is(err, errFirstByteTimeout):
 		// Report nothing about the pod's health, because some requests are just slow.
-		return regions.EndTimeout, &lostError{a.dest, err}
+		return regions.EndTimeout, a.lost(err)
 	case errors.Is(err, vigil.ErrAbandoned): // nothing to report: the pod is already out of rotation
 		a.cause = retry.Stalled
 	case a.connection == noConn && link.Scarce(err):
@@ -114,7 +114,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		a.cause = retry.Lost
 		a.observe(regions.SawLost, took)
 	}
-	return regions.EndPodLost, &lostError{a.dest, err}
+	return regions.EndPodLost, a.lost(err)
 }
 
 // mayBeRejected reports whether the engine may have closed the connection to reject the request. If so,

@@ -19,11 +19,6 @@ type ownerTable = lru.Cache[uint64, regions.PodID]
 // state has to try the pods in turn.
 const maxOwners = 1 << 16
 
-func newOwnerTable() *ownerTable {
-	table, _ := lru.New[uint64, regions.PodID](maxOwners) // fails only for a size below 1
-	return table
-}
-
 // stateKey returns the ownerTable key for a state ID, scoped to req's model and kind of state.
 func stateKey(req *regions.Request, id string) uint64 {
 	if req.State.Kind == regions.StateRequest {

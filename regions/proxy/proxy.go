@@ -75,11 +75,12 @@ type Proxy struct {
 	emptyingSince time.Time
 	notices       map[regions.Seat]time.Time
 
-	idleStreams idleStreams
-	owners      *ownerTable
-	rejecters   *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
-	log         *slog.Logger
-	metrics     *metrics
+	dismissed context.Context //nolint:containedctx // ends at shutdown; see Dismiss
+	dismiss   context.CancelFunc
+	owners    *ownerTable
+	rejecters *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
+	log       *slog.Logger
+	metrics   *metrics
 }
 
 // New returns a Proxy. It starts no goroutines; call [Proxy.CloseIdle] when done.
@@ -87,13 +88,15 @@ func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
 		opts:      o,
-		owners:    newOwnerTable(),
+		inFlight:  inFlight{at: map[regions.Seat]map[*attempt]struct{}{}},
 		killers:   newKillers(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),
 	}
+	p.dismissed, p.dismiss = context.WithCancel(context.Background())
+	p.owners, _ = lru.New[uint64, regions.PodID](maxOwners)         // fails only for a size below 1
 	p.rejecters, _ = lru.New[regions.Seat, time.Time](maxRejecters) // fails only for a size below 1
 	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
 	p.notices = map[regions.Seat]time.Time{}
@@ -126,7 +129,7 @@ func (p *Proxy) RouteOf(m regions.ModelName) Route { return (*p.routes.Load())[m
 
 // Dismiss ends idle gRPC streams with UNAVAILABLE, including those that become idle later. Call
 // it at shutdown, before waiting for requests to finish.
-func (p *Proxy) Dismiss() { p.idleStreams.dismiss() }
+func (p *Proxy) Dismiss() { p.dismiss() }
 
 // CloseIdle closes idle upstream connections. Call it at shutdown.
 func (p *Proxy) CloseIdle() { p.links.CloseIdle() }
@@ -149,11 +152,12 @@ func (p *Proxy) CloseIdleTo(pod regions.Pod) {
 // one that cannot be reported in-band panics with [http.ErrAbortHandler], so that a truncated
 // response never looks complete. Enclosing handlers must propagate that panic.
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
-	p.serve(w, r, req, nil)
+	p.Relay(w, r, req, nil)
 }
 
-// serve handles a request with the proxy's pods and peer regions or, if fleet is not nil, with that.
-func (p *Proxy) serve(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
+// Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
+// credential and headers, and retries and resumes it in other regions. It uses the proxy's pods and queue only if fleet is nil.
+func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
 	limits := *p.limits.Load()
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"maps"
@@ -128,9 +129,7 @@ func (x *exchange) copyBody(body io.Reader, flush bool) (failed error) {
 			copyBuffers.Put(buf)
 			return nil
 		}
-		if failed == nil {
-			failed = err
-		}
+		failed = cmp.Or(failed, err)
 	}
 	return failed
 }

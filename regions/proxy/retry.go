@@ -228,7 +228,7 @@ func (a *attempt) podIsDead() bool {
 // explain returns the client's error for an attempt that is not retried. A dead pod has not rejected the request.
 func (a *attempt) explain(err error) error {
 	if errors.Is(err, errAborted) && a.podIsDead() {
-		return &lostError{a.dest, errPodDied}
+		return a.lost(errPodDied)
 	}
 	return err
 }

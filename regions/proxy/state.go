@@ -6,7 +6,6 @@ package proxy
 // sequence starts on the first pod in that order, so that another agent's first guess is right.
 
 import (
-	"bytes"
 	"io"
 	"net/http"
 	"regexp"
@@ -56,8 +55,7 @@ func (x *exchange) lacksState(res *http.Response) bool {
 	}
 	message := res.Header.Get(rpc.MessageHeader)
 	if res.StatusCode >= http.StatusBadRequest {
-		text, _ := io.ReadAll(io.LimitReader(res.Body, maxBusy))
-		res.Body = &gatheredBody{io.MultiReader(bytes.NewReader(text), res.Body), res.Body}
+		text, _ := peekError(res) // a part may be enough
 		message = string(text)
 	}
 	if x.req.State.Kind == regions.StateSequence {

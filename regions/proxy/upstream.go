@@ -35,7 +35,9 @@ func (a *attempt) request() *http.Request {
 		req.Header = x.outboundHeader()
 		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
 		a.askForOffer(req.Header)
-		x.shareToolCalls(req.Header)
+		if choice := x.toolCalls(); choice != "" { // the peer can then generate a cut call again by itself
+			req.Header.Set(toolCallsHeader, choice)
+		}
 		x.shareCopy(req.Header)
 		a.askPeerForUsage(req.Header)
 	}

@@ -220,7 +220,7 @@ func (c *Calls) readRequest() error {
 	var head [prefix]byte
 	if n, err := io.ReadFull(c.from, head[:]); err != nil {
 		c.add(head[:n])
-		return unexpectedEOF(n, err)
+		return err
 	}
 	size := int(binary.BigEndian.Uint32(head[1:]))
 	if size > c.opts.Keep-c.Size() {
@@ -235,18 +235,13 @@ func (c *Calls) readRequest() error {
 	m := new(inferencepb.ModelInferRequest)
 	if err != nil || proto.Unmarshal(frame[prefix:], m) != nil {
 		c.add(frame[:prefix+n])
-		return unexpectedEOF(n+prefix, err)
+		if err == io.EOF {
+			return io.ErrUnexpectedEOF // the header has arrived
+		}
+		return err
 	}
 	c.begin(m, frame)
 	return nil
-}
-
-// unexpectedEOF converts io.EOF within a message to io.ErrUnexpectedEOF.
-func unexpectedEOF(n int, err error) error {
-	if n > 0 && err == io.EOF { //nolint:errorlint // io.ReadFull returns an unwrapped io.EOF
-		return io.ErrUnexpectedEOF
-	}
-	return err
 }
 
 // waitToRead blocks until the client should be read again, and reports whether the stream is relayed

@@ -109,7 +109,6 @@ func (o *Object) Continue(now time.Time) ([]byte, error) {
 	body, err := o.gather.Continue(now)
 	if errors.Is(err, resume.ErrComplete) {
 		_ = o.gather.Finish() // cannot fail for a complete response
-		return nil, err
 	}
 	if err == nil {
 		o.body = body

@@ -257,17 +257,11 @@ var notBegun = [...]string{"REFUSED_STREAM", "graceful shutdown GOAWAY"}
 
 // Begun wraps a round trip error with ErrNotBegun if the request was not processed.
 func Begun(err error) error {
-	if errors.Is(err, unary.ErrRefused) {
-		return fmt.Errorf("%w: %w", ErrNotBegun, err)
-	}
 	text := err.Error()
-	if strings.HasPrefix(text, "http2: server sent GOAWAY and closed") { // this message quotes text from the peer, which must not be matched
-		return err
-	}
-	for _, message := range notBegun {
-		if strings.Contains(text, message) {
-			return fmt.Errorf("%w: %w", ErrNotBegun, err)
-		}
+	quotesPeer := strings.HasPrefix(text, "http2: server sent GOAWAY and closed") // the peer's text must not be matched
+	listed := !quotesPeer && slices.ContainsFunc(notBegun[:], func(message string) bool { return strings.Contains(text, message) })
+	if listed || errors.Is(err, unary.ErrRefused) {
+		return fmt.Errorf("%w: %w", ErrNotBegun, err)
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -94,26 +95,19 @@ func exchangePreface(ctx context.Context, c net.Conn) (net.Conn, error) {
 		return nil, fmt.Errorf("expected a SETTINGS frame, got %q", head)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return &prefacedConn{Conn: c, unread: head, unsent: len(preface)}, nil
+	return &prefacedConn{Conn: c, received: io.MultiReader(bytes.NewReader(head), c), unsent: len(preface)}, nil
 }
 
 // prefacedConn hides the completed preface exchange from the transport. It allows one concurrent
 // reader and one concurrent writer.
 type prefacedConn struct {
 	net.Conn
-	unread []byte // received bytes to replay to the transport
-	unsent int    // preface bytes to drop from the transport's writes
+	received io.Reader // replays the frame header to the transport
+	unsent   int       // preface bytes to drop from the transport's writes
 }
 
 // Read returns the buffered frame header, then reads from the connection.
-func (c *prefacedConn) Read(p []byte) (int, error) {
-	if len(c.unread) > 0 {
-		n := copy(p, c.unread)
-		c.unread = c.unread[n:]
-		return n, nil
-	}
-	return c.Conn.Read(p)
-}
+func (c *prefacedConn) Read(p []byte) (int, error) { return c.received.Read(p) }
 
 // Write skips the preface, which was already sent.
 func (c *prefacedConn) Write(p []byte) (int, error) {

@@ -2,6 +2,7 @@ package resume
 
 import (
 	"bytes"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,30 +41,24 @@ type PodError struct {
 }
 
 // ByServer reports whether the error's code puts the cause in the server rather than in the request.
-func (e *PodError) ByServer() bool { return e.Code >= statusInternal || e.Code == statusTooMany }
+func (e *PodError) ByServer() bool {
+	return e.Code >= http.StatusInternalServerError || e.Code == http.StatusTooManyRequests
+}
 
 // Error returns the pod's message.
 func (e *PodError) Error() string { return e.Text }
 
-// HTTP status codes (RFC 9110 section 15).
-const (
-	statusOK          = 200
-	statusBadRequest  = 400
-	statusTooMany     = 429
-	statusInternal    = 500
-	statusBadGateway  = 502
-	statusUnavailable = 503
-	statusLast        = 599
-)
+// statusLast is the highest HTTP status code (RFC 9110 section 15).
+const statusLast = 599
 
 // Status returns the HTTP status with which a generate response reports the
 // error. Events do not carry Triton's error code, but the error cannot be an
 // invalid request: Triton rejects those before a stream begins.
 func (e *PodError) Status() int {
 	if e.Retryable {
-		return statusUnavailable
+		return http.StatusServiceUnavailable
 	}
-	return statusInternal
+	return http.StatusInternalServerError
 }
 
 // retryableMessages lists substrings of errors that indicate a pod failure: Triton is stopping, unloading
@@ -121,7 +116,7 @@ func classifyError(text string, detail object, status int) *PodError {
 	switch {
 	case e.ByServer():
 	case slices.Contains(sglangRefusals, strings.TrimPrefix(text, "503: ")):
-		e.Code, e.JSON = statusUnavailable, `{"error":`+string(detail.text)+`}`
+		e.Code, e.JSON = http.StatusServiceUnavailable, `{"error":`+string(detail.text)+`}`
 	case slices.Contains(sglangAborts, text):
 		e.Retryable = true
 	}
@@ -137,23 +132,23 @@ func ParsePodError(data []byte) *PodError {
 // statusOf returns the HTTP status that an error object names by its code or type, or 0.
 func statusOf(detail object) int {
 	code := bytes.Trim(detail.value("code"), `"`)
-	if n, ok := asCount(code); ok && n >= statusBadRequest && n <= statusLast {
+	if n, ok := asCount(code); ok && n >= http.StatusBadRequest && n <= statusLast {
 		return n
 	}
 	if string(code) == "stream_interrupted" { // from the gateway of another region
-		return statusBadGateway
+		return http.StatusBadGateway
 	}
 	hasCode := len(code) > 0 && string(code) != "null"
 	if !hasCode && string(detail.value("type")) == `"server_error"` { // as OpenAI sends it
-		return statusInternal
+		return http.StatusInternalServerError
 	}
 	switch string(detail.value("type")) { // Anthropic's API has no codes
 	case `"rate_limit_error"`:
-		return statusTooMany
+		return http.StatusTooManyRequests
 	case `"overloaded_error"`:
 		return engine.StatusOverloaded
 	case `"api_error"`:
-		return statusInternal
+		return http.StatusInternalServerError
 	default:
 		return 0
 	}
@@ -161,11 +156,8 @@ func statusOf(detail object) int {
 
 // NewPodError classifies a pod's error message.
 func NewPodError(text string) *PodError {
-	e := &PodError{Text: text}
-	for _, part := range retryableMessages {
-		e.Retryable = e.Retryable || strings.Contains(text, part)
-	}
-	return e
+	retryable := slices.ContainsFunc(retryableMessages, func(part string) bool { return strings.Contains(text, part) })
+	return &PodError{Text: text, Retryable: retryable}
 }
 
 // ErrAborted is the error for a response that the engine has dropped, although it ended it in good order.

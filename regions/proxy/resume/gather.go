@@ -2,6 +2,7 @@ package resume
 
 import (
 	"errors"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -78,10 +79,7 @@ func (g *Gathering) Finish() error {
 
 func (g *Gathering) fold(event []byte) error {
 	e := sse.Parse(event)
-	o, ok := parseObject(e.Data)
-	if !ok {
-		return nil
-	}
+	o, _ := parseObject(e.Data) // read rejects the zero object
 	a, ok := g.session.request.dialect.read(o)
 	if !ok {
 		return nil
@@ -104,7 +102,7 @@ func (g *Gathering) Answer() (status int, body []byte) {
 	r := g.session.request
 	o, ok := parseObject(g.last)
 	if !ok {
-		return statusOK, []byte(notOne)
+		return http.StatusOK, []byte(notOne)
 	}
 	text := []byte{'"'}
 	if r.whole {
@@ -114,13 +112,13 @@ func (g *Gathering) Answer() (status int, body []byte) {
 	if o.value(r.dialect.tokens) != nil {
 		changes = append(changes, change{r.dialect.tokens, strconv.AppendInt(nil, int64(g.tokens), 10)})
 	}
-	return statusOK, o.with(changes...)
+	return http.StatusOK, o.with(changes...)
 }
 
 // Failed returns the client's status and body for a pod error. status is the pod's HTTP status,
 // which is 200 if the error came mid-stream.
 func (g *Gathering) Failed(status int, e *PodError) (int, []byte) {
-	if status == statusOK {
+	if status == http.StatusOK {
 		status = e.Status()
 	}
 	return status, append(appendQuoted([]byte(`{"error":`), e.Text), '}')

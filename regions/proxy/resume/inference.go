@@ -2,6 +2,7 @@ package resume
 
 import (
 	"bytes"
+	"maps"
 	"strconv"
 	"time"
 
@@ -47,16 +48,14 @@ func describe(r *inferencepb.ModelInferRequest) []byte {
 		return nil
 	}
 	b := append(appendQuoted([]byte(`{"id":`), r.GetId()), `,"parameters":{`...)
-	first := true
 	for name, p := range r.GetParameters() {
 		value, ok := parameterJSON(p)
 		if !ok {
 			return nil
 		}
-		if !first {
+		if b[len(b)-1] != '{' {
 			b = append(b, ',')
 		}
-		first = false
 		b = append(append(appendQuoted(b, name), ':'), value...)
 	}
 	b = append(b, '}')
@@ -187,11 +186,10 @@ func (i *Inference) changed(body []byte) *inferencepb.ModelInferRequest {
 		}
 		i.setInput(r, m.name(), value)
 	}
-	if params, ok := parseObject(now.value("parameters")); ok {
-		for _, m := range params.members {
-			if value := params.text[m.at:m.to]; !bytes.Equal(value, was.nested.value(m.name())) {
-				r.Parameters[m.name()] = parameterOf(value)
-			}
+	params, _ := parseObject(now.value("parameters"))
+	for _, m := range params.members {
+		if value := params.text[m.at:m.to]; !bytes.Equal(value, was.nested.value(m.name())) {
+			r.Parameters[m.name()] = parameterOf(value)
 		}
 	}
 	r.Parameters[enableFinalMark] = parameterOf([]byte("true"))
@@ -212,9 +210,7 @@ func shallow(r *inferencepb.ModelInferRequest) *inferencepb.ModelInferRequest {
 		Outputs:          append([]*inferencepb.ModelInferRequest_InferRequestedOutputTensor(nil), r.GetOutputs()...),
 		RawInputContents: append([][]byte(nil), r.GetRawInputContents()...),
 	}
-	for name, p := range r.GetParameters() {
-		c.Parameters[name] = p
-	}
+	maps.Copy(c.Parameters, r.GetParameters())
 	c.ProtoReflect().SetUnknown(r.ProtoReflect().GetUnknown())
 	return c
 }
@@ -284,14 +280,13 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 	if s.stopped || mark && len(in.GetOutputs()) == 0 {
 		return nil, nil // Finish sends the marker
 	}
+	i.marked = i.marked || mark
 	data, ok := outputs(in, s.request.dialect)
 	if !ok {
 		s.meter.Tensors(in)
 		s.disable(ReasonEvent)
-		i.marked = i.marked || mark
 		return r, nil
 	}
-	i.marked = i.marked || mark
 	s.final = mark
 	if i.frame == nil {
 		i.frame = in

@@ -159,7 +159,7 @@ func asCount(raw []byte) (int, bool) {
 }
 
 // count encodes n as a JSON number.
-func count(n int) []byte { return strconv.AppendInt(nil, int64(n), 10) }
+func count[N int | int32 | uint32 | int64](n N) []byte { return strconv.AppendInt(nil, int64(n), 10) }
 
 // quoted encodes text as a JSON string.
 func quoted(text []byte) []byte { return appendQuoted(nil, string(text)) }

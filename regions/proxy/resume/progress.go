@@ -174,10 +174,6 @@ func (p *progress) cut(now time.Time) (left int, err error) {
 	return left, nil
 }
 
-func (p *progress) counts() Counts {
-	return Counts{Resumes: p.resumes.Count(), Tokens: p.tokens, Exact: !p.estimate, Text: p.length}
-}
-
 // stops holds a request's stop strings.
 type stops struct {
 	list []string

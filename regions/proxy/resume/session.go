@@ -110,7 +110,7 @@ func (s *Session) Detail() string { return s.detail }
 
 // Counts returns the statistics so far.
 func (s *Session) Counts() Counts {
-	c := s.progress.counts()
+	c := Counts{Resumes: s.resumes.Count(), Tokens: s.tokens, Exact: !s.estimate, Text: s.length}
 	c.InputTokens, _ = asCount(s.kept.input)
 	return c
 }
@@ -390,11 +390,10 @@ func (s *Session) saveTemplate(data []byte) {
 	if s.template != nil || s.reason != "" {
 		return
 	}
-	if o, ok := parseObject(data); ok {
-		if a, ok := s.request.dialect.read(o); ok {
-			empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}, {reasoning, nil}, {reasoningContent, nil}}
-			s.template = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
-		}
+	o, _ := parseObject(data) // read rejects the zero object
+	if a, ok := s.request.dialect.read(o); ok {
+		empty := []change{{s.request.dialect.text, []byte(`""`)}, {"role", nil}, {reasoning, nil}, {reasoningContent, nil}}
+		s.template = bytes.Clone(s.request.dialect.join(o, a, empty, nil))
 	}
 	if s.template == nil || len(s.template) > maxFrame {
 		s.template = nil
@@ -493,10 +492,7 @@ func (s *Session) incomplete() bool {
 // ending synthesizes the JSON of a final event with the given text.
 func (s *Session) ending(text string) []byte {
 	d := s.request.dialect
-	o, ok := parseObject(s.template)
-	if !ok {
-		return nil
-	}
+	o, _ := parseObject(s.template) // read rejects the zero object
 	a, ok := d.read(o)
 	if !ok {
 		return nil

@@ -41,18 +41,11 @@ func (t tensor) json() ([]byte, bool) {
 	if n == 1 {
 		return elements[0], true
 	}
-	list := []byte{'['}
-	for i, e := range elements {
-		if i > 0 {
-			list = append(list, ',')
-		}
-		list = append(list, e...)
-	}
-	return append(list, ']'), true
+	return list(elements), true
 }
 
 // typed returns the elements of the typed contents as JSON.
-func (t tensor) typed() (list [][]byte, ok bool) {
+func (t tensor) typed() ([][]byte, bool) {
 	c := t.contents
 	if len(c.GetBytesContents())+len(c.GetBoolContents())+len(c.GetIntContents())+len(c.GetUintContents())+
 		len(c.GetInt64Contents())+len(c.GetUint64Contents())+len(c.GetFp32Contents())+len(c.GetFp64Contents()) > maxElements {
@@ -60,37 +53,29 @@ func (t tensor) typed() (list [][]byte, ok bool) {
 	}
 	switch t.datatype {
 	case "BYTES":
-		for _, v := range c.GetBytesContents() {
-			list = append(list, appendQuoted(nil, string(v)))
-		}
+		return encodeEach(c.GetBytesContents(), quoted), true
 	case "BOOL":
-		for _, v := range c.GetBoolContents() {
-			list = append(list, strconv.AppendBool(nil, v))
-		}
+		return encodeEach(c.GetBoolContents(), func(v bool) []byte { return strconv.AppendBool(nil, v) }), true
 	case "INT32":
-		for _, v := range c.GetIntContents() {
-			list = append(list, strconv.AppendInt(nil, int64(v), 10))
-		}
+		return encodeEach(c.GetIntContents(), count), true
 	case "UINT32":
-		for _, v := range c.GetUintContents() {
-			list = append(list, strconv.AppendUint(nil, uint64(v), 10))
-		}
+		return encodeEach(c.GetUintContents(), count), true
 	case "INT64":
-		for _, v := range c.GetInt64Contents() {
-			list = append(list, strconv.AppendInt(nil, v, 10))
-		}
+		return encodeEach(c.GetInt64Contents(), count), true
 	case "UINT64":
-		for _, v := range c.GetUint64Contents() {
-			list = append(list, strconv.AppendUint(nil, v, 10))
-		}
+		return encodeEach(c.GetUint64Contents(), func(v uint64) []byte { return strconv.AppendUint(nil, v, 10) }), true
 	case "FP32":
-		for _, v := range c.GetFp32Contents() {
-			list = append(list, number(float64(v)))
-		}
+		return encodeEach(c.GetFp32Contents(), func(v float32) []byte { return number(float64(v)) }), true
 	default:
 		return nil, false
 	}
-	return list, true
+}
+
+func encodeEach[T any](values []T, encode func(T) []byte) (list [][]byte) {
+	for _, v := range values {
+		list = append(list, encode(v))
+	}
+	return list
 }
 
 // unpacked returns the elements of the raw contents as JSON. They are little-endian, and
@@ -150,24 +135,19 @@ func (t tensor) pack(value []byte) (tensor, bool) {
 		c.BytesContents = [][]byte{[]byte(text)}
 		raw = append(binary.LittleEndian.AppendUint32(nil, uint32(len(text))), text...) //nolint:gosec // a message is shorter than 4 GiB
 	case t.datatype == "BOOL":
-		yes := string(value) == "true"
-		c.BoolContents = []bool{yes}
-		raw = []byte{0}
-		if yes {
-			raw[0] = 1
-		}
+		c.BoolContents = []bool{string(value) == "true"}
+		raw, _ = binary.Append(nil, binary.LittleEndian, c.BoolContents) // cannot fail for bools
 	case t.datatype == "INT32" && isCount:
 		c.IntContents = []int32{int32(count)} //nolint:gosec // asCount keeps to 31 bits
 		raw = binary.LittleEndian.AppendUint32(nil, uint32(count))
 	case t.datatype == "UINT32" && isCount:
 		c.UintContents = []uint32{uint32(count)} //nolint:gosec // asCount keeps to 31 bits
 		raw = binary.LittleEndian.AppendUint32(nil, uint32(count))
-	case (t.datatype == "INT64" || t.datatype == "UINT64") && isCount:
-		if t.datatype == "INT64" {
-			c.Int64Contents = []int64{int64(count)}
-		} else {
-			c.Uint64Contents = []uint64{uint64(count)}
-		}
+	case t.datatype == "INT64" && isCount:
+		c.Int64Contents = []int64{int64(count)}
+		raw = binary.LittleEndian.AppendUint64(nil, uint64(count))
+	case t.datatype == "UINT64" && isCount:
+		c.Uint64Contents = []uint64{uint64(count)}
 		raw = binary.LittleEndian.AppendUint64(nil, uint64(count))
 	default:
 		return tensor{}, false
