@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -80,10 +81,7 @@ func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string
 		return regions.Fingerprint{}, err
 	}
 	hash, err := hashConfig(body)
-	if err != nil {
-		return regions.Fingerprint{}, err
-	}
-	return regions.Fingerprint{Version: version, ConfigHash: hash}, nil
+	return regions.Fingerprint{Version: version, ConfigHash: hash}, err
 }
 
 // metadata fetches a model's metadata.
@@ -135,11 +133,7 @@ func hashConfig(text []byte) (uint64, error) {
 func withoutDefaults(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
-		for key, member := range v {
-			if isDefault(withoutDefaults(member)) {
-				delete(v, key)
-			}
-		}
+		maps.DeleteFunc(v, func(_ string, member any) bool { return isDefault(withoutDefaults(member)) })
 	case []any:
 		for i := range v {
 			v[i] = withoutDefaults(v[i])

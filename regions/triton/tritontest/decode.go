@@ -86,14 +86,9 @@ func members(valid []byte) ([]member, *core.Error) {
 	}
 	var out []member
 	for dec.More() {
-		key, err := dec.Token()
-		if err != nil {
-			return nil, syntaxError("Invalid value.", dec.InputOffset())
-		}
+		key, _ := dec.Token() // neither call fails on valid JSON
 		var raw json.RawMessage
-		if err := dec.Decode(&raw); err != nil {
-			return nil, syntaxError("Invalid value.", dec.InputOffset())
-		}
+		_ = dec.Decode(&raw)
 		name, _ := key.(string) // JSON keys are always strings
 		out = append(out, member{name, raw})
 	}

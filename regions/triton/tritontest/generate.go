@@ -1,6 +1,7 @@
 package tritontest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,9 +21,7 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 		return
 	}
 	eng, err := p.core.Lookup(name, version)
-	if err == nil {
-		err = p.core.Serving()
-	}
+	err = cmp.Or(err, p.core.Serving())
 	if encoding := r.Header.Get("Content-Encoding"); err == nil && encoding != "" && encoding != "identity" {
 		err = core.Invalid("Unsupported content-encoding, only 'identity' is supported.")
 	}

@@ -2,15 +2,18 @@ package tritontest
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"compress/zlib"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/socket"
 )
@@ -55,18 +58,10 @@ func (p *process) serveInfer(w http.ResponseWriter, r *http.Request, name, versi
 
 // inflate decompresses body, up to maxInput+1 bytes.
 func inflate(body []byte, encoding string) ([]byte, *core.Error) {
-	var source io.Reader
-	var err error
-	switch encoding {
-	case "", "identity":
-		return body, nil
-	case "gzip":
-		source, err = gzip.NewReader(bytes.NewReader(body))
-	case "deflate":
-		source, err = zlib.NewReader(bytes.NewReader(body))
-	default:
+	if !slices.Contains([]string{"", "identity", "gzip", "deflate"}, encoding) {
 		return nil, core.Unsupported("Unsupported compression type")
 	}
+	source, err := peek.Decode(bytes.NewReader(body), encoding)
 	if err == nil {
 		body, err = io.ReadAll(io.LimitReader(source, maxInput+1))
 	}
@@ -238,13 +233,13 @@ func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
 		return core.Input{}, core.Invalid("Input must set only one of the following fields: 'data', 'binary_data_size' in 'parameters', "+
 			"'shared_memory_region' in 'parameters'. But %s", map[bool]string{false: "no field is set", true: "got more than one"}[hasData])
 	}
-	for _, m := range []struct {
-		name, kind string
-		first      byte
-	}{{"name", "string", '"'}, {"datatype", "string", '"'}, {"shape", "array", '['}} {
-		if err := requireMember(doc, m.name, m.first, m.kind); err != nil {
-			return core.Input{}, err
-		}
+	err := cmp.Or(
+		requireMember(doc, "name", '"', "string"),
+		requireMember(doc, "datatype", '"', "string"),
+		requireMember(doc, "shape", '[', "array"),
+	)
+	if err != nil {
+		return core.Input{}, err
 	}
 	in := core.Input{Name: asString(doc["name"]), Datatype: asString(doc["datatype"])}
 	if json.Unmarshal(doc["shape"], &in.Shape) != nil {
@@ -317,8 +312,7 @@ func (a *inferResponder) Send(m Model, q core.Request, s core.Step) error {
 	sequence := strings.Repeat(`"sequence_id":0,"sequence_start":false,"sequence_end":false,`, len(shown))
 	b = fmt.Appendf(b, `,"model_version":"%d","parameters":{%s},"outputs":[`, m.Version, strings.TrimSuffix(sequence, ","))
 	var tail []byte
-	for i := len(shown) - 1; i >= 0; i-- {
-		o := shown[i]
+	for _, o := range slices.Backward(shown) {
 		b = fmt.Appendf(b, `{"name":"%s","datatype":"%s","shape":[%d],`, o.Name, o.Datatype, o.Shape)
 		if a.binary[o.Name] || a.binary == nil && a.allBinary {
 			data := core.BinaryOutput(o)

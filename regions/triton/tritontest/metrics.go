@@ -50,6 +50,11 @@ func (x *exposition) sample(name string, value float64, labels ...string) {
 	fmt.Fprintf(x, "%s{%s} %s\n", name, strings.Join(pairs, ","), strconv.FormatFloat(value, 'f', -1, 64))
 }
 
+// modelSample writes a model's sample of the current family.
+func (x *exposition) modelSample(e core.Loaded, value float64, labels ...string) {
+	x.sample(x.current, value, append(labels, "model", e.Model.Name, "version", strconv.Itoa(e.Model.Version))...)
+}
+
 // modelFamily is a metric family with one sample per model.
 type modelFamily struct {
 	name, kind, help string
@@ -92,27 +97,20 @@ func (p *process) metricsText() string {
 	for i, e := range models {
 		now[i] = e.Engine.Gauges()
 	}
-	each := func(f func(e core.Loaded, g core.Gauges, version string)) {
-		for i, e := range models {
-			f(e, now[i], strconv.Itoa(e.Model.Version))
+	for i, e := range models {
+		x.family("nv_inference_request_success", "counter", "Number of successful inference requests, all batch sizes")
+		x.modelSample(e, float64(now[i].Success))
+	}
+	for i, e := range models {
+		x.family("nv_inference_request_failure", "counter", "Number of failed inference requests, all batch sizes")
+		for k, reason := range core.FailureNames {
+			x.modelSample(e, float64(now[i].Failures[k]), "reason", reason)
 		}
 	}
-	if len(models) > 0 {
-		x.family("nv_inference_request_success", "counter", "Number of successful inference requests, all batch sizes")
-		each(func(e core.Loaded, g core.Gauges, v string) {
-			x.sample("nv_inference_request_success", float64(g.Success), "model", e.Model.Name, "version", v)
-		})
-		x.family("nv_inference_request_failure", "counter", "Number of failed inference requests, all batch sizes")
-		each(func(e core.Loaded, g core.Gauges, v string) {
-			for i, reason := range core.FailureNames {
-				x.sample("nv_inference_request_failure", float64(g.Failures[i]), "model", e.Model.Name, "reason", reason, "version", v)
-			}
-		})
-		for _, f := range modelFamilies {
+	for _, f := range modelFamilies {
+		for i, e := range models {
 			x.family(f.name, f.kind, f.help)
-			each(func(e core.Loaded, g core.Gauges, v string) {
-				x.sample(f.name, f.value(e, g), "model", e.Model.Name, "version", v)
-			})
+			x.modelSample(e, f.value(e, now[i]))
 		}
 	}
 	x.family("nv_gpu_utilization", "gauge", "GPU utilization rate [0.0 - 1.0)")
@@ -128,7 +126,7 @@ func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 	write := func(e core.Loaded, name, help, label string, values ...any) {
 		x.family(name, "gauge", help)
 		for i := 0; i+1 < len(values); i += 2 {
-			x.sample(name, values[i+1].(float64), label, values[i].(string), "model", e.Model.Name, "version", strconv.Itoa(e.Model.Version))
+			x.modelSample(e, values[i+1].(float64), label, values[i].(string))
 		}
 	}
 	for i, e := range models {

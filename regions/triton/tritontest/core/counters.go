@@ -36,30 +36,24 @@ type Counters struct {
 // timing records when a request arrived and when its execution began.
 type timing struct{ arrived, begun time.Time }
 
-func (e *Engine) fail(why failure) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.counts.Failures[why]++
-}
-
 // count records a finished request. Triton counts a request as successful even if a Python
 // backend returns an error response or abandons it after a client disconnect, because the
 // execution itself succeeded.
 func (e *Engine) count(t timing, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	c := &e.counts
 	switch {
 	case errors.Is(err, errQueueFull), errors.Is(err, errQueueTimeout):
-		e.fail(failRejected)
+		c.Failures[failRejected]++
 	case errors.Is(err, errDead):
-		e.fail(failBackend)
+		c.Failures[failBackend]++
 	case t.begun.IsZero() && errors.Is(err, context.Canceled):
-		e.fail(failCanceled) // canceled while in Triton's queue
+		c.Failures[failCanceled]++ // canceled while in Triton's queue
 	case t.begun.IsZero() && err != nil:
-		e.fail(failOther)
+		c.Failures[failOther]++
 	default:
 		now := time.Now()
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		c := &e.counts
 		c.Success++
 		c.Request += now.Sub(t.arrived)
 		c.Queue += t.begun.Sub(t.arrived)

@@ -25,7 +25,7 @@ type Engine struct {
 
 	mu      sync.Mutex // guards the fields below
 	running map[*sequence]struct{}
-	waiting []*ticket
+	waiting []ticket
 	counts  Counters
 	stats   backendStats
 
@@ -39,10 +39,8 @@ type sequence struct {
 	prefilled atomic.Bool
 }
 
-// ticket is a queued request. It receives its slot on the channel granted.
-type ticket struct {
-	granted chan *sequence
-}
+// ticket is a queued request, which receives its slot on it.
+type ticket chan *sequence
 
 // Step is one backend response: a single token when streaming, otherwise the whole text.
 type Step struct {
@@ -73,7 +71,7 @@ func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*seque
 		e.mu.Unlock()
 		return nil, errQueueFull
 	}
-	t := &ticket{granted: make(chan *sequence, 1)}
+	t := make(ticket, 1)
 	e.waiting = append(e.waiting, t)
 	e.mu.Unlock()
 
@@ -85,7 +83,7 @@ func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*seque
 		expired = time.After(timeout)
 	}
 	select {
-	case s := <-t.granted:
+	case s := <-t:
 		return s, nil
 	case <-expired:
 		return e.withdraw(t, errQueueTimeout)
@@ -100,14 +98,14 @@ func (e *Engine) acquireSlot(ctx context.Context, timeout time.Duration) (*seque
 
 // withdraw takes the ticket out of the queue, or returns the slot that it was
 // granted in the meantime.
-func (e *Engine) withdraw(t *ticket, why error) (*sequence, error) {
+func (e *Engine) withdraw(t ticket, why error) (*sequence, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if i := slices.Index(e.waiting, t); i >= 0 {
 		e.waiting = slices.Delete(e.waiting, i, i+1)
 		return nil, why
 	}
-	return <-t.granted, nil
+	return <-t, nil
 }
 
 func (e *Engine) admitLocked() *sequence {
@@ -127,7 +125,7 @@ func (e *Engine) releaseSlot(s *sequence) {
 	if len(e.waiting) > 0 {
 		t := e.waiting[0]
 		e.waiting = e.waiting[1:]
-		t.granted <- e.admitLocked()
+		t <- e.admitLocked()
 	}
 }
 

@@ -2,24 +2,20 @@ package core
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
 // Stops decodes a JSON stop string or a list of them.
 func Stops(raw json.RawMessage) []string {
-	var all, out []string
+	var all []string
 	if one := asString(raw); one != "" {
 		all = []string{one}
 	} else if json.Unmarshal(raw, &all) != nil {
 		return nil
 	}
-	for _, s := range all {
-		if s != "" {
-			out = append(out, s)
-		}
-	}
-	return out
+	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
 }
 
 // stopBuffer withholds trailing text that could begin a stop string, as vLLM does. Until

@@ -160,9 +160,6 @@ func Text(b []byte) (json.RawMessage, *Error) {
 	if !utf8.Valid(b) {
 		return nil, Internal("%s", utf8ErrorText(b, strings.ToValidUTF8(string(b), "\uFFFD")))
 	}
-	quoted, err := json.Marshal(string(b))
-	if err != nil {
-		return nil, Internal("Error generating stream: %v", err)
-	}
+	quoted, _ := json.Marshal(string(b)) // a string always marshals
 	return quoted, nil
 }

@@ -93,9 +93,7 @@ func compact(v any) []byte {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return nil // unreachable: v holds only strings and numbers
-	}
+	_ = enc.Encode(v) // v holds only strings and numbers
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/grpc/status"
@@ -16,14 +17,11 @@ const messagePrefixSize = 5
 
 // admit finds the model of a request and decodes it.
 func (s *Server) admit(r *pb.ModelInferRequest) (*core.Engine, core.Request, *core.Error) {
-	if err := s.accepting(); err != nil {
-		return nil, core.Request{}, err
+	if s.draining.Load() {
+		return nil, core.Request{}, core.Unavailable("GRPC server is shutting down and has stopped accepting new requests.")
 	}
 	eng, err := s.core.Lookup(r.ModelName, r.ModelVersion)
-	if err == nil {
-		err = s.core.Serving()
-	}
-	if err != nil {
+	if err := cmp.Or(err, s.core.Serving()); err != nil {
 		return nil, core.Request{}, err
 	}
 	q, err := decode(r, eng.Model())

@@ -26,10 +26,7 @@ func (s *Server) RepositoryIndex(_ context.Context, r *pb.RepositoryIndexRequest
 
 // RepositoryModelLoad loads a model and blocks until it is ready.
 func (s *Server) RepositoryModelLoad(_ context.Context, r *pb.RepositoryModelLoadRequest) (*pb.RepositoryModelLoadResponse, error) {
-	if err := s.controllable(r.RepositoryName); err != nil {
-		return nil, statusError(err)
-	}
-	if err := s.load(r.ModelName); err != nil {
+	if err := s.control(r.RepositoryName, r.ModelName, s.load); err != nil {
 		return nil, statusError(err)
 	}
 	return new(pb.RepositoryModelLoadResponse), nil
@@ -37,21 +34,19 @@ func (s *Server) RepositoryModelLoad(_ context.Context, r *pb.RepositoryModelLoa
 
 // RepositoryModelUnload unloads a model. In-flight requests finish.
 func (s *Server) RepositoryModelUnload(_ context.Context, r *pb.RepositoryModelUnloadRequest) (*pb.RepositoryModelUnloadResponse, error) {
-	if err := s.controllable(r.RepositoryName); err != nil {
-		return nil, statusError(err)
-	}
-	if err := s.core.Unload(r.ModelName); err != nil {
+	if err := s.control(r.RepositoryName, r.ModelName, s.core.Unload); err != nil {
 		return nil, statusError(err)
 	}
 	return new(pb.RepositoryModelUnloadResponse), nil
 }
 
-func (s *Server) controllable(repository string) *core.Error {
+// control loads or unloads a model with do, unless the server refuses that.
+func (s *Server) control(repository, model string, do func(string) *core.Error) *core.Error {
 	if err := s.core.Serving(); err != nil {
 		return err
 	}
 	if repository != "" {
 		return core.Unsupported("'repository_name' specification is not supported")
 	}
-	return nil
+	return do(model)
 }

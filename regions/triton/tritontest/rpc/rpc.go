@@ -116,14 +116,6 @@ func (s *Server) Stop() {
 	s.wg.Wait()
 }
 
-// accepting returns an error once draining has begun.
-func (s *Server) accepting() *core.Error {
-	if s.draining.Load() {
-		return core.Unavailable("GRPC server is shutting down and has stopped accepting new requests.")
-	}
-	return nil
-}
-
 // statusError converts a Triton error to a gRPC status.
 func statusError(err *core.Error) error {
 	return status.Error(cmp.Or(statusCodes[err.Status], codes.InvalidArgument), err.Text)

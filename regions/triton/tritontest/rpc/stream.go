@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -210,8 +211,6 @@ func (a *streamResponder) Finish(err *core.Error) core.End {
 func (x *inferStream) close(err *core.Error, cancel context.CancelFunc) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.failed == nil {
-		x.failed = err
-	}
+	x.failed = cmp.Or(x.failed, err)
 	cancel()
 }

@@ -1,7 +1,9 @@
 package socket
 
 import (
+	"maps"
 	"net"
+	"slices"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
@@ -20,7 +22,6 @@ type Conn struct {
 	multiplexed bool
 	broken      bool // a write failed, so in-flight responses are incomplete
 	dead        bool // closed by the pod
-	untracked   bool // removed from the listener's set
 }
 
 // Multiplex marks the connection as carrying concurrent requests. Writes are then not attributed
@@ -118,10 +119,7 @@ func (c *Conn) Settle(j *core.Job) {
 // settle records the final outcome of the connection's current job, if any.
 func (c *Conn) settle() {
 	c.mu.Lock()
-	var over []*core.Job
-	for j := range c.jobs {
-		over = append(over, j)
-	}
+	over := slices.Collect(maps.Keys(c.jobs))
 	clear(c.jobs)
 	whole, cut := !c.broken, c.dead
 	c.mu.Unlock()
@@ -134,10 +132,9 @@ func (c *Conn) settle() {
 func (c *Conn) untrack() {
 	c.ln.mu.Lock()
 	defer c.ln.mu.Unlock()
-	if c.untracked {
+	if _, tracked := c.ln.conns[c]; !tracked {
 		return
 	}
-	c.untracked = true
 	delete(c.ln.conns, c)
 	c.ln.checkIdleLocked()
 	c.ln.wg.Done()

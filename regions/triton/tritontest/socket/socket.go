@@ -5,8 +5,10 @@ package socket
 
 import (
 	"context"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
@@ -78,11 +80,7 @@ func (l *Listener) checkIdleLocked() {
 func (l *Listener) Conns() []*Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := make([]*Conn, 0, len(l.conns))
-	for c := range l.conns {
-		all = append(all, c)
-	}
-	return all
+	return slices.Collect(maps.Keys(l.conns))
 }
 
 // Silence makes further writes fail on all connections. If reset is true, closing them sends a
