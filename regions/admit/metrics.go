@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -16,11 +17,8 @@ type metrics struct {
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
-	var factory promauto.Factory
-	if registry != nil {
-		factory = promauto.With(registry)
-	}
-	m := &metrics{
+	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
+	return &metrics{
 		ends: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_admit_refused_total",
 			Help: "Requests that were not admitted because no slot was free, by reason: queue-full, queue-timeout, queue-crowded, or left (the client canceled).",
@@ -32,7 +30,6 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 			Buckets: []float64{.01, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 		}, []string{"model"}),
 	}
-	return m
 }
 
 // countResult counts a request if it was not admitted.

@@ -115,12 +115,12 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	// The try callback has already rejected unknown models, so clients cannot grow the map.
 	ls.byModel[req.Model] = l
 	if wait := l.expectedWait(now, n); wait > due.Sub(now) {
-		l.countRejection(now, &req)
+		*l.rejected.step(now)++
 		return nil, ls.refuse(Late, wait)
 	}
 	if l.length >= ls.opts.Bound {
 		victim := l.lanes.victim(req.Class, req.Key)
-		l.countRejection(now, &req)
+		*l.rejected.step(now)++
 		if victim == nil {
 			return nil, ls.refuse(Full, l.expectedWait(now, n))
 		}

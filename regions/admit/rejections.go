@@ -1,10 +1,6 @@
 package admit
 
-import (
-	"time"
-
-	"github.com/rhumb-lb/rhumb/regions"
-)
+import "time"
 
 // RefusedFor is how long a request rejected without waiting counts as demand. It is about as long
 // as a served request holds its slot (1 to 60 s). A longer window would count a retrying client
@@ -39,12 +35,4 @@ func (x *rejections) recent(now time.Time) int {
 		sum += n
 	}
 	return sum
-}
-
-// countRejection counts an immediate rejection or an eviction. It skips requests that spilled over
-// from another region, because that region counts them.
-func (l *queue) countRejection(now time.Time, req *regions.Request) {
-	if req.From == "" {
-		*l.rejected.step(now)++
-	}
 }

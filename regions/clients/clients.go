@@ -5,6 +5,7 @@
 package clients
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"net/netip"
@@ -177,10 +178,7 @@ func (b *block) recordRTT(now time.Time, rtt regions.Micros) {
 
 // minRTT returns the minimum RTT of both windows, or 0 if unknown.
 func (b *block) minRTT() regions.Micros {
-	if b.rtt == 0 || b.prevRTT > 0 && b.prevRTT < b.rtt {
-		return b.prevRTT
-	}
-	return b.rtt
+	return min(cmp.Or(b.rtt, b.prevRTT), cmp.Or(b.prevRTT, b.rtt))
 }
 
 // Left returns the factor by which a request count decays in the given time.

@@ -5,6 +5,7 @@ package cors
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -98,11 +99,7 @@ const RefusedText = "this origin is not allowed; the operator can add it to cors
 // SetHeaders sets the CORS headers of the response to r. It first removes any that an inference
 // server has set, since most of those servers allow every origin.
 func SetHeaders(h http.Header, r *http.Request, allowed bool) {
-	for name := range h {
-		if strings.HasPrefix(name, "Access-Control-") {
-			delete(h, name)
-		}
-	}
+	maps.DeleteFunc(h, func(name string, _ []string) bool { return strings.HasPrefix(name, "Access-Control-") })
 	h.Add("Vary", "Origin")
 	if !allowed {
 		return

@@ -160,13 +160,7 @@ func (s *debouncer) known() bool {
 // the most answers are dropped first.
 func (s *debouncer) pods() []netip.AddrPort {
 	var all []netip.AddrPort
-	of := func(a netip.AddrPort) int {
-		n := 0
-		for _, m := range s.misses {
-			n = max(n, m[a].answers)
-		}
-		return n
-	}
+	of := func(a netip.AddrPort) int { return max(s.misses[0][a].answers, s.misses[1][a].answers) }
 	for _, m := range s.misses {
 		all = slices.AppendSeq(all, maps.Keys(m))
 	}

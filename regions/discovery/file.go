@@ -52,9 +52,8 @@ func NewFile(o FileOptions) (*File, error) {
 
 // fileState is the state kept between polls.
 type fileState struct {
-	sum     [sha256.Size]byte // hash of the last decoded content
-	decoded bool
-	next    []regions.Pod // decoded pods, if err is nil
+	sum     [sha256.Size]byte // hash of the last decoded content; zero before the first
+	next    []regions.Pod     // decoded pods, if err is nil
 	err     error
 	problem error // err, or why the last read failed
 
@@ -89,9 +88,9 @@ func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 		w.problem = err
 		return nil, false
 	}
-	before, had := w.next, w.decoded && w.err == nil
-	if sum := sha256.Sum256(text); !w.decoded || sum != w.sum {
-		w.sum, w.decoded = sum, true
+	before, had := w.next, w.err == nil
+	if sum := sha256.Sum256(text); sum != w.sum {
+		w.sum = sum
 		w.next, w.err = f.decode(text)
 	}
 	w.problem = w.err

@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -156,9 +157,7 @@ func (r *hostResolver) publishLocked() {
 		}
 		f := r.names[t]
 		complete = complete && f.tried
-		if failed == nil {
-			failed = f.err
-		}
+		failed = cmp.Or(failed, f.err)
 		if f.addr.IsValid() {
 			pods = append(pods, withAddress(p, f.addr))
 		}

@@ -25,24 +25,11 @@ const (
 
 // String is the refusal's name in logs and metrics.
 func (r Refusal) String() string {
-	switch r {
-	case Claimed:
-		return "claimed"
-	case UnknownModel:
-		return "unknown-model"
-	case NoPod:
-		return "no-pod"
-	case AllTried:
-		return "all-tried"
-	case Full:
-		return "full"
-	case NoPort:
-		return "no-port"
-	case PinnedOut:
-		return "pinned-pod-out"
-	default:
-		return "unknown"
+	names := [...]string{"claimed", "unknown-model", "no-pod", "all-tried", "full", "no-port", "pinned-pod-out"}
+	if int(r) < len(names) {
+		return names[r]
 	}
+	return "unknown"
 }
 
 // Arrive counts a new request and reports whether its model is known. Call it

@@ -32,7 +32,7 @@ func (p *Pool) tickLocked(now time.Time) {
 	}
 	passed := min(now.Sub(p.ticked), maxTick)
 	p.ticked = now
-	p.forgetPeersLocked(now)
+	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
 	compare := now.Sub(p.compared) >= compareEvery
 	if compare {
 		p.compared = now

@@ -172,7 +172,7 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		p.metrics.doubles.Inc()
 		return
 	}
-	p.metrics.end(s.model.name, out.End)
+	p.metrics.ends.Get(labels[regions.End]{s.model.name, out.End}).Inc()
 	if l.slotless {
 		return
 	}

@@ -67,7 +67,3 @@ func (m *metrics) claim(model regions.ModelName, refusal Refusal) {
 	}
 	m.claims.Get(labels[Refusal]{model, refusal}).Inc()
 }
-
-func (m *metrics) end(model regions.ModelName, end regions.End) {
-	m.ends.Get(labels[regions.End]{model, end}).Inc()
-}

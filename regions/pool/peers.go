@@ -72,11 +72,6 @@ func (p *Pool) peerLocked(agent string) *peer {
 	return p.peers[len(p.peers)-1]
 }
 
-// forgetPeersLocked drops the agents that have been silent for too long.
-func (p *Pool) forgetPeersLocked(now time.Time) {
-	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
-}
-
 func (p *Pool) forgetLocked(gone func(*peer) bool) {
 	p.peers = slices.DeleteFunc(p.peers, func(x *peer) bool {
 		if !gone(x) {

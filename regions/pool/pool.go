@@ -79,11 +79,7 @@ func (p *Pool) Changed() <-chan struct{} { return p.changed }
 // pods drain until their leases end. A model stays known after its last pod is
 // removed, so that its requests spill over rather than fail.
 func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
-	p.setPods(now, pods)
-	p.notifyAllFree()
-}
-
-func (p *Pool) setPods(now time.Time, pods []regions.Pod) {
+	defer p.notifyAllFree() // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed := false

@@ -87,7 +87,6 @@ func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName,
 	case regions.PodGone:
 	}
 	old, _ = p.setChecks(now, id, name, c)
-	p.notifyFree(name)
 	return old
 }
 
@@ -95,11 +94,11 @@ func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName,
 // from a dead one. It reports whether the pod may have restarted, so that what is known about it is void.
 func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (restarted bool) {
 	_, restarted = p.setChecks(now, id, name, c)
-	p.notifyFree(name)
 	return restarted
 }
 
 func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (old regions.PodState, restarted bool) {
+	defer p.notifyFree(name) // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.backendLocked(id, name)

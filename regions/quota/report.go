@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // Tick is how often the owner of a ledger should call [Ledger.Due].
@@ -69,13 +71,7 @@ type Entry struct {
 // size returns an upper bound on the bytes that package gossip/wire needs for the entry.
 func (e *Entry) size() int {
 	// field is the size of a number and its tag.
-	field := func(n int64) int {
-		size := 2
-		for ; n >= 128; n >>= 7 {
-			size++
-		}
-		return size
-	}
+	field := func(n int64) int { return 1 + protowire.SizeVarint(uint64(n)) }
 	size := 12 + field(e.Day) + field(e.DayTokens)
 	if e.Source != 0 {
 		return size + 9

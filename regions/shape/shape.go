@@ -93,10 +93,7 @@ func anthropicKind(status int) string {
 }
 
 func (e Error) writeJSON(w http.ResponseWriter, v any) {
-	body, err := json.Marshal(v)
-	if err != nil {
-		body = []byte(`{"error":"internal error"}`) // strings always marshal
-	}
+	body, _ := json.Marshal(v) // strings always marshal
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(e.Status)

@@ -66,30 +66,44 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	m.failed.Collect(out)
 	m.unread.Collect(out)
+	for _, metric := range m.gauges() {
+		out <- metric
+	}
+}
+
+// gauges returns the readings of every pod.
+func (m *metrics) gauges() (all []prometheus.Metric) {
 	// Skip a series whose labels are not valid UTF-8 instead of failing the
 	// scrape.
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		if metric, err := prometheus.NewConstMetric(d, prometheus.GaugeValue, value, labels...); err == nil {
-			out <- metric
+			all = append(all, metric)
 		}
 	}
-	for _, x := range m.signals.states() {
-		pod := string(x.pod)
-		if x.age >= 0 {
-			gauge(m.age, x.age.Seconds(), pod)
+	s := m.signals
+	s.mu.Lock()
+	watches := s.watches // SetPods replaces the map, and never changes it
+	s.mu.Unlock()
+	now := s.options.Now()
+	for id, w := range watches {
+		pod := string(id)
+		w.mu.Lock()
+		age := max(0, now.Sub(w.at))
+		if !w.at.IsZero() {
+			gauge(m.age, age.Seconds(), pod)
 		}
-		if x.age >= 0 && x.age <= staleAfter {
-			if x.page.GPUs > 0 {
-				gauge(m.busy, x.page.Utilization, pod)
-			}
-			if x.page.MemoryTotal > 0 {
-				gauge(m.memory, min(1, float64(x.page.MemoryUsed)/float64(x.page.MemoryTotal)), pod)
-			}
+		if age <= staleAfter && w.page.GPUs > 0 {
+			gauge(m.busy, w.page.Utilization, pod)
 		}
-		for name, r := range x.readings {
-			m.collectModel(gauge, pod, string(name), &r)
+		if age <= staleAfter && w.page.MemoryTotal > 0 {
+			gauge(m.memory, min(1, float64(w.page.MemoryUsed)/float64(w.page.MemoryTotal)), pod)
 		}
+		for name, model := range w.models {
+			m.collectModel(gauge, pod, string(name), new(s.readingLocked(w, name, model, now)))
+		}
+		w.mu.Unlock()
 	}
+	return all
 }
 
 // collectModel exports one reading. Slots and fingerprint never go stale.

@@ -1,8 +1,6 @@
 package signals
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -171,34 +169,4 @@ func (w *watch) reportsBusyLocked() bool {
 		}
 	}
 	return false
-}
-
-// state is a snapshot of one pod for the metrics collector.
-type state struct {
-	pod      regions.PodID
-	age      time.Duration // time since the last successful scrape; -1 if none
-	page     triton.Metrics
-	readings map[regions.ModelName]Reading
-}
-
-// states returns a snapshot of every pod, sorted by ID.
-func (s *Signals) states() []state {
-	now := s.options.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := make([]state, 0, len(s.watches))
-	for id, w := range s.watches {
-		w.mu.Lock()
-		x := state{pod: id, age: -1, readings: make(map[regions.ModelName]Reading, len(w.models))}
-		if !w.at.IsZero() {
-			x.age, x.page = max(0, now.Sub(w.at)), w.page
-		}
-		for name, m := range w.models {
-			x.readings[name] = s.readingLocked(w, name, m, now)
-		}
-		w.mu.Unlock()
-		out = append(out, x)
-	}
-	slices.SortFunc(out, func(a, b state) int { return cmp.Compare(a.pod, b.pod) })
-	return out
 }

@@ -1,6 +1,7 @@
 package signals
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"sync"
@@ -239,9 +240,7 @@ func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.Mode
 		return
 	}
 	if m.fetchFailures = 0; got != m.fingerprint {
-		if m.fingerprint != (regions.Fingerprint{}) {
-			m.last = m.fingerprint
-		}
+		m.last = cmp.Or(m.fingerprint, m.last)
 		if m.last != (regions.Fingerprint{}) && m.last != got {
 			s.options.Logger.Info("model fingerprint changed: its version or configuration differs", "pod", id, "model", name, "from", m.last, "to", got)
 			m.slots, m.reported = slots.Start(m.slots.Prior()), 0

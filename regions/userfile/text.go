@@ -69,8 +69,8 @@ func (t *lineEnds) Transform(dst, src []byte, _ bool) (nDst, nSrc int, err error
 
 // textFile is the stream that [Open] returns.
 type textFile struct {
+	io.Closer
 	path string
-	file io.Closer
 	text *bufio.Reader
 }
 
@@ -79,9 +79,6 @@ func (f *textFile) Read(p []byte) (int, error) {
 	n, err := f.text.Read(p)
 	return n, f.addPath(err)
 }
-
-// Close implements io.Closer.
-func (f *textFile) Close() error { return f.file.Close() }
 
 // addPath prefixes err with the file's name if it is [ErrNotText]. All other errors already name
 // the file.

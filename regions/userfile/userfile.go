@@ -106,7 +106,7 @@ func Open(path string, limit int64) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := &textFile{path: path, file: f, text: newTextReader(f)}
+	text := &textFile{Closer: f, path: path, text: newTextReader(f)}
 	if _, err := text.text.Peek(1); err != nil {
 		_ = f.Close() // only read from
 		if errors.Is(err, io.EOF) {

@@ -76,11 +76,8 @@ func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time
 		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Class: req.Class, Same: req.Same,
 		Residency: req.Residency, At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
 	}
-	_, _ = rand.Read(v.Nonce) // never fails
-	payload, err := json.Marshal(v)
-	if err != nil {
-		return "" // plain data always marshals
-	}
+	_, _ = rand.Read(v.Nonce)     // never fails
+	payload, _ := json.Marshal(v) // plain data always marshals
 	return by.Token(domain, payload)
 }
 
@@ -90,13 +87,13 @@ type Checker struct {
 	signer *fleet.TokenVerifier
 
 	mu             sync.Mutex
-	seen, previous map[[nonceSize]byte]struct{} // current and previous generation of nonces
-	rotated        time.Time                    // start of the current generation
+	seen, previous map[[nonceSize]byte]bool // current and previous generation of nonces
+	rotated        time.Time                // start of the current generation
 }
 
 // NewChecker returns a Checker that trusts certificates issued by roots.
 func NewChecker(region regions.ID, roots *fleet.Roots) *Checker {
-	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]struct{}{}}
+	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]bool{}}
 }
 
 // Check verifies a token and marks it as used. Its error wraps one of the package's errors.
@@ -150,13 +147,11 @@ func (c *Checker) use(nonce [nonceSize]byte, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.rotated) > 2*lifetime {
-		c.previous, c.seen, c.rotated = c.seen, map[[nonceSize]byte]struct{}{}, now
+		c.previous, c.seen, c.rotated = c.seen, map[[nonceSize]byte]bool{}, now
 	}
-	_, before := c.previous[nonce]
-	_, again := c.seen[nonce]
-	if before || again || len(c.seen) >= maxSeen {
+	if c.seen[nonce] || c.previous[nonce] || len(c.seen) >= maxSeen {
 		return false
 	}
-	c.seen[nonce] = struct{}{}
+	c.seen[nonce] = true
 	return true
 }

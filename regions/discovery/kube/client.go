@@ -78,8 +78,6 @@ func newClient(config *rest.Config, namespace string) (*client, error) {
 	return &client{rc, hc, namespace}, nil
 }
 
-func (c *client) close() { c.http.CloseIdleConnections() }
-
 // watchFrom streams the changes after a resource version until ctx is canceled.
 func watchFrom(ctx context.Context, r *rest.Request, version string) (watch.Interface, error) {
 	return r.Param("watch", "true").Param("allowWatchBookmarks", "true").Param("resourceVersion", version).Watch(ctx)

@@ -159,7 +159,7 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	if err != nil {
 		return fmt.Errorf("discover pods of service %s: %w", cmp.Or(s.opts.Service, s.opts.InferencePool), err)
 	}
-	defer c.close()
+	defer c.http.CloseIdleConnections()
 	r := &run{Source: s, target: service{c, s.opts.Service}, emit: emit}
 	if s.opts.InferencePool != "" {
 		r.target = &inferencePool{client: c, options: &s.opts}

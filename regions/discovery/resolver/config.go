@@ -31,13 +31,6 @@ type config struct {
 	tcp      bool
 }
 
-// readConfig reads resolv.conf. If the file is missing, the server is
-// localhost, as resolv.conf(5) specifies.
-func readConfig(path string) config {
-	text, _ := os.ReadFile(path) // the defaults apply without the file
-	return parseConfig(string(text))
-}
-
 // parseConfig parses resolv.conf and ignores unknown lines.
 func parseConfig(text string) config {
 	c := config{ndots: 1, timeout: defaultTimeout, attempts: defaultAttempts}
@@ -123,10 +116,7 @@ const maxName = 254
 
 // hosts finds a name's addresses in a hosts file.
 func hosts(path, name string) (out []netip.Addr) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil
-	}
+	text, _ := os.ReadFile(path) // a missing file counts as empty
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
@@ -134,10 +124,7 @@ func hosts(path, name string) (out []netip.Addr) {
 			continue
 		}
 		a, err := netip.ParseAddr(words[0])
-		if err != nil {
-			continue
-		}
-		if slices.ContainsFunc(words[1:], func(w string) bool { return equalNames(w, name) }) {
+		if err == nil && slices.ContainsFunc(words[1:], func(w string) bool { return equalNames(w, name) }) {
 			out = append(out, a.Unmap())
 		}
 	}

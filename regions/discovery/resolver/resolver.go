@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/miekg/dns"
@@ -85,7 +86,8 @@ func (r *Resolver) Lookup(ctx context.Context, name string, t Type) (Answer, err
 	if a, ok := r.lookupHosts(name, t); ok {
 		return a, nil
 	}
-	c := readConfig(r.opts.Config)
+	text, _ := os.ReadFile(r.opts.Config) // without the file the server is localhost, as resolv.conf(5) specifies
+	c := parseConfig(string(text))
 	if len(r.opts.Servers) > 0 {
 		c.servers = r.opts.Servers
 	}

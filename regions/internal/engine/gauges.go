@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/prometheus/common/expfmt"
@@ -161,15 +162,7 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all model.Vector
-	for _, family := range families {
-		samples, err := expfmt.ExtractSamples(&expfmt.DecodeOptions{}, family)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, samples...)
-	}
-	return all, nil
+	return expfmt.ExtractSamples(&expfmt.DecodeOptions{}, slices.Collect(maps.Values(families))...)
 }
 
 // byReplica keeps one sample for each gauge and replica: the highest of its shards' totals.

@@ -1,6 +1,7 @@
 package http1
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -114,9 +115,7 @@ func (c *Chunks) Follow(use func(p []byte) bool) (last []byte, err error) {
 
 // check takes the error of a read from the connection, and releases that if the body has ended.
 func (c *Chunks) check(err error) {
-	if c.body.err == nil {
-		c.body.err = unexpected(err)
-	}
+	c.body.err = cmp.Or(c.body.err, unexpected(err))
 	if c.body.err != nil {
 		c.res.Trailer = c.decoder.trailer
 		c.body.release(errors.Is(c.body.err, io.EOF) && !c.decoder.overruns)

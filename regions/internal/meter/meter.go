@@ -81,9 +81,7 @@ func (m *Meter) readRunning() {
 // alone. A zero means that the count is absent. Only the first input count is kept, because the
 // prompt of a resumed request also contains earlier output.
 func (m *Meter) Step(input, output int) {
-	if m.counts[fieldInput] == 0 {
-		m.counts[fieldInput] = int64(input)
-	}
+	m.counts[fieldInput] = cmp.Or(m.counts[fieldInput], int64(input))
 	if output != 0 {
 		m.set(fieldOutput, m.counts[fieldOutput]+int64(output))
 	}
