@@ -95,15 +95,7 @@ func (i *receiver) propagate(k recordKey, body *wire.Body, cert *fleet.Cert, raw
 	case by == viaRelay, by == viaPushPull && order && i.Synced(): // peers may also have missed an override that this member learned of by push/pull
 		i.queueBroadcast(k, body, raw, received)
 	}
-	if !order {
-		return
-	}
-	msg, err := encodeOverrides(cert, withAge(raw, i.now().Sub(received)))
-	if err != nil {
-		i.log.Error("failed to encode override for members connected through gossip.links", "err", err)
-		return
-	}
-	for _, name := range i.members.linked() {
-		i.links.Put(name, k.queueKey(), msg)
+	if order {
+		i.sendOverrides(i.members.filter((*member).hasOpenLink), k.queueKey(), cert, withAge(raw, i.now().Sub(received)))
 	}
 }

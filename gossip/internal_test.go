@@ -236,7 +236,7 @@ func TestSendQueues(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
 	l := &sendQueues{
-		open: map[string]*lane.Lane{}, dropped: func() { drops.Add(1) }, failed: func(string, error) {},
+		open: map[string]*lane.Lane{}, dropped: func() { drops.Add(1) }, log: slog.New(slog.DiscardHandler),
 		send: func(_ *memberlist.Node, m []byte) error {
 			<-release
 			sent = append(sent, m)
@@ -315,7 +315,7 @@ func (s *sizer) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error
 
 func TestLogLevels(t *testing.T) {
 	var out bytes.Buffer
-	l := slog.NewLogLogger(logHandler{slog.NewTextHandler(&out, nil), &logLimiter{}}, slog.LevelInfo)
+	l := slog.NewLogLogger(logHandler{slog.NewTextHandler(&out, nil), &logLimiter{last: map[string]time.Time{}}}, slog.LevelInfo)
 	l.Print("[DEBUG] memberlist: quiet")
 	l.Print("[ERR] memberlist: loud")
 	l.Print("plain")

@@ -47,7 +47,7 @@ func (n *Node) memberlistConfig() *memberlist.Config {
 	c.DelegateProtocolVersion = regions.ProtocolVersion
 	c.DelegateProtocolMin, c.DelegateProtocolMax = regions.ProtocolVersion-1, regions.ProtocolVersion+1
 	c.Delegate, c.Conflict, c.Events, c.Alive = (*delegate)(n), (*delegate)(n), n.members, n.members
-	c.Logger = slog.NewLogLogger(logHandler{n.log.Handler(), &logLimiter{}}, slog.LevelInfo)
+	c.Logger = slog.NewLogLogger(logHandler{n.log.Handler(), &logLimiter{last: map[string]time.Time{}}}, slog.LevelInfo)
 	return c
 }
 
@@ -68,14 +68,7 @@ type logLimiter struct {
 func (c *logLimiter) allow(of string, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if at, again := c.last[of]; again && now.Sub(at) < time.Minute {
-		return false
-	}
-	if c.last == nil || len(c.last) >= maxTracked {
-		c.last = map[string]time.Time{}
-	}
-	c.last[of] = now
-	return true
+	return allowEvery(time.Minute, c.last, of, now)
 }
 
 const decryptFailure = "no installed keys could decrypt the message" // memberlist's error text

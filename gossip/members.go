@@ -272,11 +272,13 @@ func (m *members) addLinked(p uplink.Peer) {
 
 // linked returns the names of live members connected only by a link.
 func (m *members) linked() (names []string) {
-	for _, node := range m.filter(func(e *member) bool { return e.Linked && e.State == MemberAlive }) {
+	for _, node := range m.filter((*member).hasOpenLink) {
 		names = append(names, node.Name)
 	}
 	return names
 }
+
+func (e *member) hasOpenLink() bool { return e.Linked && e.State == MemberAlive }
 
 // markLeft records that a member announced a graceful leave. The announcement is needed because
 // memberlist reports a leave and a failure in the same way, and this node should try to rejoin only

@@ -116,7 +116,7 @@ func New(o Options) (*Node, error) {
 	n.members = newMembers(n.now, n.validCert)
 	n.store.observeAge, n.listener = n.observeAge, sockets.NewDoor()
 	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
-	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, failed: n.streamFailed}
+	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
 	n.links = n.newLinks()
 	n.usage.inbox = make(chan usageMessage, maxUsageInbox)
 	n.broadcasts.queue = relay.New(relay.Limits{Retransmit: retransmitMult, MaxSize: maxBroadcastSize, MaxCount: maxBroadcasts})

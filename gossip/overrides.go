@@ -73,21 +73,20 @@ func (n *Node) announceOverride(o *override.Override) {
 // queues it for relaying in case a direct send fails. The certificate is
 // attached because an operator is not a member and cannot be asked for it.
 func (n *Node) broadcastOverride(k recordKey, body *wire.Body, r *record, by *fleet.Cert) {
-	msg, err := encodeOverrides(by, &wire.Held{Envelope: r.raw})
-	if err != nil {
-		n.log.Error("failed to encode override for broadcast", "err", err)
-		return
-	}
-	for _, node := range n.members.audience(n.opts.Name, Audience{}) {
-		n.sendMessage(node, k.queueKey(), msg)
-	}
+	n.sendOverrides(n.members.audience(n.opts.Name, Audience{}), k.queueKey(), by, &wire.Held{Envelope: r.raw})
 	n.queueBroadcast(k, body, r.raw, r.received)
 }
 
-// encodeOverrides encodes overrides together with the operator's certificate.
-func encodeOverrides(by *fleet.Cert, overrides ...*wire.Held) ([]byte, error) {
+// sendOverrides sends overrides together with the operator's certificate.
+func (n *Node) sendOverrides(to []*memberlist.Node, key string, by *fleet.Cert, overrides ...*wire.Held) {
 	b, err := wire.EncodeState(&wire.State{Certs: [][]byte{by.DER}, Held: overrides})
-	return message(typeOverrides, b), err
+	if err != nil {
+		n.log.Error("failed to encode overrides", "operator", by.Name, "err", err)
+		return
+	}
+	for _, node := range to {
+		n.sendMessage(node, key, message(typeOverrides, b))
+	}
 }
 
 // handleOverrides processes overrides sent together with their certificate.
@@ -102,12 +101,7 @@ func (i *receiver) handleOverrides(content []byte, at time.Time) {
 
 // resendOverrides sends one member all stored overrides signed with an operator's certificate.
 func (i *receiver) resendOverrides(to *memberlist.Node, by *fleet.Cert) {
-	msg, err := encodeOverrides(by, i.store.signedBy(by.KeyID, i.now())...)
-	if err != nil {
-		i.log.Error("failed to encode overrides for resending", "err", err)
-		return
-	}
-	i.sendMessage(to, "told "+by.KeyID.String(), msg)
+	i.sendOverrides([]*memberlist.Node{to}, "told "+by.KeyID.String(), by, i.store.signedBy(by.KeyID, i.now())...)
 }
 
 // resyncMember resends the stored overrides to m, a member that is reachable

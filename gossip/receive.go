@@ -412,7 +412,11 @@ func (i *receiver) refuse(kind wire.Kind, origin string, reason trust.Reason, er
 // allowSend reports whether minResendInterval has elapsed since the last send for k and, if so, records
 // this one.
 func allowSend(last map[string]time.Time, k string, now time.Time) bool {
-	if at, ok := last[k]; ok && now.Sub(at) < minResendInterval {
+	return allowEvery(minResendInterval, last, k, now)
+}
+
+func allowEvery(interval time.Duration, last map[string]time.Time, k string, now time.Time) bool {
+	if at, ok := last[k]; ok && now.Sub(at) < interval {
 		return false
 	}
 	if len(last) >= maxTracked {

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"errors"
+	"log/slog"
 	"sync"
 
 	"github.com/hashicorp/memberlist"
@@ -18,7 +19,7 @@ const maxPending = 64
 type sendQueues struct {
 	send    func(*memberlist.Node, []byte) error
 	dropped func()
-	failed  func(to string, err error)
+	log     *slog.Logger
 
 	mu     sync.Mutex
 	open   map[string]*lane.Lane // by member
@@ -57,7 +58,7 @@ func (l *sendQueues) drain(to *memberlist.Node, x *lane.Lane) {
 		l.mu.Unlock()
 		if err := l.send(to, m); err != nil {
 			l.dropped()
-			l.failed(to.Name, err)
+			l.log.Debug("failed to send over stream", "to", to.Name, "err", err)
 		}
 	}
 }
@@ -84,8 +85,4 @@ func (n *Node) sendStream(to *memberlist.Node, m []byte) error {
 		return errors.New("gossip node is not running")
 	}
 	return ml.SendReliable(to, m)
-}
-
-func (n *Node) streamFailed(to string, err error) {
-	n.log.Debug("failed to send over stream", "to", to, "err", err)
 }

@@ -209,12 +209,11 @@ func (s *store) dropLocked(k recordKey) {
 	}
 	delete(s.records, k)
 	s.changedLocked(r)
-	if u := s.usage[r.signer]; u != nil {
-		u.records--
-		u.bytes -= len(r.raw)
-		if u.records == 0 {
-			delete(s.usage, r.signer)
-		}
+	u := s.usage[r.signer]
+	u.records--
+	u.bytes -= len(r.raw)
+	if u.records == 0 {
+		delete(s.usage, r.signer)
 	}
 }
 
@@ -414,9 +413,6 @@ func statusKey(origin string) recordKey {
 
 // payloadOf decodes the payload of an already verified envelope. It returns nil if raw is nil.
 func payloadOf[T any](raw []byte, decode func([]byte) (*T, error)) *T {
-	if raw == nil {
-		return nil
-	}
 	_, body, err := unpack(raw)
 	if err != nil {
 		return nil

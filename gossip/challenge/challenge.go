@@ -83,11 +83,8 @@ type Question struct {
 // Ask creates a request and the signed token to send to the region.
 func Ask(by *fleet.Identity, region regions.ID, above *Mark) (Question, string) {
 	q := Question{Region: region, Nonce: make([]byte, nonceSize), Above: above}
-	_, _ = rand.Read(q.Nonce) // never fails
-	message, err := json.Marshal(q)
-	if err != nil {
-		return q, "" // plain data always marshals
-	}
+	_, _ = rand.Read(q.Nonce)     // never fails
+	message, _ := json.Marshal(q) // plain data always marshals
 	return q, by.Token(requestDomain, message)
 }
 
@@ -97,14 +94,14 @@ type Respondent struct {
 	signer *fleet.TokenVerifier
 
 	mu               sync.Mutex
-	seen, seenBefore map[[nonceSize]byte]struct{} // current and previous generation of nonces
-	windowStart      time.Time                    // start of the rate limit window
-	requests         int                          // requests in that window
+	seen, seenBefore map[[nonceSize]byte]bool // current and previous generation of nonces
+	windowStart      time.Time                // start of the rate limit window
+	requests         int                      // requests in that window
 }
 
 // NewRespondent returns a Respondent that accepts probes from directors certified by roots.
 func NewRespondent(region regions.ID, roots *fleet.Roots) *Respondent {
-	return &Respondent{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]struct{}{}}
+	return &Respondent{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]bool{}}
 }
 
 // Speaker supplies the identity and statuses for probe responses. gossip.Node
@@ -160,10 +157,7 @@ func (r *Respondent) verifyRequest(token string, now time.Time) (Question, error
 func (r *Respondent) useNonce(nonce [nonceSize]byte, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, again := r.seen[nonce]; again {
-		return ErrRepeated
-	}
-	if _, before := r.seenBefore[nonce]; before {
+	if r.seen[nonce] || r.seenBefore[nonce] {
 		return ErrRepeated
 	}
 	if since := now.Sub(r.windowStart); since < 0 || since >= time.Second {
@@ -173,9 +167,9 @@ func (r *Respondent) useNonce(nonce [nonceSize]byte, now time.Time) error {
 		return ErrTooMany
 	}
 	if len(r.seen) >= maxSeen {
-		r.seenBefore, r.seen = r.seen, map[[nonceSize]byte]struct{}{}
+		r.seenBefore, r.seen = r.seen, map[[nonceSize]byte]bool{}
 	}
-	r.seen[nonce] = struct{}{}
+	r.seen[nonce] = true
 	return nil
 }
 

@@ -17,7 +17,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -268,8 +267,4 @@ func checkSubject(role Role, name string) error {
 		return fmt.Errorf("name %q of a %s is not a lower-case DNS label (a-z, 0-9, inner hyphens)", name, role)
 	}
 	return nil
-}
-
-func containsAddr(prefixes []netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -72,7 +72,8 @@ func (g *Grant) AllowsEndpoint(e regions.Endpoint) error {
 		return fmt.Errorf("%w: the certificate does not allow the endpoint %s", ErrRefused, e.URL())
 	}
 	for _, a := range e.Addrs {
-		if !slices.Contains(g.Endpoints[i].Addrs, a) && !containsAddr(g.Prefixes, a) {
+		inPrefix := slices.ContainsFunc(g.Prefixes, func(p netip.Prefix) bool { return p.Contains(a) })
+		if !inPrefix && !slices.Contains(g.Endpoints[i].Addrs, a) {
 			return fmt.Errorf("%w: the certificate does not allow the address %s for the endpoint %s", ErrRefused, a, e.URL())
 		}
 	}

@@ -4,6 +4,7 @@
 package gossiptest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -97,7 +99,8 @@ type Transport struct {
 	addr    netip.AddrPort
 	packets chan *memberlist.Packet
 	conns   chan net.Conn
-	done    chan struct{}
+	running context.Context //nolint:containedctx // memberlist's Transport passes no context
+	stop    context.CancelFunc
 	streams map[*stream]struct{} // guarded by net.mu
 	sent    atomic.Int64         // bytes in packets
 	written atomic.Int64         // bytes in streams
@@ -125,8 +128,9 @@ func (n *Network) Transport(addr netip.AddrPort) *Transport {
 	t := &Transport{
 		net: n, addr: addr,
 		packets: make(chan *memberlist.Packet, queue), conns: make(chan net.Conn, queue),
-		done: make(chan struct{}), streams: map[*stream]struct{}{},
+		streams: map[*stream]struct{}{},
 	}
+	t.running, t.stop = context.WithCancel(context.Background())
 	n.transports[addr] = t
 	return t
 }
@@ -180,7 +184,7 @@ func (t *Transport) deliver(p *memberlist.Packet) {
 	}
 	p.Timestamp = time.Now()
 	select {
-	case <-t.done:
+	case <-t.running.Done():
 	case t.packets <- p:
 	default:
 	}
@@ -225,7 +229,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	defer n.mu.Unlock()
 	// Pipes are unbuffered, so without a deadline a write to a dead peer would block forever.
 	err = errors.Join(here.SetDeadline(time.Now().Add(timeout)), there.SetDeadline(time.Now().Add(timeout)))
-	if err != nil || isClosed(peer.done) || isClosed(t.done) {
+	if err != nil || peer.running.Err() != nil || t.running.Err() != nil {
 		return nil, errors.Join(fmt.Errorf("connect to %s: refused", to), err)
 	}
 	select {
@@ -247,10 +251,7 @@ func (t *Transport) Shutdown() error {
 	n := t.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if isClosed(t.done) {
-		return nil
-	}
-	close(t.done)
+	t.stop()
 	if n.transports[t.addr] == t {
 		delete(n.transports, t.addr)
 	}
@@ -263,24 +264,7 @@ func (t *Transport) Shutdown() error {
 
 // wait returns true after d, or false as soon as the transport is shut down.
 func (t *Transport) wait(d time.Duration) bool {
-	if d <= 0 {
-		return true
-	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-t.done:
-		return false
-	}
-}
-
-func isClosed(c chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
+	return d <= 0 || wakeup.Sleep(t.running, d)
 }
 
 // stream is one end of a connection. Each write is delayed by the one-way latency.

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -83,12 +84,8 @@ func sitesOf(all []Said) []site {
 	}
 	out := make([]site, 0, len(byID))
 	for _, x := range byID {
-		for hash, n := range hashes {
-			//  Several regions have this hash, so it is unknown which of them was measured.
-			if n > 1 {
-				delete(x.measured, hash)
-			}
-		}
+		// If several regions have a hash, it is unknown which of them was measured.
+		maps.DeleteFunc(x.measured, func(hash uint32, _ regions.Micros) bool { return hashes[hash] > 1 })
 		out = append(out, *x)
 	}
 	slices.SortFunc(out, func(a, b site) int { return cmp.Compare(a.id, b.id) })

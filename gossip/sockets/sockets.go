@@ -5,6 +5,7 @@
 package sockets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,10 +99,7 @@ func Bind(o Options) (*Sockets, error) {
 	_ = s.udp.SetReadBuffer(receiveBuffer) // the kernel may give less, which is fine
 	s.advertise = s.bound
 	if a := o.Advertise; a.Addr().IsValid() {
-		s.advertise = a
-		if a.Port() == 0 {
-			s.advertise = netip.AddrPortFrom(a.Addr(), s.bound.Port())
-		}
+		s.advertise = netip.AddrPortFrom(a.Addr(), cmp.Or(a.Port(), s.bound.Port()))
 	}
 	return s, nil
 }

@@ -3,9 +3,9 @@
 package view
 
 import (
-	"cmp"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -34,23 +34,18 @@ type Known struct {
 
 // Of builds the wire form of a view from member entries and overrides.
 func Of(all []Known, overrides []override.Override, now time.Time) *wire.View {
-	type entry struct {
-		hash uint32
-		Known
-	}
-	entries := make([]entry, 0, len(all))
+	byHash := map[uint32]Known{}
 	for _, k := range all[:min(len(all), wire.MaxViewed)] {
-		entries = append(entries, entry{wire.MemberHash(k.Member), k})
+		byHash[wire.MemberHash(k.Member)] = k
 	}
-	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.hash, b.hash) })
-	entries = slices.CompactFunc(entries, func(a, b entry) bool { return a.hash == b.hash })
 	v := &wire.View{}
-	for _, e := range entries {
+	for _, hash := range slices.Sorted(maps.Keys(byHash)) {
+		e := byHash[hash]
 		age := uint32(0)
 		if e.Age >= 0 {
 			age = uint32(min(e.Age.Milliseconds()+1, math.MaxUint32))
 		}
-		v.Members, v.States, v.Ages = append(v.Members, e.hash), append(v.States, uint32(e.State)), append(v.Ages, age)
+		v.Members, v.States, v.Ages = append(v.Members, hash), append(v.States, uint32(e.State)), append(v.Ages, age)
 	}
 	for _, o := range overrides {
 		if !o.Spent(now) { // members prune expired overrides at different times

@@ -39,10 +39,7 @@ func DigestOf(s *regions.Status) *Digest {
 func hashEndpoints(all []regions.Endpoint) uint64 {
 	h := fnv.New64a()
 	for i := range all {
-		b, err := deterministic.Marshal(encodeEndpoint(&all[i]))
-		if err != nil {
-			b = nil // invalid UTF-8 host; impossible in a decoded status
-		}
+		b, _ := deterministic.Marshal(encodeEndpoint(&all[i])) // fails only for a host that no valid status has
 		_, _ = h.Write([]byte{byte(len(b))})
 		_, _ = h.Write(b)
 	}

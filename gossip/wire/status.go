@@ -49,6 +49,9 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 	}
 	for i := range s.Endpoints {
 		m.Endpoints = append(m.Endpoints, encodeEndpoint(&s.Endpoints[i]))
+		if m.Endpoints[i].GetScheme() == Scheme_SCHEME_UNSPECIFIED {
+			return nil, fmt.Errorf("encode status: endpoint %q: scheme %q, want http or https", s.Endpoints[i].Host, s.Endpoints[i].Scheme)
+		}
 	}
 	for i := range s.Models {
 		if err := checkEncodable(&s.Models[i]); err != nil {
@@ -61,11 +64,6 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 	}
 	m.Spills = encodeSpills(s.Spills)
 	m.Access = encodeAccess(s.Access)
-	for i, e := range m.Endpoints {
-		if e.GetScheme() == Scheme_SCHEME_UNSPECIFIED {
-			return nil, fmt.Errorf("encode status: endpoint %q: scheme %q, want http or https", s.Endpoints[i].Host, s.Endpoints[i].Scheme)
-		}
-	}
 	return encode("status", m, MaxPayload, checkStatus)
 }
 

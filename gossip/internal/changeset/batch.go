@@ -1,7 +1,6 @@
 package changeset
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
@@ -242,6 +241,3 @@ func (s *Set) addWithinLimits(entries []*Entry, now time.Time) (*Set, error) {
 	}
 	return next, nil
 }
-
-// sameEffect reports whether two changes to one record lead to the same settings.
-func sameEffect(a, b *Entry) bool { return bytes.Equal(a.Record, b.Record) }

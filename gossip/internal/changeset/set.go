@@ -1,6 +1,7 @@
 package changeset
 
 import (
+	"bytes"
 	"cmp"
 	"iter"
 	"maps"
@@ -104,7 +105,7 @@ func (s *Set) tally(b *bucket, current []*Entry, sign int) {
 }
 
 func inConflict(current []*Entry) bool {
-	return slices.ContainsFunc(current[1:], func(e *Entry) bool { return !sameEffect(e, current[0]) })
+	return slices.ContainsFunc(current[1:], func(e *Entry) bool { return !bytes.Equal(e.Record, current[0].Record) })
 }
 
 // Conflicts returns the current changes of each record that concurrent changes gave different settings, by name.
