@@ -79,17 +79,8 @@ const (
 
 // String returns the result's name in lower case, for logs and tests.
 func (r Result) String() string {
-	switch r {
-	case Found:
-		return "found"
-	case NotFound:
-		return "not found"
-	case Empty:
-		return "empty"
-	case Unready:
-		return "unready"
-	case Unsure:
-		return "unsure"
+	if r >= Found && r <= Unsure {
+		return [...]string{Found: "found", NotFound: "not found", Empty: "empty", Unready: "unready", Unsure: "unsure"}[r]
 	}
 	return "invalid"
 }
@@ -283,12 +274,6 @@ func escapeText(s string) string { return strings.ReplaceAll(s, `\`, `\\`) }
 // that a sub-second TTL does not disable caching.
 func seconds(d time.Duration) uint32 {
 	const maximum = 1<<31 - 1
-	switch whole := (d + time.Second - 1) / time.Second; {
-	case d <= 0:
-		return 0
-	case d > maximum*time.Second:
-		return maximum
-	default:
-		return uint32(whole)
-	}
+	d = min(max(d, 0), maximum*time.Second)
+	return uint32((d + time.Second - 1) / time.Second)
 }

@@ -170,8 +170,6 @@ func (m *metrics) drop(via transport, reason dropReason) {
 	m.dropped.WithLabelValues(via.String(), string(reason)).Inc()
 }
 
-func (m *metrics) truncated(via transport) { m.truncation.WithLabelValues(via.String()).Inc() }
-
 // observeDuration records the mean handling time of a batch as a single observation.
 func (m *metrics) observeDuration(via transport, since time.Time, messages int) {
 	m.duration[via].Observe(time.Since(since).Seconds() / float64(messages))

@@ -125,10 +125,7 @@ func (q *query) decodeName() {
 
 // textOf converts a name from wire format to zone-file syntax.
 func textOf(wire []byte) string {
-	name, _, err := dns.UnpackDomainName(wire, 0)
-	if err != nil {
-		return "" // not reached: skipQuestion checked the name
-	}
+	name, _, _ := dns.UnpackDomainName(wire, 0) // skipQuestion checked the name
 	return name
 }
 

@@ -54,13 +54,10 @@ func panicLocation() string {
 // runs after a panic, so it avoids the normal packing code. It returns nil for messages that must
 // not be answered.
 func (q *query) servfail(buf, wire []byte) []byte {
-	if len(wire) < headerSize {
+	if len(wire) < headerSize || isResponse(wire) {
 		return nil
 	}
 	bits := binary.BigEndian.Uint16(wire[2:])
-	if bits&bitQR != 0 {
-		return nil
-	}
 	reply := headerOnly(buf, wire, dns.RcodeServerFailure)
 	if opcode(bits) != dns.OpcodeQuery {
 		return reply

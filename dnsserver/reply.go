@@ -32,7 +32,7 @@ func (h *handler) reply(buf, wire []byte, q *query, out outcome, via transport) 
 	}
 	h.metrics.answered(via, q.qtype, out.rcode)
 	if truncated {
-		h.metrics.truncated(via)
+		h.metrics.truncation.WithLabelValues(via.String()).Inc()
 	}
 	return reply
 }

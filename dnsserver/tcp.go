@@ -248,9 +248,8 @@ func (c *tcpConn) send(frame []byte) {
 		for _, frame := range frames {
 			if c.reason == "" {
 				c.mu.Unlock()
-				err := c.write(frame)
+				c.write(frame)
 				c.mu.Lock()
-				c.failedLocked(err)
 			}
 			<-c.slots
 		}
@@ -258,25 +257,17 @@ func (c *tcpConn) send(frame []byte) {
 	c.sending = false
 }
 
-// write sends one frame.
-func (c *tcpConn) write(frame []byte) error {
-	if err := c.conn.SetWriteDeadline(time.Now().Add(c.server.limits.TCPWrite)); err != nil {
-		return err
+// write sends one frame, and ends the connection if that fails.
+func (c *tcpConn) write(frame []byte) {
+	err := c.conn.SetWriteDeadline(time.Now().Add(c.server.limits.TCPWrite))
+	if err == nil {
+		_, err = c.conn.Write(frame)
 	}
-	_, err := c.conn.Write(frame)
-	return err
-}
-
-// failedLocked ends the connection after a write error.
-func (c *tcpConn) failedLocked(err error) {
-	if err == nil || c.reason != "" {
-		return
-	}
-	c.reason = closedDone
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.reason = closedWrite
+		c.end(closedWrite)
+	} else if err != nil {
+		c.end(closedDone)
 	}
-	_ = c.conn.Close() // wakes the reader
 }
 
 // end closes the connection and records the reason.

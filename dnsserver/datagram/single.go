@@ -104,9 +104,6 @@ func AddrPort(addr net.Addr) netip.AddrPort {
 	case nil:
 		return netip.AddrPort{}
 	}
-	parsed, err := netip.ParseAddrPort(addr.String())
-	if err != nil {
-		return netip.AddrPort{}
-	}
+	parsed, _ := netip.ParseAddrPort(addr.String()) // zero after an error
 	return parsed
 }

@@ -175,7 +175,7 @@ func delegated(zone string, reply *dns.Msg) hosts {
 		}
 	}
 	for _, rr := range reply.Extra {
-		if name := dns.CanonicalName(rr.Header().Name); out[name] != nil || slices.Contains(out.names(), name) {
+		if name := dns.CanonicalName(rr.Header().Name); slices.Contains(out.names(), name) {
 			out.add(name, addrsOf([]dns.RR{rr})...)
 		}
 	}

@@ -3,6 +3,7 @@ package dnssec
 import (
 	"crypto/sha256"
 	"errors"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -48,16 +49,14 @@ func NewKeys(keys []*Key, ttl time.Duration, withdraw bool) (*Keys, error) {
 // Ends returns the first time, starting at now, when no key-signing key is scheduled to be active.
 // It returns the zero time if one always is.
 func (k *Keys) Ends(now time.Time) time.Time {
-	for at := now; ; {
+	for at := now; !at.IsZero(); {
 		s := k.at(at)
-		if s.overdue || s.until.IsZero() {
-			if !s.overdue {
-				at = time.Time{}
-			}
+		if s.overdue {
 			return at
 		}
 		at = s.until
 	}
+	return time.Time{}
 }
 
 // Set returns the apex DNSKEY, CDS or CDNSKEY records, or nil if there are none of type rtype.
@@ -174,10 +173,7 @@ func (s *state) choose(active []*Key, now time.Time) {
 			best[k.DNSKEY.Algorithm] = k
 		}
 	}
-	for _, k := range best {
-		s.zone.keys = append(s.zone.keys, k)
-	}
-	slices.SortFunc(s.zone.keys, func(a, b *Key) int { return int(a.DNSKEY.Algorithm) - int(b.DNSKEY.Algorithm) })
+	s.zone.keys = slices.SortedFunc(maps.Values(best), func(a, b *Key) int { return int(a.DNSKEY.Algorithm) - int(b.DNSKEY.Algorithm) })
 	s.ksk.computeID()
 	s.zone.computeID()
 }

@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Metrics count signatures.
 type Metrics struct {
-	made, missed [2]prometheus.Counter
+	made, missed map[bool]prometheus.Counter // by whether the name is transient
 	vecs         []prometheus.Collector
 }
 
@@ -16,23 +16,15 @@ func NewMetrics() *Metrics {
 	missed := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_dns_signatures_refused_total", Help: "Record sets not signed because the signing rate limit was reached. The reply was SERVFAIL or a previously signed answer.",
 	}, []string{"names"})
-	m := &Metrics{vecs: []prometheus.Collector{made, missed}}
-	for i, names := range []string{"zone", "other"} {
-		m.made[i], m.missed[i] = made.WithLabelValues(names), missed.WithLabelValues(names)
+	byTransient := func(vec *prometheus.CounterVec) map[bool]prometheus.Counter {
+		return map[bool]prometheus.Counter{false: vec.WithLabelValues("zone"), true: vec.WithLabelValues("other")}
 	}
-	return m
+	return &Metrics{made: byTransient(made), missed: byTransient(missed), vecs: []prometheus.Collector{made, missed}}
 }
 
 // Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector { return m.vecs }
 
-func index(transient bool) int {
-	if transient {
-		return 1
-	}
-	return 0
-}
+func (m *Metrics) signed(transient bool, n int) { m.made[transient].Add(float64(n)) }
 
-func (m *Metrics) signed(transient bool, n int) { m.made[index(transient)].Add(float64(n)) }
-
-func (m *Metrics) refused(transient bool) { m.missed[index(transient)].Inc() }
+func (m *Metrics) refused(transient bool) { m.missed[transient].Inc() }

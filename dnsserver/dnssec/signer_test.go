@@ -60,7 +60,7 @@ func (r *rig) mustSign(now time.Time, set []dns.RR) {
 }
 
 func (r *rig) made() int {
-	return int(testutil.ToFloat64(r.signer.metrics.made[0]) + testutil.ToFloat64(r.signer.metrics.made[1]))
+	return int(testutil.ToFloat64(r.signer.metrics.made[false]) + testutil.ToFloat64(r.signer.metrics.made[true]))
 }
 
 // TestSignedOnce checks that a signature is reused across clients, letter case and TTLs.
@@ -186,7 +186,7 @@ func TestFloods(t *testing.T) {
 		t.Errorf("%d of 100 refused", refused)
 	}
 	flood(noon.Add(time.Second))
-	if refused != 50+90 || testutil.ToFloat64(r.signer.metrics.missed[1]) != 140 {
+	if refused != 50+90 || testutil.ToFloat64(r.signer.metrics.missed[true]) != 140 {
 		t.Errorf("%d of 200 refused", refused)
 	}
 	if n := len(r.signer.transient.young) + len(r.signer.transient.old); n > 40 {
