@@ -104,8 +104,6 @@ type agent struct {
 	world *world
 	pool  *pool.Pool
 	queue []*request
-	busy  bool // dispatch is running
-	again bool // a slot was freed while dispatch was running
 }
 
 type request struct {
@@ -233,23 +231,14 @@ func (w *world) startRequest() {
 
 // dispatch assigns queued requests to free pods in FIFO order.
 func (a *agent) dispatch() {
-	if a.busy {
-		a.again = true
-		return
-	}
-	a.busy = true
-	defer func() { a.busy = false }()
-	for a.again = true; a.again; {
-		a.again = false
-		for len(a.queue) > 0 {
-			lease, refusal := a.pool.Claim(a.world.clock.Time(), a.queue[0].Request)
-			if refusal != pool.Claimed {
-				break
-			}
-			r := a.queue[0]
-			a.queue = a.queue[1:]
-			a.world.serve(r, lease)
+	for len(a.queue) > 0 {
+		lease, refusal := a.pool.Claim(a.world.clock.Time(), a.queue[0].Request)
+		if refusal != pool.Claimed {
+			break
 		}
+		r := a.queue[0]
+		a.queue = a.queue[1:]
+		a.world.serve(r, lease)
 	}
 }
 

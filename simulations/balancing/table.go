@@ -50,7 +50,7 @@ func Scenarios(length time.Duration) []Scenario {
 // FromZero returns a scenario that scales from 0 to 30 pods under enough load to fill 15 pods. One
 // pod is ready long before the others.
 func FromZero(length time.Duration) Scenario {
-	servers := pods(30, 30, func(*Server) {})
+	servers := pods(30, 0, nil)
 	for i := range servers {
 		servers[i].Up = 40*time.Second + time.Duration(i)*time.Second
 	}

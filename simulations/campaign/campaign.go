@@ -48,7 +48,6 @@ type job struct {
 	drill  *simulations.Drill
 	policy string
 	at     time.Duration // virtual time reached
-	out    report.Run
 }
 
 // Run runs the campaign and returns the results ordered by drill, policy and seed.
@@ -61,7 +60,8 @@ func Run(ctx context.Context, o Options) ([]report.Run, error) {
 	progress := progressReporter{jobs: jobs, callback: o.Progress}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(cmp.Or(o.Workers, runtime.GOMAXPROCS(0)))
-	for _, j := range jobs {
+	out := make([]report.Run, len(jobs))
+	for i, j := range jobs {
 		g.Go(func() error {
 			policy, err := baseline.ByName(j.policy)
 			if err != nil {
@@ -71,17 +71,13 @@ func Run(ctx context.Context, o Options) ([]report.Run, error) {
 			if err != nil {
 				return fmt.Errorf("drill %s, policy %s, seed %d: %w", j.drill.Name, j.policy, j.drill.Seed, err)
 			}
-			j.out = report.Run{Drill: j.drill, Result: result}
+			out[i] = report.Run{Drill: j.drill, Result: result}
 			progress.update(j, j.drill.For)
 			return nil
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
-	}
-	out := make([]report.Run, len(jobs))
-	for i, j := range jobs {
-		out[i] = j.out
 	}
 	return out, nil
 }

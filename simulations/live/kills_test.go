@@ -45,10 +45,7 @@ func TestKills(t *testing.T) {
 		if err := w.directors[0].Kill(); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.directors[0].Start(); err != nil {
-			t.Fatal(err)
-		}
-		took, err := w.waitResolves(t.Context(), 0, "mistral."+layout.Zone)
+		took, err := w.startDirector(t.Context(), "mistral."+layout.Zone)
 		if err != nil {
 			t.Fatalf("kill %d: %v", k+1, err)
 		}

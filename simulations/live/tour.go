@@ -166,11 +166,14 @@ func (w *World) terminateAgent(ctx context.Context) (string, error) {
 	return fmt.Sprintf("the in-flight stream completed; the agent exited after %.1f s", took.Seconds()), w.restore(ctx)
 }
 
-// waitResolves waits until director d resolves name and returns the time that took.
-func (w *World) waitResolves(ctx context.Context, d int, name string) (time.Duration, error) {
+// startDirector starts the first director, and returns how long it then takes to resolve name.
+func (w *World) startDirector(ctx context.Context, name string) (time.Duration, error) {
+	if err := w.directors[0].Start(); err != nil {
+		return 0, err
+	}
 	at := time.Now()
 	err := client.Until(ctx, func() error {
-		_, err := w.client.Ask(ctx, d, false, name, client.Homes[0])
+		_, err := w.client.Ask(ctx, 0, false, name, client.Homes[0])
 		return err
 	})
 	return time.Since(at), err
@@ -183,10 +186,7 @@ func (w *World) killDirector(ctx context.Context) (string, error) {
 	if got, err := w.client.Ask(ctx, 1, false, layout.Zone, client.Homes[0]); got != client.Victim {
 		return "", cmp.Or(err, fmt.Errorf("%s routes London to %s, want %s", layout.DirectorName(1), got, client.Victim))
 	}
-	if err := w.directors[0].Start(); err != nil {
-		return "", err
-	}
-	took, err := w.waitResolves(ctx, 0, layout.Zone)
+	took, err := w.startDirector(ctx, layout.Zone)
 	if err != nil {
 		return "", err
 	}
@@ -201,10 +201,7 @@ func (w *World) restartFromState(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := w.directors[0].Start(); err != nil {
-		return "", err
-	}
-	took, err := w.waitResolves(ctx, 0, "mistral."+layout.Zone)
+	took, err := w.startDirector(ctx, "mistral."+layout.Zone)
 	if err != nil {
 		return "", err
 	}

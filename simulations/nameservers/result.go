@@ -43,7 +43,7 @@ func Median[T ~int64 | ~float64](all []T) (median, low, high T) {
 	n := len(s)
 	median = (s[(n-1)/2] + s[n/2]) / 2
 	// chance is the probability that at most k of n samples are below the true median.
-	cut, chance, term := 0, 0.0, math.Ldexp(1, -n)
+	cut, chance, term := 1, 0.0, math.Ldexp(1, -n)
 	for k := 0; k < n/2; k++ {
 		if chance += term; chance > 0.025 {
 			break
@@ -51,7 +51,6 @@ func Median[T ~int64 | ~float64](all []T) (median, low, high T) {
 		cut = k + 1
 		term *= float64(n-k) / float64(k+1)
 	}
-	cut = max(cut, 1)
 	return median, s[cut-1], s[n-cut]
 }
 

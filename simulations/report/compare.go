@@ -142,9 +142,6 @@ func estimateOf(runs []Run, m measure) estimate {
 	}
 	e.n, e.missing = len(values), len(runs)-len(values)
 	e.unmeasured = m.head == recovery && (len(runs) == 0 || len(runs[0].Drill.Timeline) == 0)
-	if e.n == 0 {
-		return e
-	}
 	for _, x := range values {
 		e.mean += x / float64(e.n)
 	}

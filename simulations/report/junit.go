@@ -58,24 +58,20 @@ func (r Run) suite() suite {
 		case c.Held:
 		case !r.canFail():
 			t.Skipped = &message{"baseline policy: " + detail.Text}
+			s.Skipped++
 		case r.Drill.Awaits != "":
 			t.Skipped = &message{"awaits " + r.Drill.Awaits + ": " + detail.Text}
+			s.Skipped++
 		default:
 			t.Failure = detail
+			s.Failures++
 		}
 		s.Cases = append(s.Cases, t)
 	}
 	if r.canFail() && r.Result.Verdict(r.Drill) == simulations.Stale {
 		s.Cases = append(s.Cases, testcase{Name: "awaits", Class: s.Name, Failure: &message{r.verdict()}})
+		s.Failures++
 	}
 	s.Tests = len(s.Cases)
-	for _, c := range s.Cases {
-		if c.Failure != nil {
-			s.Failures++
-		}
-		if c.Skipped != nil {
-			s.Skipped++
-		}
-	}
 	return s
 }

@@ -1,6 +1,7 @@
 package stage
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -29,9 +30,7 @@ func (s *drillRun) sampleRegion(ctx context.Context, i int) error {
 			to.Load(at, i, load, slots)
 			to.Again(at, max(0, n-again))
 		})
-		if n > 0 {
-			again = n
-		}
+		again = cmp.Or(n, again)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package wan
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 )
 
 // destination returns the index of the site that an IP packet is addressed to. It returns
@@ -30,10 +31,8 @@ func (w *WAN) destination(packet []byte) (int, bool) {
 // There are few, so a linear search suffices.
 func (w *WAN) owner(to netip.Addr) (int, bool) {
 	for _, i := range w.owners {
-		for _, n := range w.sites[i].Networks {
-			if n.Contains(to) {
-				return i, true
-			}
+		if slices.ContainsFunc(w.sites[i].Networks, func(n netip.Prefix) bool { return n.Contains(to) }) {
+			return i, true
 		}
 	}
 	return 0, false
@@ -50,10 +49,8 @@ func (o Options) checkNetworks() error {
 			case first.IsLoopback(), first.IsMulticast(), first.IsLinkLocalUnicast(), first.IsUnspecified(), n.Overlaps(all4), n.Overlaps(all6):
 				return fmt.Errorf("site %s: network %v is reserved; use a public unicast range", s.Name, n)
 			}
-			for _, other := range seen {
-				if n.Overlaps(other) {
-					return fmt.Errorf("site %s: network %v overlaps %v; each address must belong to one site", s.Name, n, other)
-				}
+			if i := slices.IndexFunc(seen, n.Overlaps); i >= 0 {
+				return fmt.Errorf("site %s: network %v overlaps %v; each address must belong to one site", s.Name, n, seen[i])
 			}
 			seen = append(seen, n)
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -18,8 +19,8 @@ import (
 // Do runs f on a thread in a site's namespace. Sockets and processes that f creates stay
 // in that namespace. Goroutines that f starts run outside it.
 func (w *WAN) Do(site string, f func() error) error {
-	i, known := w.index[site]
-	if !known || i >= len(w.fabric.namespaces) {
+	i := slices.IndexFunc(w.sites, func(s Site) bool { return s.Name == site })
+	if i < 0 || i >= len(w.fabric.namespaces) {
 		_, err := w.Site(site)
 		return cmp.Or(err, fmt.Errorf("wan: site %s: %w", site, os.ErrClosed))
 	}

@@ -27,7 +27,6 @@ import (
 type WAN struct {
 	log     *slog.Logger
 	sites   []Site
-	index   map[string]int
 	owners  []int // indexes of the sites with additional networks
 	initial [][]link.Shape
 	began   time.Time
@@ -65,9 +64,8 @@ func newWAN(o Options) (*WAN, error) {
 	if err != nil {
 		return nil, fmt.Errorf("wan: %w", err)
 	}
-	w := &WAN{log: o.Logger, index: make(map[string]int), initial: shapes, began: time.Now()}
+	w := &WAN{log: o.Logger, initial: shapes, began: time.Now()}
 	for i, p := range o.Sites {
-		w.index[p.Name] = i
 		site := siteAt(i, p.Name)
 		if site.Networks = p.Networks; len(p.Networks) > 0 {
 			w.owners = append(w.owners, i)

@@ -3,6 +3,7 @@ package wan
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -248,7 +249,8 @@ func TestApply(t *testing.T) {
 	}
 	apply(Order{Do: "heal"}, 6)
 	for _, l := range w.Links() {
-		if s := w.initial[w.index[l.From]][w.index[l.To]]; l.Shape != s {
+		index := func(name string) int { return slices.IndexFunc(w.sites, func(s Site) bool { return s.Name == name }) }
+		if s := w.initial[index(l.From)][index(l.To)]; l.Shape != s {
 			t.Errorf("%s to %s: %v, opened with %v", l.From, l.To, l.Shape, s)
 		}
 	}

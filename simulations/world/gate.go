@@ -12,48 +12,30 @@ import (
 // hole: the kernel still completes handshakes, as it does for a stopped process, but
 // nothing is accepted, read or written, and datagrams are dropped.
 type gate struct {
-	mu   sync.Mutex
-	open chan struct{} // a closed channel lets traffic pass
-	shut bool
-	mute atomic.Bool // block gossip only
-}
-
-func newGate() *gate {
-	g := &gate{open: make(chan struct{})}
-	close(g.open)
-	return g
+	opens atomic.Pointer[chan struct{}] // nil while the gate is open; closed when it opens
+	mute  atomic.Bool                   // block gossip only
 }
 
 // set shuts or opens the gate.
 func (g *gate) set(shut bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.shut == shut {
-		return
+	if shut {
+		g.opens.CompareAndSwap(nil, new(make(chan struct{})))
+	} else if opens := g.opens.Swap(nil); opens != nil {
+		close(*opens)
 	}
-	if g.shut = shut; shut {
-		g.open = make(chan struct{})
-	} else {
-		close(g.open)
-	}
-}
-
-func (g *gate) isShut() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.shut
 }
 
 // allowsGossip reports whether gossip traffic may pass.
-func (g *gate) allowsGossip() bool { return !g.isShut() && !g.mute.Load() }
+func (g *gate) allowsGossip() bool { return g.opens.Load() == nil && !g.mute.Load() }
 
 // waitOpen blocks while the gate is shut, and reports false if done is closed first.
 func (g *gate) waitOpen(done <-chan struct{}) bool {
-	g.mu.Lock()
-	open := g.open
-	g.mu.Unlock()
+	opens := g.opens.Load()
+	if opens == nil {
+		return true
+	}
 	select {
-	case <-open:
+	case <-*opens:
 		return true
 	case <-done:
 		return false

@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -39,10 +40,6 @@ func (w *World) checkReady() error {
 
 func servesModel(t *director.Table, m regions.ModelName, id regions.ID) bool {
 	s := t.Services[m]
-	for i, p := range t.Regions {
-		if p.ID == id {
-			return s != nil && s.Supply[i].Tier == director.Fit
-		}
-	}
-	return false
+	i := slices.IndexFunc(t.Regions, func(p director.Place) bool { return p.ID == id })
+	return i >= 0 && s != nil && s.Supply[i].Tier == director.Fit
 }

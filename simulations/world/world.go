@@ -146,7 +146,7 @@ func (w *World) gossipOptions(authority *fleet.Authority) gossip.Options {
 
 func (w *World) makeSites(authority *fleet.Authority, common gossip.Options, now time.Time) error {
 	for i, p := range layout.Places {
-		s := &site{Place: p, index: i, where: w.opts.Layout, gate: newGate(), gossip: common, epochs: &epochs{},
+		s := &site{Place: p, index: i, where: w.opts.Layout, gate: new(gate), gossip: common, epochs: &epochs{},
 			world: &w.opts, log: w.opts.Logger.With("region", p.ID), failed: w.failed}
 		s.listen = s.gate.listen
 		var err error

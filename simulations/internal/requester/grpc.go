@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -20,12 +21,12 @@ import (
 // grpcRequester sends each request on a new ModelStreamInfer stream.
 type grpcRequester struct {
 	conns []*grpc.ClientConn
-	next  chan *grpc.ClientConn // round-robin queue
+	sent  atomic.Uint64 // requests so far
 }
 
 // NewGRPC returns a requester that uses the given number of connections in turn.
 func NewGRPC(gateway netip.AddrPort, dial DialFunc, conns int) (Requester, error) {
-	c := &grpcRequester{next: make(chan *grpc.ClientConn, conns)}
+	c := new(grpcRequester)
 	dialTCP := func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }
 	for range conns {
 		conn, err := grpc.NewClient("passthrough:///"+gateway.String(),
@@ -35,7 +36,6 @@ func NewGRPC(gateway netip.AddrPort, dial DialFunc, conns int) (Requester, error
 			return nil, err
 		}
 		c.conns = append(c.conns, conn)
-		c.next <- conn
 	}
 	return c, nil
 }
@@ -48,8 +48,7 @@ func (c *grpcRequester) Close() {
 
 func (c *grpcRequester) Generate(ctx context.Context, q Request) (Response, error) {
 	var a Response
-	conn := <-c.next
-	c.next <- conn
+	conn := c.conns[c.sent.Add(1)%uint64(len(c.conns))]
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, metadata.New(q.Header)))
 	defer cancel()
 	// Without a retry buffer, gRPC cannot repeat even a request that the server has refused unread.
