@@ -5,7 +5,6 @@
 package clients
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"net/netip"
@@ -178,7 +177,11 @@ func (b *block) recordRTT(now time.Time, rtt regions.Micros) {
 
 // minRTT returns the minimum RTT of both windows, or 0 if unknown.
 func (b *block) minRTT() regions.Micros {
-	return min(cmp.Or(b.rtt, b.prevRTT), cmp.Or(b.prevRTT, b.rtt))
+	wasLower := b.prevRTT > 0 && b.prevRTT < b.rtt
+	if b.rtt == 0 || wasLower {
+		return b.prevRTT
+	}
+	return b.rtt
 }
 
 // Left returns the factor by which a request count decays in the given time.
