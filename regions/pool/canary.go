@@ -61,11 +61,15 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	return out
 }
 
-// mayShareStall reports whether an idle pod is unchecked since others stalled. It would cost a request to find out. Only
-// an engine that reports its load is known to have room for a canary, and not to charge for it.
+// mayShareStall reports whether a pod without requests of this agent is unchecked since others stalled. It would cost a
+// request to find out. Only an engine that reports its load is known not to charge for a canary. A full one may leave it
+// unanswered, and is checked only once the whole model is silent.
 func (s *backend) mayShareStall(now time.Time) bool {
-	unchecked := s.stall.nextCanary.Before(s.model.health.stallSeen)
-	return unchecked && s.inFlight == 0 && now.Sub(s.reported.at) < gaugesFor && s.load(now) < s.open()
+	h := &s.model.health
+	afterPod := s.stall.nextCanary.Before(h.stallSeen) && s.load(now) < s.open()
+	afterModel := s.stall.nextCanary.Before(h.silenceSeen) && s.open() > 0
+	unchecked := afterPod || afterModel
+	return unchecked && s.inFlight == 0 && now.Sub(s.reported.at) < gaugesFor
 }
 
 func (s *backend) canary(now time.Time, forModel bool) Canary {

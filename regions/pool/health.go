@@ -48,7 +48,9 @@ type health struct {
 	// newStalls counts the pods that were found stalled since lastStart, when any pod last began a response.
 	newStalls int
 	lastStart time.Time
-	stallSeen time.Time // when an agent of the region last found pods stalled
+
+	stallSeen   time.Time // when this agent last found a pod stalled
+	silenceSeen time.Time // when any agent of the region last found the model silent
 }
 
 // failures records when a pod failed requests.
@@ -192,7 +194,7 @@ func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
-		m.health.stallSeen = now
+		m.health.silenceSeen = now
 	}
 }
 

@@ -253,3 +253,25 @@ func TestOnlyAStillCounterWithoutPromptsProvesAStall(t *testing.T) {
 		}
 	}
 }
+
+func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
+	for _, isSilent := range []bool{false, true} {
+		r := newRegion(t, "a=llama:2 b=llama:2")
+		checked := false
+		r.canary = func(pod regions.PodID) regions.Sight {
+			checked = checked || pod == "b"
+			return regions.SawTimeout
+		}
+		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
+		for range 30 {
+			r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now, Open: 2})
+			if isSilent {
+				r.pool.SuspectStall(r.now, "llama")
+			}
+			r.wait(500 * time.Millisecond)
+		}
+		if checked != isSilent {
+			t.Errorf("another agent finds the model silent: %t; the full pod was checked: %t", isSilent, checked)
+		}
+	}
+}
