@@ -264,7 +264,7 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 		}
 		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
 		for range 30 {
-			r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now, Open: 2})
+			r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now, Active: 2})
 			if isSilent {
 				r.pool.SuspectStall(r.now, "llama")
 			}
