@@ -36,6 +36,7 @@ type report struct {
 	waiting int
 	claims  uint64 // value of backend.claimed at the report
 	ends    uint64
+	peers   int // requests of the other agents
 }
 
 // Learn replaces the facts for a model on a pod. Unknown pods and models are
@@ -64,7 +65,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	s.facts = f
 	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
-		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, claims: s.claimed, ends: s.ended}
+		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, claims: s.claimed, ends: s.ended, peers: s.reportedByPeers(now)}
 	}
 	// Signal a change only if the pod's maximum slots or their source changed. The current limit
 	// below that maximum moves with every report, and the next periodic status publishes it soon
@@ -99,14 +100,16 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 // load estimates the model's requests on the pod from all agents. It is the sum of the local and
 // peer counts, or the pod's self-reported load if that is higher. The self-reported load is
 // adjusted for local requests that started or finished after the report, so that a burst between
-// two reports does not all go to one pod.
+// two reports does not all go to one pod, and for those that peers have finished, so that their slots do not lie idle.
 func (s *backend) load(now time.Time) int {
-	known := s.inFlight + s.reportedByPeers(now)
+	peers := s.reportedByPeers(now)
+	known := s.inFlight + peers
 	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
 		return known
 	}
 	reported := s.reported.load + int(s.claimed-s.reported.claims) - int(s.ended-s.reported.ends)
-	return max(known, reported)
+	endedByPeers := max(0, s.reported.peers-peers)
+	return max(known, reported-endedByPeers)
 }
 
 // waiting returns the pod's reported queue length, or zero without a recent

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 func TestLoadsShowStartingStreams(t *testing.T) {
@@ -63,5 +64,18 @@ func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
 	report(6, "b", 97, 1)
 	if got := p.Estimate("b", "llama"); got != 96 {
 		t.Errorf("pod b has %d slots after queueing once at the batch size of pod a, want 96", got)
+	}
+}
+
+func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
+	r := newRegion(t, "a=llama:4")
+	r.pool.SetPeers(r.now, "other", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
+	r.pool.Learn(r.now, "a", "llama", regions.Facts{At: r.now, Active: 4}) // two requests bypass the agents
+	r.pool.SetPeers(r.now, "other", nil)
+	r.wait(500 * time.Millisecond)
+	for i, want := range []pool.Refusal{pool.Claimed, pool.Claimed, pool.Full} {
+		if _, got := r.pool.Claim(r.now, regions.Request{Model: "llama"}); got != want {
+			t.Errorf("request %d: %v, want %v", i, got, want)
+		}
 	}
 }
