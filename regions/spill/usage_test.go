@@ -42,8 +42,8 @@ func TestBudgetExcludesReportedLoad(t *testing.T) {
 			t.Errorf("at %d ms: %d more, want %d", step.ms, got, step.want)
 		}
 	}
-	if n := len(s.usage[target{"eu", "llama"}].samples); n > 18 {
-		t.Errorf("%d samples are kept", n)
+	if n := len(s.usage[target{"eu", "llama"}].levels); n > 18 {
+		t.Errorf("%d levels are kept", n)
 	}
 }
 
@@ -56,5 +56,16 @@ func TestOldBurstIsNotCounted(t *testing.T) {
 	u.count(start.Add(10 * time.Second))
 	if u.counted != 0 {
 		t.Errorf("%d milli-slots are counted, ten seconds after a burst", u.counted)
+	}
+}
+
+func TestBurstJustBeforeTheWindowIsNotCounted(t *testing.T) {
+	var u usage
+	u.change(at(0), regions.Slots(100))
+	u.change(at(100), -regions.Slots(97))
+	u.change(at(200), -regions.Slots(3))
+	u.count(at(4100))
+	if u.counted != 100 {
+		t.Errorf("%d millislots are counted, want 100: three slots for a thirtieth of the window", u.counted)
 	}
 }
