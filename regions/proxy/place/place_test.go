@@ -264,3 +264,29 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 		}
 	}
 }
+
+func TestQueuedRequestKeepsTryingOtherRegions(t *testing.T) {
+	req := regions.Request{Model: llama}
+	pods := podsOf(1, "a")
+	if _, refusal := pods.Claim(at(0), req); refusal != pool.Claimed {
+		t.Fatal(refusal)
+	}
+	peers := &elsewhere{room: []regions.ID{"eu", "ap", "us"}, knows: []regions.ModelName{llama}}
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, Guests: &place.Guests{}}, Request: &req}
+	for _, step := range []struct {
+		ms       int
+		overflow bool
+		want     string
+	}{
+		{0, true, "region eu"},
+		{1, true, "region ap"},
+		{1000, true, "wait"},
+		{1001, false, "wait"},
+		{1001, true, "region us"},
+	} {
+		s.Begin(at(step.ms))
+		if got := word(s.Try(at(step.ms), admit.Line{Overflow: step.overflow}), &s); got != step.want {
+			t.Errorf("%+v: got %q", step, got)
+		}
+	}
+}

@@ -24,12 +24,12 @@ type Places struct {
 }
 
 const (
-	// spillTries is how many regions are tried per request: the best one, and a second in case the
+	// spillTries is how many regions are tried without a pause: the best one, and a second in case the
 	// plan is stale. Each costs a round trip before the request queues locally again.
 	spillTries = 2
 
-	// spillRetryInterval is the interval between further spillover attempts when there is no local pod. A
-	// full pool frees some slots in about that time.
+	// spillRetryInterval is the interval between further spillover attempts. A full pool frees some slots in
+	// about that time. A request that stopped trying would keep those behind it from spilling over.
 	spillRetryInterval = time.Second
 
 	// retryFailedAfter is the delay before pods that failed a request are tried again, if there are no
@@ -189,14 +189,12 @@ func (s *Search) claim(now time.Time) pool.Refusal {
 // spillable reports whether the request may spill over, because no local pod can serve it or
 // the queue overflows.
 func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line) bool {
-	switch {
-	case s.Places.Spill == nil, pool.Pinned(*s.Request):
+	if s.Places.Spill == nil || pool.Pinned(*s.Request) {
 		return false
-	case refusal == pool.Full:
-		return line.Overflow && s.spills < spillTries
-	default:
-		return s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)
 	}
+	isNeeded := refusal != pool.Full || line.Overflow
+	isDue := s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)
+	return isNeeded && isDue
 }
 
 // spill tries to lease a peer region. Unless must is set, it skips regions that are spilling over
