@@ -100,7 +100,7 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 // load estimates the model's requests on the pod from all agents. It is the sum of the local and
 // peer counts, or the pod's self-reported load if that is higher. The self-reported load is
 // adjusted for local requests that started or finished after the report, so that a burst between
-// two reports does not all go to one pod, and for those that peers have finished, so that their slots do not lie idle.
+// two reports does not all go to one pod.
 func (s *backend) load(now time.Time) int {
 	peers := s.reportedByPeers(now)
 	known := s.inFlight + peers
@@ -108,8 +108,10 @@ func (s *backend) load(now time.Time) int {
 		return known
 	}
 	reported := s.reported.load + int(s.claimed-s.reported.claims) - int(s.ended-s.reported.ends)
-	endedByPeers := max(0, s.reported.peers-peers)
-	return max(known, reported-endedByPeers)
+	if reported >= s.open() { // slots that peers have freed must not lie idle until the next report
+		reported -= max(0, s.reported.peers-peers)
+	}
+	return max(known, reported)
 }
 
 // waiting returns the pod's reported queue length, or zero without a recent
