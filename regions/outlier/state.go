@@ -28,8 +28,8 @@ type Event struct {
 	Kind Kind
 	// Slots is the pod's full capacity, ignoring slow start.
 	Slots int
-	// Waited is true if, after the event, any request is awaiting its first
-	// byte.
+	// Waited is true if, after the event, a pending first byte should pause
+	// slow start.
 	Waited bool
 }
 

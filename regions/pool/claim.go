@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
 // Refusal is the reason a request was not assigned a pod.
@@ -113,13 +114,14 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cached int) *Lease {
 	inFlight := s.load(now)
 	s.pod.lastClaim = p.claims
-	s.claim(now, &p.options)
+	s.claim()
 	p.notifyLoaded()
 	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: sender.Of(req)})
 	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
 	}
+	s.step(now, outlier.Tick, &p.options)
 	l.claimedAt = now
 	l.unseen = max(1, l.uncached)
 	if req.Prefix == nil || !req.Streams {

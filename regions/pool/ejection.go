@@ -20,8 +20,13 @@ const (
 )
 
 // step applies an event to the backend's outlier state.
+//
+// A response that is not streamed is silent until its end, which can take minutes. It holds up the
+// slow start only of a pod that has failed before.
 func (s *backend) step(now time.Time, kind outlier.Kind, o *Options) {
-	s.outlier = o.Outlier.Step(s.outlier, outlier.Event{Kind: kind, Slots: s.slots, Waited: s.record.Waited() > 0}, now)
+	isOnTrial := s.outlier.Trial() && s.record.Waited() > 0
+	waited := len(s.starting) > 0 || isOnTrial
+	s.outlier = o.Outlier.Step(s.outlier, outlier.Event{Kind: kind, Slots: s.slots, Waited: waited}, now)
 }
 
 // tickLocked expires peers and ejections, advances slow start and compares pod

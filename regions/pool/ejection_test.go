@@ -96,6 +96,22 @@ func TestErrorsEject(t *testing.T) {
 	}
 }
 
+func TestPodOnTrialStaysAtOneSlotUntilItAnswers(t *testing.T) {
+	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
+	c.ends["b"] = regions.EndPodError
+	c.serve(40)
+	running := map[regions.PodID]int{}
+	for i := range 40 {
+		now := at(6*time.Second + time.Duration(i)*100*time.Millisecond)
+		if l, _ := c.Claim(now, regions.Request{Model: "llama", Replayable: true}); l != nil {
+			running[l.Pod().ID]++
+		}
+	}
+	if running["a"] != 8 || running["b"] != 1 {
+		t.Errorf("got %v, want 8 requests on a and 1 on b", running)
+	}
+}
+
 // TestSuspectPodIsLastDuringRetry checks that a suspect pod is used last while its failed request
 // is retried elsewhere.
 func TestSuspectPodIsLastDuringRetry(t *testing.T) {
@@ -399,7 +415,7 @@ func TestSlowStartContinuesAfterDisconnect(t *testing.T) {
 	p := ready("a=llama:8")
 	p.SetState(epoch, "a", "llama", regions.PodGone)
 	p.SetState(epoch, "a", "llama", regions.PodWarming)
-	l := claim(t, p, "llama")
+	l, _ := p.Claim(epoch, regions.Request{Model: "llama", Streams: true})
 	if got := room(p, at(5*time.Second)); got != 0 {
 		t.Fatalf("while its first byte is waited for there is room for %d more", got)
 	}

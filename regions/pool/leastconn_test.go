@@ -95,6 +95,23 @@ func TestSlowStart(t *testing.T) {
 	}
 }
 
+func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
+	for streams, want := range map[bool]int{true: 1, false: 8} {
+		p := ready("a=llama:8")
+		p.SetState(epoch, "a", "llama", regions.PodGone)
+		p.SetState(epoch, "a", "llama", regions.PodWarming)
+		running := 0
+		for second := range 12 {
+			if l, _ := p.Claim(at(time.Duration(second)*time.Second), regions.Request{Model: "llama", Streams: streams}); l != nil {
+				running++
+			}
+		}
+		if running != want {
+			t.Errorf("streams %t: %d requests run, want %d", streams, running, want)
+		}
+	}
+}
+
 func TestWarmingAloneServes(t *testing.T) {
 	p := ready("a=llama:8")
 	p.SetState(epoch, "a", "llama", regions.PodGone)

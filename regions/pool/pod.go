@@ -152,11 +152,10 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 && s.probed.Pass() }
 
 // claim counts a request that takes a slot.
-func (s *backend) claim(now time.Time, o *Options) {
+func (s *backend) claim() {
 	s.inFlight++
 	s.claimed++
 	s.record.Claimed()
-	s.step(now, outlier.Tick, o)
 }
 
 // release frees one slot.
