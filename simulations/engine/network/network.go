@@ -13,6 +13,10 @@ import (
 // 3.5 times the median, and the p95 of a normal distribution is 1.645 sigma above its median.
 var lastMile = math.Log(3.5) / 1.645
 
+// lastMileTail is where that distribution ends, in sigmas, at 14 times the median. Without an end, a network
+// that has neither loss nor faults would now and then time out a connection.
+const lastMileTail = 3.5
+
 // backbone is the maximum jitter between regions, as a fraction of the RTT. It is 3% because measured p95
 // RTTs are that far above the median.
 const backbone = 0.03
@@ -109,7 +113,7 @@ func (n *Network) Mile() time.Duration {
 	if n.jitter == 0 {
 		return 0
 	}
-	return time.Duration(float64(n.jitter) * math.Exp(lastMile*n.rng.NormFloat64()))
+	return time.Duration(float64(n.jitter) * math.Exp(lastMile*min(n.rng.NormFloat64(), lastMileTail)))
 }
 
 func (n *Network) addJitter(rtt time.Duration) time.Duration {
