@@ -32,6 +32,7 @@ type agent struct {
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
 	directedAt time.Duration // when a director last did so
+	shareAt    time.Duration // when the latest load report is due at the other agents
 	places     place.Places
 	guests     place.Guests
 	budgets    budget.Models
@@ -101,7 +102,7 @@ func (a *agent) start() {
 		a.w.repeat(pool.CanariesEvery, alive, a.checkSuspicions)
 	}
 	if len(a.region.agents) > 1 {
-		a.w.repeat(pool.ShareEvery, alive, a.shareLoads)
+		a.w.repeat(regions.StatusEvery, alive, a.scheduleShare)
 	}
 }
 
@@ -215,6 +216,23 @@ func (a *agent) status(now time.Time) *regions.Status {
 	}
 }
 
+// shareLatency is the time that a load report takes to reach the region's other agents.
+const shareLatency = time.Millisecond
+
+// scheduleShare schedules a load report. Like a real agent, it reports at once, but at most every [pool.ShareEvery].
+func (a *agent) scheduleShare() {
+	now := a.w.clock.Now()
+	if a.shareAt > now || len(a.region.allAgents()) == 1 {
+		return
+	}
+	a.shareAt = max(now+shareLatency, a.shareAt+pool.ShareEvery)
+	a.w.clock.After(a.shareAt-now, func() {
+		if !a.ended {
+			a.shareLoads()
+		}
+	})
+}
+
 // shareLoads sends this agent's per-pod load, and the prompt prefixes that it has recently routed, to the
 // region's other agents.
 func (a *agent) shareLoads() {
@@ -252,7 +270,7 @@ func (r *region) upgrade(i int, every time.Duration) {
 	r.inactive = append(r.inactive, next)
 	next.start()
 	if len(r.agents) == 1 {
-		r.w.clock.Every(r.w.clock.Now(), pool.ShareEvery, func() bool { old.shareLoads(); return !old.ended })
+		r.w.clock.Every(r.w.clock.Now(), regions.StatusEvery, func() bool { old.scheduleShare(); return !old.ended })
 	}
 	r.w.clock.After(agentStartup, func() {
 		if old.ended || next.ended {
