@@ -44,8 +44,13 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 			entry.prefill = int(min(l.Prefill, maxPrefill))
 		}
 	}
+	// Several receivers of this report would all take the same freed slot. They find it one after
+	// the other instead, as each polls its queue.
+	onlyReceiver := len(p.peers) == 1
 	p.mu.Unlock()
-	p.notifyAllFree()
+	if onlyReceiver {
+		p.notifyAllFree()
+	}
 }
 
 // ForgetPeer drops the in-flight counts of an agent that has left.

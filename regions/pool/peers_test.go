@@ -79,3 +79,24 @@ func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
 		}
 	}
 }
+
+func TestReportDoesNotWakeSeveralAgentsAtOnce(t *testing.T) {
+	wakeups := 0
+	o := pool.DefaultOptions()
+	o.OnFree = func(regions.ModelName) { wakeups++ }
+	p := pool.New(o)
+	p.SetPods(epoch, pods("a=llama:1"))
+	p.SetState(epoch, "a", "llama", regions.PodReady)
+	p.SetPeers(epoch, "two", nil)
+	p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1}})
+
+	wakeups = 0
+	p.SetPeers(epoch, "three", nil)
+	if wakeups != 0 {
+		t.Errorf("%d wakeups by a report that agent two also receives", wakeups)
+	}
+	p.Tick(at(pool.TickEvery))
+	if wakeups == 0 || room(p, at(pool.TickEvery)) != 1 {
+		t.Error("the next tick did not offer the freed slot")
+	}
+}
