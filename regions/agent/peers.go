@@ -7,85 +7,39 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/loadreport"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 )
-
-const (
-	// shareSize is the size in bytes of the largest load report that fits in a gossip packet. A
-	// load report tells the region's other agents how many requests this agent has on each pod.
-	// Larger reports are sent over a stream and proportionally less often, which bounds the
-	// bandwidth.
-	shareSize = 1000
-	// shareEvery is how often an unchanged report is repeated. The receiving pool starts to give a
-	// report less weight once it is four such intervals old.
-	shareEvery = regions.StatusEvery
-	// shareAfter is how long an agent keeps repeating an empty report after its last request ends.
-	// If it sent that report only once and the packet were lost, its peers would still count its
-	// slots as taken.
-	shareAfter = 4 * shareEvery
-)
-
-// shareSchedule decides when to send load reports to peer agents.
-type shareSchedule struct {
-	changed bool          // the load changed since the last report
-	busy    bool          // the last report had requests in flight
-	last    time.Time     // time of the last report
-	gap     time.Duration // minimum delay after the last report
-	end     time.Time     // when to stop repeating an empty report
-}
-
-// markSent records that a report of size bytes was sent.
-func (s *shareSchedule) markSent(now time.Time, busy bool, size int) {
-	if s.changed || busy {
-		s.end = now.Add(shareAfter)
-	}
-	s.changed, s.busy, s.last = false, busy, now
-	s.gap = min(pool.ShareEvery*time.Duration(1+size/shareSize), shareEvery)
-}
-
-// wait returns the time until the next report, or a negative value if none is
-// needed.
-func (s *shareSchedule) wait(now time.Time) time.Duration {
-	switch {
-	case s.changed:
-		return max(0, s.last.Add(s.gap).Sub(now))
-	case s.busy || now.Before(s.end):
-		return max(0, s.last.Add(shareEvery).Sub(now))
-	default:
-		return -1
-	}
-}
 
 // share sends this agent's per-pod in-flight counts to the region's other
 // agents, on every change and periodically while they are nonzero.
 func (a *Agent) share(ctx context.Context) error {
-	due := shareSchedule{changed: true} // replace any report from before a restart
+	due := loadreport.Schedule{Changed: true} // replace any report from before a restart
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		loaded := a.pool.Loaded()
-		if due.changed {
+		if due.Changed {
 			loaded = nil // a report is already due, so do not wake up for every request
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-loaded:
-			due.changed = true
+			due.Changed = true
 		case <-timer.C:
 		}
 		now := a.opts.Now()
-		if due.wait(now) == 0 {
+		if due.Wait(now) == 0 {
 			select {
 			case <-a.pool.Loaded(): // the report covers this change
-				due.changed = true
+				due.Changed = true
 			default:
 			}
 			busy, size := a.sharePods()
-			due.markSent(now, busy, size)
+			due.MarkSent(now, busy, size)
 		}
-		if wait := due.wait(now); wait >= 0 {
+		if wait := due.Wait(now); wait >= 0 {
 			timer.Reset(wait)
 		}
 	}
@@ -172,7 +126,7 @@ func (a *Agent) podNamesLocked() map[uint32]regions.PodID {
 
 // peersKept is how long the report of a peer that has gone silent is stored.
 // The pool stops counting the report before that.
-const peersKept = 10 * shareEvery
+const peersKept = 10 * regions.StatusEvery
 
 // forgetPeers drops the reports of peers that have left or gone silent.
 func (a *Agent) forgetPeers(now time.Time) {

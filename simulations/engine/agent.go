@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/loadreport"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
@@ -32,7 +33,7 @@ type agent struct {
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
 	directedAt time.Duration // when a director last did so
-	shareAt    time.Duration // when the latest load report is due at the other agents
+	reports    loadreport.Schedule
 	places     place.Places
 	guests     place.Guests
 	budgets    budget.Models
@@ -100,9 +101,6 @@ func (a *agent) start() {
 	if a.w.native() {
 		a.w.repeat(scrapeEvery, alive, a.scrape)
 		a.w.repeat(pool.CanariesEvery, alive, a.checkSuspicions)
-	}
-	if len(a.region.agents) > 1 {
-		a.w.repeat(regions.StatusEvery, alive, a.scheduleShare)
 	}
 }
 
@@ -219,27 +217,34 @@ func (a *agent) status(now time.Time) *regions.Status {
 // shareLatency is the time that a load report takes to reach the region's other agents.
 const shareLatency = time.Millisecond
 
-// scheduleShare schedules a load report. Like a real agent, it reports at once, but at most every [pool.ShareEvery].
-func (a *agent) scheduleShare() {
-	now := a.w.clock.Now()
-	if a.shareAt > now || len(a.region.allAgents()) == 1 {
-		return
+// loadChanged schedules a load report, unless one is already due or the agent is alone.
+func (a *agent) loadChanged() {
+	if !a.reports.Changed && len(a.region.allAgents()) > 1 {
+		a.reports.Changed = true
+		a.scheduleReport()
 	}
-	a.shareAt = max(now+shareLatency, a.shareAt+pool.ShareEvery)
-	a.w.clock.After(a.shareAt-now, func() {
-		if !a.ended {
-			a.shareLoads()
-		}
-	})
+}
+
+func (a *agent) scheduleReport() {
+	if wait := a.reports.Wait(a.w.clock.Time()); wait >= 0 {
+		a.w.clock.After(max(wait, shareLatency), a.shareLoads)
+	}
 }
 
 // shareLoads sends this agent's per-pod load, and the prompt prefixes that it has recently routed, to the
-// region's other agents.
+// region's other agents, if a report is still due. Every report is taken to fit in one packet.
 func (a *agent) shareLoads() {
-	a.sharePrefixes(a.w.clock.Time())
+	now := a.w.clock.Time()
+	if a.ended || a.reports.Wait(now) != 0 {
+		return
+	}
+	loads := a.pool.Loads()
+	a.reports.MarkSent(now, len(loads) > 0, 0)
+	a.scheduleReport()
+	a.sharePrefixes(now)
 	for _, other := range a.region.allAgents() {
 		if other != a && !other.ended {
-			other.pool.SetPeers(a.w.clock.Time(), a.peerName(), a.pool.Loads())
+			other.pool.SetPeers(now, a.peerName(), loads)
 		}
 	}
 }
@@ -269,9 +274,7 @@ func (r *region) upgrade(i int, every time.Duration) {
 	next.epoch, next.inactive = old.epoch+1, true
 	r.inactive = append(r.inactive, next)
 	next.start()
-	if len(r.agents) == 1 {
-		r.w.clock.Every(r.w.clock.Now(), regions.StatusEvery, func() bool { old.scheduleShare(); return !old.ended })
-	}
+	old.loadChanged() // an agent that was alone starts to report
 	r.w.clock.After(agentStartup, func() {
 		if old.ended || next.ended {
 			return // the region was lost in the meantime

@@ -18,7 +18,7 @@ func (s *exchange) start(lease *pool.Lease) {
 	s.caller.notify(requestEvent{trying: true})
 	s.lease, s.began, s.pod = lease, s.now(), a.region.pod(lease.Pod().ID)
 	s.hold = 0
-	a.scheduleShare()
+	a.loadChanged()
 	if s.req.From != "" {
 		a.guests.Add(s.began, s.req.Model, s.req.From, 1)
 	}
@@ -80,7 +80,7 @@ func (s *exchange) onFirstToken() {
 	if s.work.streams {
 		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
 		s.streaming, s.flowing = true, s.now()
-		s.agent.scheduleShare()
+		s.agent.loadChanged()
 		s.agent.heardFrom(s.pod)
 		s.sendFirstByte(place.Place{Pod: s.lease})
 	}
@@ -131,7 +131,7 @@ func (s *exchange) release(how regions.End) {
 		}
 	}
 	lease.Done(s.now(), out)
-	s.agent.scheduleShare()
+	s.agent.loadChanged()
 	if s.agent.w.balancer != nil {
 		s.agent.region.wakeQueues(s.req.Model)
 	}
