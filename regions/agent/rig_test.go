@@ -41,11 +41,6 @@ func TestMain(m *testing.M) {
 const testTimeout = 20 * time.Second
 
 // epoch is the start time of tests that read no clock.
-var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-
-// at is a point of time, in milliseconds.
-func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
-
 // endpointOf returns a placeholder endpoint that is never dialed.
 func endpointOf(id regions.ID) regions.Endpoint {
 	return regions.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
