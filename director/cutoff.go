@@ -84,7 +84,12 @@ func (p *planner) excludeEarlierLosses(usable []bool) {
 			lastLoss = place.Verdict.Gone
 		}
 	}
+	last := make([]bool, len(usable))
 	for i, place := range p.places {
-		usable[i] = usable[i] && !place.Verdict.lostBefore(lastLoss)
+		last[i] = usable[i] && !place.Verdict.lostBefore(lastLoss)
+	}
+	// All may have left service well before they became unreachable, and a plan needs a region.
+	if slices.Contains(last, true) {
+		copy(usable, last)
 	}
 }

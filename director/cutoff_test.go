@@ -155,3 +155,12 @@ func TestCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestRegionThatLeftBeforeItsLossRemainsTheLastResort(t *testing.T) {
+	p := planner{places: []Place{{Verdict: Verdict{State: Lost, Left: epoch, Gone: epoch.Add(2 * StaleAfter)}}}}
+	usable := []bool{true}
+	p.excludeEarlierLosses(usable)
+	if !usable[0] {
+		t.Error("the plan is left without a region")
+	}
+}
