@@ -71,8 +71,9 @@ func keepLastView(all []Verdict, merged []regions.Region) {
 
 // lostBefore reports whether the region was taken out of service in an earlier outage than the one that began at the
 // given time. Regions that become unreachable at the same moment are found down within [StaleAfter] of each other.
+// The region that began the outage is part of it, even if the clock was set back between Gone and Left.
 func (v Verdict) lostBefore(outage time.Time) bool {
-	return !v.Left.IsZero() && outage.Sub(v.Left) > StaleAfter
+	return v.Gone.Before(outage) && !v.Left.IsZero() && outage.Sub(v.Left) > StaleAfter
 }
 
 // excludeEarlierLosses narrows a choice among lost regions to those that were lost last. It serves the same purpose as
@@ -84,12 +85,7 @@ func (p *planner) excludeEarlierLosses(usable []bool) {
 			lastLoss = place.Verdict.Gone
 		}
 	}
-	last := make([]bool, len(usable))
 	for i, place := range p.places {
-		last[i] = usable[i] && !place.Verdict.lostBefore(lastLoss)
-	}
-	// All may have left service well before they became unreachable, and a plan needs a region.
-	if slices.Contains(last, true) {
-		copy(usable, last)
+		usable[i] = usable[i] && !place.Verdict.lostBefore(lastLoss)
 	}
 }

@@ -156,11 +156,20 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-func TestRegionThatLeftBeforeItsLossRemainsTheLastResort(t *testing.T) {
-	p := planner{places: []Place{{Verdict: Verdict{State: Lost, Left: epoch, Gone: epoch.Add(2 * StaleAfter)}}}}
-	usable := []bool{true}
+func TestLastRegionStaysInUseWhenTheClockIsSetBack(t *testing.T) {
+	earlier := Verdict{State: Lost, Gone: epoch.Add(-time.Minute), Left: epoch.Add(-time.Minute)}
+	last := Verdict{State: Lost, Gone: epoch, Left: epoch.Add(-time.Hour)}
+
+	p := planner{places: []Place{{Verdict: earlier}, {Verdict: last}}}
+	usable := []bool{true, true}
 	p.excludeEarlierLosses(usable)
-	if !usable[0] {
-		t.Error("the plan is left without a region")
+	if want := []bool{false, true}; !slices.Equal(usable, want) {
+		t.Errorf("usable: got %v, want %v", usable, want)
+	}
+
+	all := []Verdict{earlier, last}
+	keepLastView(all, make([]regions.Region, len(all)))
+	if all[0].presumedUp() || !all[1].presumedUp() {
+		t.Errorf("got %+v, want only the second region presumed up", all)
 	}
 }
