@@ -159,6 +159,16 @@ load: [{fill: 2}, {fill: 2, geography: eu}]`))
 	}
 }
 
+func TestPanicNamesItsSeed(t *testing.T) {
+	bug := injectedBug{tamper: func(o *engine.Observer) {
+		o.Begin = func(*engine.World) { panic("planted") }
+	}}
+	_, err := Run(t.Context(), Options{Seed: 7, Drills: 1, bug: bug})
+	if err == nil || !strings.Contains(err.Error(), "seed 7: panic: planted") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestPlantedBugs checks that injected bugs are found and minimized.
 func TestPlantedBugs(t *testing.T) {
 	for _, c := range []struct {

@@ -3,6 +3,7 @@ package hunt
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -74,8 +75,13 @@ type injectedBug struct {
 	tamper func(*engine.Observer)
 }
 
-// run runs a drill with the invariant checkers attached.
-func run(ctx context.Context, d *simulations.Drill, p injectedBug) (*simulations.Result, []Violation, error) {
+// run runs a drill with the invariant checkers attached. A panic becomes an error that names the seed.
+func run(ctx context.Context, d *simulations.Drill, p injectedBug) (_ *simulations.Result, _ []Violation, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("seed %d: panic: %v\n%s", d.Seed, cause, debug.Stack())
+		}
+	}()
 	w := &watcher{drill: d, found: map[Invariant]bool{}}
 	w.answers.begin(w)
 	w.requests.begin(w)
