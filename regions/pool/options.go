@@ -38,7 +38,8 @@ type Options struct {
 	// agents of a region.
 	Seed uint64
 	// OnFree is called, without the pool's lock, when a model may have gained a
-	// free slot. It must be fast and tolerate spurious calls.
+	// free slot. It must be fast and tolerate spurious calls. A slot that one of
+	// several peers has freed is announced by the next [Pool.Tick].
 	OnFree func(regions.ModelName)
 	// OnDone is called, without the pool's lock, when a request that held a slot
 	// ends.

@@ -275,3 +275,32 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
+	r := newRegion(t, "a=llama:8 b=llama:8")
+	r.pool.SetState(r.now, "a", "llama", regions.PodGone)
+	r.pool.SetState(r.now, "a", "llama", regions.PodWarming)
+	r.canary = func(pod regions.PodID) regions.Sight {
+		if pod == "a" {
+			return regions.SawTimeout
+		}
+		return regions.SawReady
+	}
+	stuck := 0
+	took := r.timeToStall(5*time.Minute, func() {
+		var served []*pool.Lease
+		for range 8 {
+			if l := r.start(regions.Request{}); l.Pod().ID == "a" {
+				stuck++
+			} else {
+				served = append(served, l)
+			}
+		}
+		for _, l := range served {
+			l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+		}
+	})
+	if took > 10*time.Second || stuck == 0 || stuck == 8 {
+		t.Errorf("fenced after %s with %d requests, want within its slow start and with free slots", took, stuck)
+	}
+}
