@@ -198,7 +198,7 @@ geodata: ## regenerate the built-in geographic data (needs npm)
 
 # Long packages start first, so that they overlap with the others.
 EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./simulations/engine ./...
-# JOBS is how many packages make test runs at once. It exceeds the number of CPUs, because many tests
+# JOBS is how many packages make test and make race run at once. It exceeds the number of CPUs, because many tests
 # wait for real timers. A much larger value starves those tests until they time out.
 JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 
@@ -358,7 +358,9 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 	TestFloodsAreLimited TestScopesOfRandomClients TestDrillRunAsJSON TestAllDrills \
 	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
 	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall
-RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(EVERYTHING) | grep -vE '$(NO_RACE)' | \
+# The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
+RACE_ORDER := ./simulations/world ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
+RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
 # These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
@@ -368,7 +370,7 @@ UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards255
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off \
+		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off -p $(JOBS) \
 		-skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
