@@ -134,6 +134,8 @@ func TestReplay(t *testing.T) {
 		res, text := get(t, d.adminURL()+explain)
 		return res.StatusCode == http.StatusOK && json.Unmarshal([]byte(text), &told) == nil && told.Candidates[0].State == "ready"
 	}, "it decides")
+	// A plan takes effect before it is journaled.
+	awaitResponse(t, d.adminURL()+"/api/v1/decisions/"+told.ID, http.StatusOK, told.ID)
 	for _, path := range []string{"/api/v1/decisions/" + told.ID, explain + "&at=" + time.Now().UTC().Format(time.RFC3339Nano)} {
 		var again adminapi.Explanation
 		if res, text := get(t, d.adminURL()+path); res.StatusCode != http.StatusOK || json.Unmarshal([]byte(text), &again) != nil {
@@ -179,6 +181,7 @@ func TestExplainResolver(t *testing.T) {
 	if e.Turn.Until.Sub(e.Turn.From) != director.TurnEvery || len(e.Turn.Regions) != 2 || e.Shares["eu-west"] == 0 || e.Shares["us-east"] == 0 {
 		t.Fatalf("the explanation omits the rotation: %+v", e)
 	}
+	awaitResponse(t, d.adminURL()+"/api/v1/decisions/"+e.ID, http.StatusOK, e.ID)
 	at := e.Turn.From.Add(time.Minute) // by the newest plan
 	_, text := get(t, d.adminURL()+explain+"&at="+at.Format(time.RFC3339))
 	var then adminapi.Explanation
