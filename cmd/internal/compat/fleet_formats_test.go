@@ -94,7 +94,6 @@ func newChangeHolder(file string, now func() time.Time) *gossip.Node {
 	return must(gossip.New(o))
 }
 
-// writeChanges stores a signed batch, and the file of a member that has accepted it.
 func writeChanges(t *testing.T) {
 	changes := []gossip.Change{
 		{Kind: gossip.KeyChange, Name: "team"},
@@ -104,14 +103,19 @@ func writeChanges(t *testing.T) {
 	}
 	check(changes[0].SetRecord(*sample[keyring.Key]()))
 	check(changes[1].SetRecord(*sample[modelroute.Route]()))
+	storeChanges(t, "changes.json", "director.state.changes", changes)
+}
+
+// storeChanges stores a signed batch, and the file of a member that has accepted it.
+func storeChanges(t *testing.T, batchFile, memberFile string, changes []gossip.Change) {
 	for i := range changes {
 		changes[i].Follow(nil, "ns1", written)
 	}
 	batch := must(gossip.SignChanges(loadIdentity("ops"), changes...))
-	writeFile("changes.json", must(json.Marshal(batch)))
+	writeFile(batchFile, must(json.Marshal(batch)))
 
 	started := time.Now()
-	n := newChangeHolder("director.state.changes", func() time.Time { return written.Add(time.Since(started)) })
+	n := newChangeHolder(memberFile, func() time.Time { return written.Add(time.Since(started)) })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
@@ -123,17 +127,22 @@ func writeChanges(t *testing.T) {
 }
 
 func readChanges(t *testing.T, f *facts) {
-	restored, fresh := newChangeHolder("director.state.changes", clock), newChangeHolder("", clock)
+	loadChanges(t, f, "changes.json", "director.state.changes", map[string]any{gossip.KeyChange: new(keyring.Key), gossip.RouteChange: new(modelroute.Route)})
+}
+
+// loadChanges reads the files of storeChanges. records has a value to decode into for each kind of change.
+func loadChanges(t *testing.T, f *facts, batchFile, memberFile string, records map[string]any) {
+	restored, fresh := newChangeHolder(memberFile, clock), newChangeHolder("", clock)
 	t.Cleanup(restored.Kill)
 	t.Cleanup(fresh.Kill)
 	var batch gossip.ChangeBatch
-	check(json.Unmarshal(readFile("changes.json"), &batch))
+	check(json.Unmarshal(readFile(batchFile), &batch))
 	check(fresh.SubmitChanges(&batch)) // verifies the signatures, which loading the file does not
 	for source, n := range map[string]*gossip.Node{"file": restored, "batch": fresh} {
 		set, _ := n.ChangeSet()
 		f.add(source+".digest", set.Digest())
 		f.add(source+".sums", set.Sums())
-		for kind, record := range map[string]any{gossip.KeyChange: new(keyring.Key), gossip.RouteChange: new(modelroute.Route)} {
+		for kind, record := range records {
 			changes, _ := set.Page(kind, 0, math.MaxInt)
 			for _, c := range changes {
 				path := source + "." + kind + "." + c.Name
@@ -222,9 +231,9 @@ func readJoin(t *testing.T, f *facts) {
 	loadMember("rejoined")
 }
 
-// serveOnce runs rhumb serve in the current state directory until it has served one request with the stored key. It
-// returns the status of a request without a key.
-func serveOnce(t *testing.T, bin string) (withoutKey int) {
+// serveOnce runs rhumb serve in the current state directory until it has served one request with the token in a
+// file. It returns the status of a request without a key.
+func serveOnce(t *testing.T, bin, tokenFile string) (withoutKey int) {
 	opts := tritontest.DefaultOptions()
 	opts.Addr, opts.GRPCAddr, opts.OpenAIAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	opts.Models = []tritontest.Model{tritontest.DefaultModel("llama")}
@@ -251,7 +260,7 @@ func serveOnce(t *testing.T, bin string) (withoutKey int) {
 		defer res.Body.Close()
 		return res.StatusCode
 	}
-	token := string(readFile("home.token"))
+	token := string(readFile(tokenFile))
 	regionstest.Eventually(t, timeout, func() bool { return send(token) == http.StatusOK }, "the key is served")
 	return send("")
 }
@@ -261,7 +270,7 @@ func writeHome(t *testing.T, bin string) {
 	dir := t.TempDir()
 	t.Setenv(home.Variable, dir)
 	writeFile("home.token", []byte(strings.TrimSpace(run(t, bin, "keys", "create", "stored", "--provider", "hosted", "--tokens-per-day", "5M"))))
-	serveOnce(t, bin)
+	serveOnce(t, bin, "home.token")
 	check(home.Context{
 		Source: "init", Admin: []string{"192.0.2.1:8088", "192.0.2.2:8088"},
 		TokenFile: "/fleet/admin.token", CAFile: "/fleet/ca.crt", Operator: "/fleet/ops", Fleet: "/fleet/fleet.pem",
@@ -275,7 +284,7 @@ func readHome(t *testing.T, f *facts, bin string) {
 	records := filepath.Join(dir, "usage.jsonl")
 	before := string(readFile(records))
 	f.add("keys", must(keysfile.Load(filepath.Join(dir, "keys.yaml"))))
-	f.add("withoutKey", serveOnce(t, bin))
+	f.add("withoutKey", serveOnce(t, bin, "home.token"))
 	added, kept := strings.CutPrefix(string(readFile(records)), before)
 	f.add("usage.continued", kept && strings.Contains(added, `"stored"`))
 	f.add("usage.refused", must(filepath.Glob(filepath.Join(dir, "*.refused"))))

@@ -26,7 +26,7 @@ var (
 	directors = []string{"192.0.2.1", "198.51.100.1"}
 )
 
-// The image tags of the last release and of the binary under test.
+// The image tags of the first release and of the binary under test.
 const released, current = "0cb4fc6", "latest"
 
 const parts = `
@@ -198,9 +198,9 @@ func testQuiet(t *testing.T, monitor prometheus) {
 	load.finish(t, regions...)
 }
 
-// testUpgrade puts the fleet on the last release and then upgrades it under load.
+// testUpgrade puts the fleet on the first release and then upgrades it under load.
 func testUpgrade(t *testing.T, monitor prometheus) {
-	// The last release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz or usage file.
+	// The first release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz or usage file.
 	sh(t, `for region in "${@:2}"; do
 			kubectl --context $region -n inference patch service triton-llama -p '{"spec":{"ports":[{"port":8002,"targetPort":8002}]}}'
 			helm upgrade rhumb deploy/chart --kube-context $region -n inference --reset-then-reuse-values \
@@ -209,11 +209,11 @@ func testUpgrade(t *testing.T, monitor prometheus) {
 		for region in "${@:2}"; do kubectl --context $region -n inference rollout status deployment,statefulset --timeout 5m; done`,
 		append([]string{released}, regions...)...)
 	awaitDaemons(t, monitor)
-	// The last release does not export this metric, so it shows which binary the daemons run.
+	// The first release does not export this metric, so it shows which binary the daemons run.
 	monitor.await(t, time.Minute, `absent(`+memberExpiry+`)`)
 	run(t, "rhumb check fleet --wait 2m\n")
 
-	// A director of the last release breaks its redirector's connections when it stops, so no client uses the redirector
+	// A director of the first release breaks its redirector's connections when it stops, so no client uses the redirector
 	// here. testDirectorRestart covers it.
 	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
 	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz,agent.usage.enabled=true", 1))

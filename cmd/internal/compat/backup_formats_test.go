@@ -1,0 +1,116 @@
+//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731
+
+package compat
+
+import (
+	"bytes"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// TestBackupFormats checks the formats that appeared in 0.4.0: backups, and the records of rotated keys.
+func TestBackupFormats(t *testing.T) {
+	bin := must(filepath.Abs(build(t)))
+	for _, r := range releases() {
+		if r == "0cb4fc6" || r == "f35dc631" || r == "00985731" {
+			continue
+		}
+		r.checkFormat(t, "rotation", readRotation)
+		r.checkFormat(t, "fleet-backup", readFleetBackup)
+		r.checkFormat(t, "gateway-backup", func(t *testing.T, f *facts) { readGatewayBackup(t, f, bin) })
+	}
+}
+
+// TestWriteFixturesOfBackupFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
+func TestWriteFixturesOfBackupFormats(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run by the regenerate script")
+	}
+	bin := build(t)
+	t.Chdir(releases()[0].files())
+	rotation := []gossip.Change{{Kind: gossip.GraceChange, Name: "team"}, {Kind: gossip.KeyChange, Name: "revoked", Remove: true}}
+	check(rotation[0].SetRecord(*sample[keyring.Grace]()))
+	storeChanges(t, "rotation.json", "rotation.changes", rotation)
+	writeFleetBackup(t, rotation)
+	writeGatewayBackup(t, bin)
+}
+
+func readRotation(t *testing.T, f *facts) {
+	loadChanges(t, f, "rotation.json", "rotation.changes", map[string]any{gossip.GraceChange: new(keyring.Grace)})
+}
+
+// writeFleetBackup stores the directory of rhumb init, with the operator's copy of some changes.
+func writeFleetBackup(t *testing.T, changes []gossip.Change) {
+	dir := t.TempDir()
+	must(scaffold.Run(dir, scaffold.Change{
+		Zone:      "example.test",
+		Deploy:    scaffold.DeployJoin,
+		Regions:   []string{"us,location=aws/us-east-1,address=192.0.2.10"},
+		Directors: []string{"ns1,region=us", "ns2,address=192.0.2.2"},
+	}, written))
+	check(backup.AppendChanges(filepath.Join(dir, scaffold.KeysDir, backup.ChangesName), changes))
+	files := backup.Files{}
+	check(files.AddTree(backup.Fleet, dir))
+	var archive bytes.Buffer
+	check(files.Write(&archive))
+	writeFile("fleet-backup.zip", archive.Bytes())
+}
+
+func readFleetBackup(t *testing.T, f *facts) {
+	saved, dir := must(backup.Open("fleet-backup.zip")), t.TempDir()
+	defer saved.Close()
+	must(backup.Extract(saved, backup.Fleet, dir, func(string) bool { return false }))
+	addRestored(f, saved, backup.Fleet, dir)
+	f.add("fleet", must(scaffold.NewInviter(dir, t.TempDir())).Spec)
+	f.add("changes", must(backup.ReadChanges(os.DirFS(filepath.Join(dir, scaffold.KeysDir)), backup.ChangesName)))
+}
+
+// addRestored records the copy in dir of each file in a backup's directory. A missing copy is a failure.
+func addRestored(f *facts, saved fs.FS, name, dir string) {
+	check(fs.WalkDir(must(fs.Sub(saved, name)), ".", func(path string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			f.add("restored."+path, readFile(filepath.Join(dir, path)))
+		}
+		return err
+	}))
+}
+
+// writeGatewayBackup stores the backup of a gateway with a rotated key, a route and usage, and both tokens of the key.
+func writeGatewayBackup(t *testing.T, bin string) {
+	t.Setenv(home.Variable, t.TempDir())
+	writeFile("previous.token", []byte(strings.TrimSpace(run(t, bin, "keys", "create", "rotated", "--tokens-per-day", "5M"))))
+	writeFile("rotated.token", []byte(strings.TrimSpace(run(t, bin, "keys", "rotate", "rotated", "--grace", "36500d"))))
+	run(t, bin, "routes", "set", "chat", "llama=90", "tuned=10", "--fallback", "small", "--force")
+	serveOnce(t, bin, "rotated.token")
+	run(t, bin, "backup", "gateway-backup.zip")
+}
+
+func readGatewayBackup(t *testing.T, f *facts, bin string) {
+	saved, dir := must(backup.Open("gateway-backup.zip")), t.TempDir()
+	defer saved.Close()
+	t.Setenv(home.Variable, dir)
+	run(t, bin, "restore", "gateway-backup.zip")
+	addRestored(f, saved, backup.State, dir)
+	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	var routes []struct {
+		Name, Fallback string
+		Targets        []string
+	}
+	check(json.Unmarshal([]byte(run(t, bin, "routes", "list", "-o", "json")), &routes))
+	f.add("routes", routes)
+	for _, tokenFile := range []string{"previous.token", "rotated.token"} {
+		f.add(tokenFile+".withoutKey", serveOnce(t, bin, tokenFile))
+	}
+	f.add("usage.refused", must(filepath.Glob(filepath.Join(dir, "*.refused"))))
+}
