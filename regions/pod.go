@@ -27,6 +27,9 @@ type Pod struct {
 	// Path precedes the path of every request to the HTTP and OpenAI addresses, as /openai does in /openai/v1/models.
 	// It is empty or begins with a slash, and needs no escaping.
 	Path string
+	// FindPorts lets the agent set GRPC and Metrics, which must be zero, to Triton's default ports if those prove to
+	// be the same server's.
+	FindPorts bool
 }
 
 // Addr returns the address that identifies the server: HTTP if it is set, otherwise OpenAI.

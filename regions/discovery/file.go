@@ -138,6 +138,6 @@ func equalPods(a, b []regions.Pod) bool {
 	return slices.EqualFunc(a, b, func(x, y regions.Pod) bool {
 		return slices.Equal(x.Models, y.Models) && x.ID == y.ID && x.HTTP == y.HTTP && x.GRPC == y.GRPC &&
 			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating && x.Host == y.Host && x.TLS == y.TLS &&
-			x.Path == y.Path
+			x.Path == y.Path && x.FindPorts == y.FindPorts
 	})
 }

@@ -37,6 +37,7 @@ func NewURL(raw string) (Source, error) {
 	}
 	id := net.JoinHostPort(u.Hostname(), number)
 	pod := regions.Pod{ID: regions.PodID(id), TLS: u.Scheme == "https", Path: path, Models: []regions.PodModel{{Name: regions.AnyModel}}}
+	pod.FindPorts = true
 	addr, err := netip.ParseAddr(u.Hostname())
 	if err != nil {
 		pod.Host = u.Hostname()

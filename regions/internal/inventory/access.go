@@ -52,12 +52,18 @@ func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial Dia
 	if err != nil {
 		return nil, err
 	}
-	access, pod := v.access.Load(), v.podAt(at)
+	pod := v.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
 		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
 	}
-	conn, err := dial(ctx, network, addr)
-	if err != nil || !access.encrypts(&pod, at) {
+	return v.dialPod(ctx, network, &pod, at, dial)
+}
+
+// dialPod connects to one of a pod's addresses.
+func (v *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
+	access := v.access.Load()
+	conn, err := dial(ctx, network, at.String())
+	if err != nil || !access.encrypts(pod, at) {
 		return conn, err
 	}
 	config := cmp.Or(access.TLS.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})

@@ -97,6 +97,13 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 		return s
 	}
 	v.report(e, "inspection", err)
+	switch {
+	case !s.pod.FindPorts:
+	case found.KServe:
+		v.findPorts(ctx, e, !settled)
+	case found.identified() && s.server.KServe:
+		v.forgetPorts(e)
+	}
 	if !found.identified() || reflect.DeepEqual(found, s.server) {
 		return s
 	}

@@ -62,11 +62,12 @@ type entry struct {
 	checked   time.Time         // when the pod's secondary ports last responded
 	unready   time.Time         // since when inspections have got status 503; zero if the last did not
 	logged    map[string]string // the last problem logged, by check
+	verified  [len(defaultPorts)]verification
 }
 
 // state is what is known about a pod. Its slices are never modified.
 type state struct {
-	pod    regions.Pod // as discovered
+	pod    regions.Pod // as discovered, with the default ports that were found
 	server Server
 	ports  [regions.OpenAI + 1]portState
 	asleep bool // according to its last metrics
@@ -103,14 +104,26 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	old := v.byID
-	v.entries, v.byID, v.byAddr = nil, map[regions.PodID]*entry{}, map[netip.AddrPort]*entry{}
+	v.entries, v.byID = nil, map[regions.PodID]*entry{}
 	for _, p := range pods {
 		e := old[p.ID]
-		if e == nil || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
+		if e != nil && e.pod.FindPorts && p.FindPorts && e.pod.HTTP == p.HTTP {
+			p.GRPC, p.Metrics = e.pod.GRPC, e.pod.Metrics
+		}
+		if e == nil || e.pod.FindPorts != p.FindPorts || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
 			e = &entry{state: state{kept: new(keptConns)}, logged: map[string]string{}}
 		}
 		e.pod = p
 		v.entries, v.byID[p.ID] = append(v.entries, e), e
+	}
+	v.indexLocked()
+}
+
+// indexLocked rebuilds byAddr.
+func (v *Inventory) indexLocked() {
+	v.byAddr = map[netip.AddrPort]*entry{}
+	for _, e := range v.entries {
+		p := &e.pod
 		for _, at := range [...]netip.AddrPort{p.HTTP, p.GRPC, p.OpenAI, p.Metrics} {
 			if at.IsValid() {
 				v.byAddr[at] = e

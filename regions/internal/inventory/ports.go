@@ -77,6 +77,9 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 	} else if old == portUntried {
 		e.ports[f] = portUnused
 	}
+	if err != nil && e.pod.FindPorts { // the server may have restarted without the port
+		e.inspected = time.Time{}
+	}
 	if (old == portUnused) != (e.ports[f] == portUnused) {
 		wakeup.Notify(v.changed)
 		e.inspected = time.Time{}

@@ -1,0 +1,148 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// tritonHTTPPort is Triton's default. If a pod has another, the other default ports are likely a second server's.
+const tritonHTTPPort = 8000
+
+// maxVerifyGap is the longest time between two attempts to verify a port.
+const maxVerifyGap = time.Minute
+
+// defaultPort is a port that is tried on a KServe pod with [regions.Pod.FindPorts].
+type defaultPort struct {
+	key    string // in the configuration
+	number uint16
+	field  func(*regions.Pod) *netip.AddrPort
+	read   func(context.Context, DialFunc, netip.AddrPort) (counters, error)
+}
+
+var defaultPorts = [...]defaultPort{
+	{"grpc", 8001, func(p *regions.Pod) *netip.AddrPort { return &p.GRPC }, readGRPCCounters},
+	{"metrics", 8002, func(p *regions.Pod) *netip.AddrPort { return &p.Metrics }, readMetricsCounters},
+}
+
+// verification is what is known about one default port of a pod.
+type verification struct {
+	match  match
+	next   time.Time     // when to compare again, unless the port is identical
+	gap    time.Duration // since the last of a row of failures
+	warned bool
+}
+
+var (
+	errOtherHTTPPort = errors.New("default ports are tried only for a URL with port 8000 and no path")
+	errOtherServer   = errors.New("its models or request counts are not this server's")
+	errUnproven      = errors.New("it gets the pod's credential only once a request over HTTP has shown it to be this server's")
+	errNoModels      = errors.New("the server has no model yet")
+)
+
+// findPorts gives a pod those default ports that are its server's, and takes away those that no longer are. If
+// the server may have restarted, it verifies all of them.
+func (v *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bool) {
+	v.mu.RLock()
+	pod, known := e.pod, e.verified
+	v.mu.RUnlock()
+	var all sync.WaitGroup
+	for i, port := range defaultPorts {
+		isDue := known[i].match != identical && !time.Now().Before(known[i].next)
+		if !isDue && !mayHaveRestarted {
+			continue
+		}
+		all.Go(func() {
+			within, cancel := context.WithTimeout(ctx, v.timeouts.Answer)
+			defer cancel()
+			found, err := v.verify(within, pod, port)
+			if onlySlow := err != nil && within.Err() != nil; onlySlow && known[i].match != unmatched {
+				found, err = alike, nil
+			}
+			if ctx.Err() == nil {
+				v.recordMatch(e, i, found, err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// verify compares a default port with the pod's own. It returns an error if the port must not be used.
+func (v *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPort) (match, error) {
+	if pod.HTTP.Port() != tritonHTTPPort || pod.Path != "" {
+		return unmatched, errOtherHTTPPort
+	}
+	at := netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
+	if other := v.podAt(at).ID; other != "" && other != pod.ID {
+		return unmatched, fmt.Errorf("%s belongs to the pod %s", at, other)
+	}
+	before, err := v.readHTTPCounters(ctx, pod.HTTP)
+	if err != nil || len(before) == 0 {
+		return unmatched, cmp.Or(err, errNoModels)
+	}
+	*port.field(&pod) = at
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return v.dialPod(ctx, network, &pod, at, v.dial)
+	}
+	got, err := port.read(ctx, dial, at)
+	if err != nil {
+		return unmatched, fmt.Errorf("port %d: %w", port.number, err)
+	}
+	after, err := v.readHTTPCounters(ctx, pod.HTTP)
+	switch found := matchOf(before, got, after); {
+	case err != nil:
+		return unmatched, err
+	case found == unmatched:
+		return unmatched, fmt.Errorf("port %d: %w", port.number, errOtherServer)
+	case found == alike && v.access.Load().Credential != "":
+		return unmatched, fmt.Errorf("port %d: %w", port.number, errUnproven)
+	default:
+		return found, nil
+	}
+}
+
+// recordMatch applies the result of verifying the default port with the given index.
+func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
+	port := defaultPorts[index]
+	v.mu.Lock()
+	pod, last := e.pod, e.verified[index]
+	known := verification{match: found, warned: err != nil && !errors.Is(err, errNoModels)}
+	var at netip.AddrPort
+	if err == nil {
+		at = netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
+	} else if !errors.Is(err, errUnproven) {
+		known.gap = min(max(2*last.gap, time.Second), maxVerifyGap)
+		known.next = time.Now().Add(known.gap)
+	}
+	e.verified[index] = known
+	changed := *port.field(&pod) != at
+	if changed {
+		*port.field(&e.pod) = at
+		e.ports[regions.GRPC] = portUntried
+		v.indexLocked()
+		wakeup.Notify(v.changed)
+	}
+	v.mu.Unlock()
+	switch {
+	case err == nil && changed:
+		v.log.Info("found Triton's "+port.key+" port", "pod", pod.ID, "address", at)
+	case known.warned && !last.warned:
+		v.log.Warn("Triton's "+port.key+" port is not used; to name it, replace the backend's URL with a static pod in agent.discovery: "+
+			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT}", "pod", pod.ID, "error", err)
+	}
+}
+
+// forgetPorts takes the default ports from a pod that runs another engine now.
+func (v *Inventory) forgetPorts(e *entry) {
+	for i := range defaultPorts {
+		v.recordMatch(e, i, unmatched, errNoModels)
+	}
+}
