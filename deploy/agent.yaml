@@ -211,7 +211,7 @@ agent:
     # stream_idle_timeout: 600s   # between requests on a gRPC stream
     # resume_wait: 5s      # for a pod that can resume an interrupted stream
     # pod_grace: 0s        # the pods' termination grace period; streams move just before it ends
-    # stream_keep_alive: 15s   # silence after which a stream gets a comment; 0s for none
+    # stream_keep_alive: 15s   # silence after which a stream gets a keep-alive; 0s for none
     # connections: 50000   # concurrent client connections
     # connections_per_client: 2000   # per IPv4 address or IPv6 /64; trusted proxies are exempt
     # connection_age: 5m   # ask the client to reconnect after this long, ±20%

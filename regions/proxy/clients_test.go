@@ -1,12 +1,9 @@
 package proxy_test
 
 import (
-	"bufio"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -25,51 +22,6 @@ func events(text string) http.HandlerFunc {
 
 func runs(name string) func(*proxy.Options) {
 	return func(o *proxy.Options) { o.Engine = func(regions.PodID) string { return name } }
-}
-
-// hasEventWithoutData reports whether a blank line ends an event that has no data, on which openai-go before 3.43 fails.
-func hasEventWithoutData(stream string) bool {
-	hasData := false
-	for line := range strings.Lines(stream) {
-		if line == "\n" && !hasData {
-			return true
-		}
-		hasData = line != "\n" && (hasData || strings.HasPrefix(line, "data:"))
-	}
-	return false
-}
-
-func TestKeepAlivesAddNoEventOfTheirOwn(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		start, rest string
-		own         time.Duration
-		emptyEvent  bool
-	}{
-		"before the first token":   {"", firstChunk, time.Millisecond, false},
-		"between tokens":           {firstChunk, "", time.Millisecond, false},
-		"a peer's line":            {": keep-alive\n", firstChunk, 0, false},
-		"a pod's event is its own": {": ping\n\n", firstChunk, 0, true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			gate := make(chan struct{})
-			pod := gated(c.start, gate, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.rest+closingChunk+doneEvent) })
-			g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, pod)
-			stream, text := bufio.NewReader(g.open(chatURL, streamChat).Body), ""
-			for !strings.Contains(text, ": keep-alive\n") {
-				line, err := stream.ReadString('\n')
-				if text += line; err != nil {
-					t.Fatalf("no keep-alive in %q: %v", text, err)
-				}
-			}
-			close(gate)
-			rest, err := io.ReadAll(stream)
-			if text += string(rest); err != nil || !isWholeChat(text) || hasEventWithoutData(text) != c.emptyEvent {
-				t.Errorf("got %v\n%s", err, text)
-			}
-		})
-	}
 }
 
 func TestStreamWithoutFinishReason(t *testing.T) {

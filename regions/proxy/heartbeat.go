@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
@@ -22,14 +23,19 @@ type heartbeat struct {
 	timer    *time.Timer
 	accepted *http.Response // a pod's response whose headers a keep-alive may send
 	since    time.Time      // when the stream was first accepted
+	merged   keepalive.Stream
 	headSent bool
 	midEvent bool // the client has part of an event
 	stopped  bool
 }
 
-// keepAliveLine has no blank line after it, so it becomes part of the next event. openai-go before 3.43 takes every
-// blank line for the end of an event, and fails if that has no data.
-const keepAliveLine = ": keep-alive\n"
+// keepAliveStyle returns the form of keep-alives that the caller can read.
+func (x *exchange) keepAliveStyle() keepalive.Style {
+	if x.req.From != "" || x.wantsOffer() {
+		return keepalive.ToProxy()
+	}
+	return keepalive.ToClient(x.in.URL.Path)
+}
 
 // isComment reports whether a read from an event stream has nothing but comments.
 func isComment(p []byte) bool { return len(p) > 0 && p[0] == ':' && sse.Parse(p).Silent }
@@ -52,6 +58,7 @@ func (h *heartbeat) begin() {
 }
 
 func (h *heartbeat) startLocked() {
+	h.merged.Style = h.x.keepAliveStyle()
 	if every := h.x.limits.KeepAlive; h.timer == nil && every > 0 {
 		h.since, h.timer = time.Now(), time.AfterFunc(every, h.tick)
 	}
@@ -88,29 +95,33 @@ func (h *heartbeat) tick() {
 	left := h.x.limits.KeepAlive - time.Since(h.since)
 	if left <= 0 {
 		left = h.x.limits.KeepAlive
-		h.pingLocked(keepAliveLine)
+		if h.readyLocked() {
+			_ = h.writeLocked(h.merged.Ping()) // the Writer records any error
+		}
 	}
 	h.timer.Reset(left)
 }
 
-// ping passes on a destination's comment as a keep-alive. It keeps the comment's blank line, so that the client
-// parses what it would have got from the pod: some clients skip every event that begins with a comment.
+// ping passes on a destination's comment. One with a blank line stays a comment, as the client would have got it from
+// the pod. Any other is a keep-alive of the kind that another proxy sends.
 func (h *heartbeat) ping(comment []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if endsEvent(comment) {
-		h.pingLocked(keepAliveLine + "\n")
-	} else {
-		h.pingLocked(keepAliveLine)
+	switch {
+	case !h.readyLocked():
+	case endsEvent(comment):
+		_ = h.writeLocked(h.merged.Events([]byte(keepalive.Comment))) // the Writer records any error
+	default:
+		_ = h.writeLocked(h.merged.Ping())
 	}
 }
 
-// comment sends a comment, and reports false if the response is not an event stream or has not been accepted.
+// comment sends a comment to a peer, and reports false if the response is not an accepted event stream.
 func (h *heartbeat) comment(line string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.stopped {
-		h.pingLocked(line)
+	if h.readyLocked() {
+		_ = h.writeLocked([]byte(line)) // the Writer records any error
 	}
 	return h.headSent
 }
@@ -120,8 +131,12 @@ func endsEvent(p []byte) bool {
 	return bytes.HasSuffix(p, []byte("\n\n")) || bytes.HasSuffix(p, []byte("\r\n\r\n"))
 }
 
-// pingLocked sends a keep-alive, if the stream is accepted and between two events.
-func (h *heartbeat) pingLocked(text string) {
+// readyLocked reports whether a keep-alive may be sent: the stream is accepted and between two events. It writes the
+// response headers if they are due.
+func (h *heartbeat) readyLocked() bool {
+	if h.stopped {
+		return false
+	}
 	if !h.headSent && h.accepted != nil {
 		head := http.Response{StatusCode: h.accepted.StatusCode, Header: h.accepted.Header.Clone()}
 		head.Header.Del("Content-Length")
@@ -129,19 +144,30 @@ func (h *heartbeat) pingLocked(text string) {
 		h.x.writeHead(&head)
 		h.headSent = true
 	}
-	if h.headSent && !h.midEvent {
-		_ = h.x.w.Send([]byte(text)) // the Writer records any error
-	}
+	return h.headSent && !h.midEvent
 }
 
-// send sends events. A large one goes in parts, so that a slow client has the stall timeout for each.
-func (h *heartbeat) send(out []byte) (err error) {
+// send sends events.
+func (h *heartbeat) send(out []byte) error {
 	if len(out) == 0 {
 		return nil
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.midEvent = !endsEvent(out)
+	return h.writeLocked(h.merged.Events(out))
+}
+
+// end stops the keep-alives after the last event, and completes any event that they have begun.
+func (h *heartbeat) end() error {
+	h.stop()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.writeLocked(h.merged.End())
+}
+
+// writeLocked sends a large event in parts, so that a slow client has the stall timeout for each.
+func (h *heartbeat) writeLocked(out []byte) (err error) {
 	for len(out) > 0 && err == nil {
 		n := min(len(out), copySize)
 		out, err = out[n:], h.x.w.Send(out[:n])

@@ -109,7 +109,7 @@ type Limits struct {
 	// PodGrace is how long a pod keeps running after it has begun to drain. Streams move to other pods shortly before
 	// that time is over. Zero means that it is not known, and streams move only once the pod is lost.
 	PodGrace time.Duration
-	// KeepAlive is how long an accepted event stream may be silent before the client gets a comment. Zero means never.
+	// KeepAlive is how long an accepted event stream may be silent before the client gets a keep-alive. Zero means never.
 	KeepAlive time.Duration
 	// Total is the maximum duration of a request. Zero means no limit.
 	Total time.Duration

@@ -3,6 +3,8 @@ package proxy
 import (
 	"bytes"
 	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 )
 
 // A spilled request has one copy at most, although two regions look after it. The peer, which sees the pod, makes it. If
@@ -14,7 +16,7 @@ const (
 	// isCopy is its value for a request that is a copy or has had one, and mayCopy that for any other.
 	isCopy, mayCopy = "made", "allowed"
 	// copyDemand is the demand in an event stream that has begun.
-	copyDemand = ": rhumb-copy\n"
+	copyDemand = keepalive.CopyDemand
 )
 
 // shareCopy tells a peer whether the request may be copied.

@@ -333,18 +333,13 @@ func TestKeepAlivesLeaveRetriesPossible(t *testing.T) {
 			pod := firstThen(1, gated(c.start, gate, drop), c.next)
 			g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, pod, pod)
 			res := g.open(chatURL, streamChat)
-			stream, text := bufio.NewReader(res.Body), ""
-			for !strings.Contains(text, ": keep-alive\n") {
-				line, err := stream.ReadString('\n')
-				if text += line; err != nil {
-					t.Fatalf("no keep-alive in %q: %v", text, err)
-				}
+			last := ""
+			if strings.Contains(c.start, "你好") {
+				last = "你好"
 			}
-			close(gate)
-			rest, err := io.ReadAll(stream)
-			text = strings.NewReplacer(": keep-alive\n\n", "", ": keep-alive\n", "").Replace(text + string(rest))
-			if err != nil || res.Header.Get(proxy.RegionHeader) != "here" || !strings.Contains(text, c.want) || isWholeChat(text) != (c.want == `"stop"`) {
-				t.Errorf("got %v %v\n%s", res.Header, err, text)
+			text := readAcrossSilence(t, res.Body, last, gate)
+			if res.Header.Get(proxy.RegionHeader) != "here" || !strings.Contains(strings.Join(readByLine(text), ""), c.want) || isWholeChat(text) != (c.want == `"stop"`) {
+				t.Errorf("got %v\n%s", res.Header, text)
 			}
 		})
 	}

@@ -94,7 +94,7 @@ func (x *exchange) copyStream(s *stream) error {
 	for {
 		out, err := s.next()
 		if errors.Is(err, io.EOF) {
-			return nil
+			return x.beat.end()
 		}
 		if err == nil {
 			err = x.beat.send(out)

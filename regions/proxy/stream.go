@@ -200,7 +200,7 @@ func (s *stream) awaitFirstEvent(res *http.Response) {
 	}
 }
 
-// hasComments reports whether the client gets server-sent events, among which it ignores comments.
+// hasComments reports whether the client gets server-sent events, among which keep-alives may be sent.
 // One that hands a stream over gets none during the probes, because the headers must have their result.
 func (s *stream) hasComments() bool {
 	return s.calls == nil && s.object == nil && s.x.copyOf == nil && !s.measuring
@@ -315,6 +315,9 @@ func (s *stream) hear(p []byte, err error) {
 	s.gotEvent = s.gotEvent || h.Some
 	if a.lastRead == onlyComments && s.hasComments() && (!s.gotEvent || len(h.Out) == 0) {
 		s.x.beat.ping(p) // pass the pod's keep-alive on
+	}
+	if len(h.Out) > 0 && s.complete() {
+		s.x.beat.stop() // no event is left that a keep-alive could begin
 	}
 	s.out, s.cut, s.end = h.Out, h.Cut, h.End
 	if errors.Is(h.End, io.EOF) {

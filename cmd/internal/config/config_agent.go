@@ -217,7 +217,7 @@ type Limits struct {
 	ResumeWait time.Duration `mapstructure:"resume_wait" default:"5s" reload:"live"`
 	// Time for which a terminating pod keeps running. Streams move off it just before; 0s waits until it is gone.
 	PodGrace time.Duration `mapstructure:"pod_grace" default:"0s" reload:"live"`
-	// Silence on an accepted event stream after which the client gets a comment; 0s for none.
+	// Silence on an accepted event stream after which the client gets a keep-alive; 0s for none.
 	StreamKeepAlive time.Duration `mapstructure:"stream_keep_alive" default:"15s" reload:"live"`
 	// Time for running requests to finish at shutdown.
 	DrainTimeout time.Duration `mapstructure:"drain_timeout" default:"600s" reload:"live"`

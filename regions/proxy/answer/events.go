@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
@@ -188,6 +189,9 @@ func (e *Events) parse(h Heard, p []byte) Heard {
 		}
 		if event == nil {
 			break
+		}
+		if !e.torn {
+			event = keepalive.Trim(event)
 		}
 		if tooLong != nil || e.torn {
 			h = e.hearPiece(h, event, tooLong == nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
@@ -61,6 +62,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 		switch {
 		case tooLong != nil:
 			if event = r.split.Drain(); !p.partial {
+				event = keepalive.Trim(event)
 				p.begun, p.partial, p.kind = true, true, eventtype.Peek(event)
 				p.output = p.output || !isPreamble(p.kind)
 				p.meter.Document(event[max(0, bytes.IndexByte(event, '{')):])
@@ -76,6 +78,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 			p.expects = p.expects && p.kind != "" // an event of unknown type may have been the final one
 			r.noteType(p.kind)
 		default:
+			event = keepalive.Trim(event)
 			if r.inspect(&h, event); h.Cut != nil {
 				h.Some, h.Output = p.begun && len(h.Out) > 0, p.output
 				return h
