@@ -3,6 +3,7 @@ package resume
 import (
 	"bytes"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
@@ -197,6 +198,7 @@ func (r *request) readOne(name string, raw []byte) {
 		if string(raw) != "true" && string(raw) != "false" {
 			r.refuse(ReasonBody, name, false)
 		}
+	case p.Reason == ReasonBias && r.hasNoWords(raw):
 	case !p.isNeutral(raw):
 		r.refuse(p.Reason, name, p.foldable)
 	}
@@ -242,7 +244,7 @@ func (r *request) readLimit() {
 
 func (r *request) readStops() {
 	raw := r.sampled(r.dialect.stops)
-	if raw == nil || string(raw) == "null" {
+	if raw == nil || string(raw) == "null" || r.hasNoWords(raw) {
 		return
 	}
 	list, ok := asStrings(raw)
@@ -254,6 +256,15 @@ func (r *request) readStops() {
 		return
 	}
 	r.stops.list = list
+}
+
+// hasNoWords reports whether a value is TensorRT-LLM's way to give no words: an empty string, alone or in a list.
+func (r *request) hasNoWords(raw []byte) bool {
+	if r.profile.Name != trtllm {
+		return false
+	}
+	words, ok := asStrings(raw)
+	return ok && strings.Join(words, "") == ""
 }
 
 // asStrings decodes a string or a list of strings.
