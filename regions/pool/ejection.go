@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
@@ -140,24 +141,49 @@ func (p *Pool) maybeEjectLocked(now time.Time, s *backend) {
 	var reason, why string
 	switch {
 	case policy.Errs(&s.outlier):
-		reason = "errors"
+		reason, why = "errors", "consecutive requests failed"
 	case !m.saturated(now) && policy.Slow(&s.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, s)):
 		reason = "slow"
 		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
 	default:
 		return
 	}
-	if taking, ejected := m.countEjected(); !outlier.MayEject(taking, ejected) {
-		return
-	}
-	if reason == "errors" {
-		why = "consecutive requests failed"
+	p.ejectLocked(now, s, reason, why)
+}
+
+// ejectLocked ejects a backend, and reports false if more than half of the pool would then be ejected.
+func (p *Pool) ejectLocked(now time.Time, s *backend, reason, why string) bool {
+	if !outlier.MayEject(s.model.countEjected()) {
+		return false
 	}
 	s.step(now, outlier.Ejected, &p.options)
 	s.record.Forget()
 	s.why, s.slow, s.pace = why, reason == "slow", 0
-	p.metrics.ejections.WithLabelValues(string(m.name), reason).Inc()
+	p.metrics.ejections.WithLabelValues(string(s.model.name), reason).Inc()
 	p.notify()
+	return true
+}
+
+// contrastsPerRunning is how many errors outweigh a running request, which a slow but healthy pod may yet serve.
+const contrastsPerRunning = 4
+
+// EjectBroken ejects the lease's pod for failing requests of a kind that its peers serve, and reports whether it did.
+// So many senders have had so many errors, of which contrasts had a peer's success before them. A few senders cannot
+// eject a pod that others use. Call it before [Lease.Done].
+func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool {
+	p, s := l.pool, l.backend
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	hasQuorum := senders > sender.Doubted(s.model.senders.Since(now.Add(-evidenceFor)))
+	mayBeSlow := (s.inFlight-1)*contrastsPerRunning > contrasts
+	if p.options.Outlier.Errors == 0 || !s.state().Takes() || !hasQuorum || mayBeSlow {
+		return false
+	}
+	ejected := p.ejectLocked(now, s, "errors", "it fails requests like those that other pods serve")
+	if ejected {
+		s.failed += uint64(max(0, errors))
+	}
+	return ejected
 }
 
 // maxLoadAfterEjection limits the ejection of a moderately slow pod: it is ejected only if the

@@ -445,6 +445,7 @@ func (a *attempt) settle(end regions.End) {
 		}()
 		return
 	}
+	a.compareWithPeers(now, end)
 	if end.Resumable() && !a.nothingWritten() {
 		x.search.Ran(outcome.Took, a.hasOutput())
 		x.search.Failed(a.dest, end, a.hasOutput())

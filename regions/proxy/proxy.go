@@ -31,6 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/suspect"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -64,6 +65,7 @@ type Proxy struct {
 	admission *admit.Admission
 	budgets   budget.Models
 	futility  retry.Futility
+	suspects  suspect.Pods
 	killers   *killers
 	inFlight  inFlight
 	evicting  sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange

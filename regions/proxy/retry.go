@@ -35,6 +35,11 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			x.sleepUntil(x.proxy.opts.Now().Add(pool.CanariesEvery)) // the check may not have waited
 			continue
 		}
+		if x.skipsSuspect(to) {
+			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndNotStarted})
+			x.search.Avoid(to.PodID(), true)
+			continue
+		}
 		a := newAttempt(x, to, body)
 		x.current = a
 		x.trackRunning(x.holder(to))

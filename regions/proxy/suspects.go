@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/suspect"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
+)
+
+// This file gathers the facts for package suspect, which judges the errors that no retry explains.
+
+// maxSkipped is the most pods that one request skips.
+const maxSkipped = 4
+
+func (x *exchange) requestOn(pod regions.PodID, begun time.Time) suspect.Request {
+	return suspect.Request{Seat: regions.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req), Begun: begun}
+}
+
+// skipsSuspect reports whether the request should give up the destination that it has claimed for another pod.
+func (x *exchange) skipsSuspect(to place.Place) bool {
+	p := x.proxy
+	isFirst := x.current == nil && x.copyOf == nil
+	if !p.suspects.Any() || to.Pod == nil || x.req.Aside || pool.Pinned(x.req) || !isFirst || len(x.req.Tried) >= maxSkipped {
+		return false
+	}
+	return p.suspects.Skips(x.requestOn(to.PodID(), p.opts.Now())) && x.hasUntriedPod(to)
+}
+
+// hasUntriedPod reports whether a pod could serve the request that it has not been to, apart from its current one.
+func (x *exchange) hasUntriedPod(current place.Place) bool {
+	return x.hasPodBesides(append(slices.Clip(x.req.Tried), current.PodID()))
+}
+
+func (x *exchange) hasPodBesides(these []regions.PodID) bool {
+	return slices.ContainsFunc(x.proxy.opts.Pool.Eligible(x.req), func(pod regions.PodID) bool { return !slices.Contains(these, pod) })
+}
+
+// compareWithPeers records how the attempt has ended.
+func (a *attempt) compareWithPeers(now time.Time, end regions.End) {
+	switch x := a.x; {
+	case a.dest.Pod == nil, x.req.Aside:
+	case a.hasUnexplainedError(end):
+		x.proxy.suspects.Erred(now, x.requestOn(a.dest.PodID(), a.begun), attemptPool{a})
+	case x.proxy.suspects.Any() && end == regions.EndServed && a.hasOutput():
+		x.proxy.suspects.Served(now, x.requestOn(a.dest.PodID(), a.begun))
+	}
+}
+
+// hasUnexplainedError reports whether the attempt has ended with an error that may be the pod's, and is never retried.
+func (a *attempt) hasUnexplainedError(end regions.End) bool {
+	switch x := a.x; {
+	case x.duplex(), a.res == nil:
+		return false
+	case end == regions.EndFailed:
+		return !x.req.Replayable || x.route.NoReplay
+	case x.unaryCall():
+		code, answered := rpc.Answered(a.trailers())
+		return answered && code == rpc.Unknown
+	default: // trtllm-serve has this status for any exception
+		return a.status == http.StatusBadRequest && x.proxy.opts.Engine(a.dest.PodID()) == engine.TRTLLM
+	}
+}
+
+// attemptPool implements [suspect.Pool].
+type attemptPool struct{ a *attempt }
+
+func (p attemptPool) HasOther(than []regions.PodID) bool { return p.a.x.hasPodBesides(than) }
+
+func (p attemptPool) Eject(now time.Time, senders, errors, contrasts int) bool {
+	return p.a.dest.Pod.EjectBroken(now, senders, errors, contrasts)
+}
