@@ -49,7 +49,7 @@ const (
 	NoState   // it does not hold the request's sequence or stored response
 	NoRoom    // a region has no slot at the moment
 	Unfit     // a region can never serve it: it lacks the API, the model or the weights
-	NotBegun  // a pod is shutting down, or the transport says that nothing began
+	NotBegun  // a pod is shutting down or has unloaded the model, or the transport says that nothing began
 	Full      // a pod refused it with a status
 	QueueFull // Triton's queue refused it
 	Busy      // Triton's queue dropped it, but earlier steps of an ensemble may have run

@@ -68,18 +68,23 @@ var abortChecks = map[string]func([]byte) bool{
 	},
 }
 
+// noResponse is the body that trtllm-serve sends, with status 200, after a fatal error of its engine.
+const noResponse = "null"
+
 // checkAborted returns an error if the engine has aborted an unstreamed response. vLLM and SGLang send status 200
 // with it.
 func (a *attempt) checkAborted(res *http.Response) error {
 	isAborted := abortChecks[a.x.in.URL.Path]
 	replaceable := a.repeatable || a.x.copyOf != nil
-	if !replaceable || a.status != http.StatusOK || isAborted == nil || res.ContentLength <= 0 || res.ContentLength > maxInspected {
+	inspects := replaceable || res.ContentLength == int64(len(noResponse))
+	if !inspects || a.status != http.StatusOK || isAborted == nil || res.ContentLength <= 0 || res.ContentLength > maxInspected {
 		return nil
 	}
 	b := inspectedBodies.Get().(*inspectedBody)
 	b.buf = slices.Grow(b.buf[:0], int(res.ContentLength))[:res.ContentLength]
 	n, err := io.ReadFull(res.Body, b.buf)
-	if err == nil && isAborted(b.buf) {
+	aborted := string(b.buf) == noResponse || isAborted(b.buf[:n])
+	if err == nil && aborted {
 		inspectedBodies.Put(b)
 		_ = res.Body.Close()
 		a.note(toldError)

@@ -4,11 +4,16 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
@@ -26,6 +31,9 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		return a.regionCause(res)
 	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
 		return gatewayCause(res.Header)
+	case a.kind.Local() && a.hasUnloadedModel(res) && a.x.hasAlternative(a.dest):
+		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		return retry.NotBegun
 	case a.kind.Local():
 		if cause := a.refusal(res); cause != retry.Final {
 			return cause
@@ -81,6 +89,38 @@ func gatewayCause(h http.Header) retry.Cause {
 	default:
 		return retry.Final
 	}
+}
+
+// The statuses and endings of Triton's errors for a model that is not loaded.
+var (
+	unloadedStatuses = []int{http.StatusBadRequest, http.StatusNotFound, http.StatusServiceUnavailable}
+	unloadedStates   = regexp.MustCompile(`^(has no available versions|version \d+ is not at ready state|is not found)$`)
+)
+
+// hasUnloadedModel reports whether Triton has rejected the request because its model is not loaded, so that nothing ran.
+// The whole message must match: one about a step of an ensemble may follow steps that did run.
+func (a *attempt) hasUnloadedModel(res *http.Response) bool {
+	var message string
+	switch {
+	case a.x.unaryCall():
+		message, _ = url.PathUnescape(res.Header.Get(rpc.MessageHeader)) // an invalid one matches nothing
+	case a.x.req.Frontend == regions.HTTP && slices.Contains(unloadedStatuses, res.StatusCode):
+		text, _ := peekError(res) // a partial body does not parse
+		if podErr := resume.ParsePodError(text); podErr != nil {
+			message = podErr.Text
+		}
+	}
+	if message == "" {
+		return false
+	}
+	state, ok := strings.CutPrefix(message, "Request for unknown model: '"+string(a.x.req.Model)+"' ")
+	return ok && unloadedStates.MatchString(state)
+}
+
+// hasAlternative reports whether the request could go anywhere but to its current pod.
+func (x *exchange) hasAlternative(current place.Place) bool {
+	maySpill := !x.req.Aside && !pool.Pinned(x.req) && x.search.CanSpill(x.proxy.opts.Now())
+	return maySpill || x.hasUntriedPod(current)
 }
 
 // hidesFailure reports whether a response blames the client for an engine's failure. Triton returns 400 for any

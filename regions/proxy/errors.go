@@ -41,7 +41,7 @@ var (
 	errLocalResources   = errors.New("the gateway lacks the file descriptors, ports or memory to connect")
 	errSwitched         = errors.New("unexpected 101 Switching Protocols response")
 
-	errDeadline   error = errorResponse{status: http.StatusGatewayTimeout, reason: "deadline", text: "the client's deadline was exceeded", client: true}
+	errDeadline   error = errorResponse{status: http.StatusGatewayTimeout, reason: "deadline", text: "Deadline Exceeded: the client's own timeout has passed", client: true}
 	errNotJSON    error = errorResponse{status: http.StatusBadRequest, reason: "bad-body", text: "the request body is not JSON", client: true}
 	errClientGone error = errorResponse{status: statusClientGone, reason: "client-gone", text: "the client disconnected", client: true, closeConn: true}
 )
