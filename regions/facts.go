@@ -9,6 +9,13 @@ type Facts struct {
 	// Source is the origin of that number. Zero keeps the value from discovery.
 	Slots  int
 	Source SlotsSource
+	// Batch is how many requests Triton's scheduler runs at once, according to the model's configuration.
+	Batch int
+	// Engine is the model that does this model's work, such as the widest step of an ensemble. The models of a pod that
+	// have the same engine share its slots.
+	Engine ModelName
+	// Sequences means that the model uses Triton's sequence batcher.
+	Sequences bool
 	// Fingerprint identifies the loaded version and configuration of the model.
 	Fingerprint Fingerprint
 	// Waiting and Active are the queued and running requests that the pod

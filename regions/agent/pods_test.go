@@ -92,7 +92,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 		return strings.Contains(text, `rhumb_pod_gpu_utilization_ratio{pod="eu-west-0"} 0.5`) &&
 			strings.Contains(text, `rhumb_pod_pending_requests{model="llama",pod="eu-west-0"} 3`) &&
 			strings.Contains(text, `rhumb_pod_slots{model="llama",pod="eu-west-0",source="reported"} 32`) &&
-			strings.Contains(text, `rhumb_pod_slots{model="llama",pod="eu-west-1",source="assumed"} 8`) &&
+			strings.Contains(text, `rhumb_pod_slots{model="llama",pod="eu-west-1",source="learned"} 64`) && // twice what its sibling runs
 			strings.Contains(text, `rhumb_pod_slots{model="llama",pod="eu-west-2",source="configured"} 8`) &&
 			strings.Contains(text, `pod="eu-west-0",version="1"} 1`) && strings.Contains(text, `pod="eu-west-1",version="1"} 1`) &&
 			strings.Contains(text, `pod="eu-west-2",version="1"} 1`) &&
@@ -108,7 +108,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 		first.KV == nil || *first.KV != .25 || first.Age == nil || *first.Age < 0 || first.Version != 1 || len(first.Config) != 16 {
 		t.Errorf("with metrics: %s", text)
 	}
-	if second.Slots != podSlots || second.Source != "assumed" || second.Waiting != nil || second.Active != nil || second.KV != nil || second.Age != nil || second.Config != first.Config {
+	if second.Slots != 64 || second.Source != "learned" || second.Waiting != nil || second.Active != nil || second.KV != nil || second.Age != nil || second.Config != first.Config {
 		t.Errorf("without: %s", text)
 	}
 	regionstest.Eventually(t, testTimeout, func() bool {

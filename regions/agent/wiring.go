@@ -74,7 +74,6 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.Registry = o.Registry
 	pools.Seed = rand.Uint64()
 	pools.OnFree = func(m regions.ModelName) { a.proxy.Free(m) }
-	pools.OnDone = a.requestDone
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
 	pools.ReuseWithin = http1.SafeIdle
@@ -105,7 +104,6 @@ func (a *Agent) assembleProbes() {
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 
 	scrapes := signals.DefaultOptions()
-	scrapes.Learn = !o.FixedSlots
 	scrapes.Slots = pool.DefaultOptions().DefaultSlots
 	scrapes.InFlight = a.inFlight
 	scrapes.Capacity = a.pool.Estimate
@@ -267,17 +265,6 @@ func (a *Agent) requestsOn(pod regions.PodID) int {
 // applyFacts passes a pod's reported capacity and load to the pool.
 func (a *Agent) applyFacts(pod regions.PodID, model regions.ModelName, facts regions.Facts) {
 	a.pool.Learn(a.opts.Now(), pod, model, facts)
-}
-
-// requestDone passes a finished request to the estimator that derives a pod's slots from latency.
-// Streams are skipped, because the pool already learns from them when their first token arrives.
-// The queue length passed to the estimator includes both the requests queued at the gateway and
-// those queued inside the pod.
-func (a *Agent) requestDone(now time.Time, r pool.Result) {
-	if r.Outcome.Parts {
-		return
-	}
-	a.signals.Observe(now, r.Pod, r.Model, r.InFlight+1, r.Ahead+a.proxy.WaitingFor(r.Model), r.Outcome)
 }
 
 // handleLoadReport records the load report from a pod's response header.

@@ -87,7 +87,7 @@ func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
 	p.candidates = p.candidates[:free]
 	for i, s := range p.full {
 		c := full[i]
-		wait, ok := s.slotWait(c.ModelInFlight, &p.options)
+		wait, ok := s.slotWait(now, c.ModelInFlight, &p.options)
 		c.Prefill = max(c.Prefill, wait) // the pod reads its backlog while the request waits
 		if ok && c.Prefill-leastPrefill < balance.RereadCost*(c.Cached-leastCached) {
 			p.candidates = append(p.candidates, c)
@@ -99,9 +99,9 @@ func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
 // slotWait returns the expected wait for a slot on a full pod that has inFlight requests, as the prompt
 // bytes that a pod reads in that time. It returns false if the pod must not be sent more requests, as
 // when the operator has limited them, or if the wait is unknown.
-func (s *backend) slotWait(inFlight int, o *Options) (bytes int, ok bool) {
-	ceiling, _ := s.ceiling(o)
-	capped := s.configured > 0 && inFlight >= s.configured || !o.Infer && inFlight >= ceiling
+func (s *backend) slotWait(now time.Time, inFlight int, o *Options) (bytes int, ok bool) {
+	given, _ := s.given(now, o)
+	capped := given.Configured > 0 && inFlight >= given.Configured
 	if capped || !s.trusted() || s.open() < s.slots || inFlight < s.slots {
 		return 0, false
 	}

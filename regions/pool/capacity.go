@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
@@ -36,43 +37,70 @@ const (
 	// to download or a grammar to compile.
 	minOverdue = 2
 
-	// minInferred is the lowest slot limit that the pool infers for a pod from late first tokens.
-	minInferred = 4
+	// foundFor is how long a limit that was found for one pod applies to the model's pods without one.
+	foundFor = 5 * time.Second
 )
 
-// updateSlots recomputes the slot count: the pod's maximum, lowered to what fits in it now.
-func (s *backend) updateSlots(o *Options) {
-	// All pods of a model share one guess of their maximum slots, which applies to those with no
-	// configured or reported maximum. With a guess per pod, a slow pod, on which requests pile up,
-	// would seem the largest and get even more requests.
-	s.model.guess = max(s.model.guess, s.workers.each(s.limit.Guess()))
-	ceiling, source := s.ceiling(o)
-	s.slots, s.source = s.limit.Slots(ceiling), source
-	if s.slots < ceiling {
-		s.source = regions.SlotsLearned
+// updateSlots recomputes the pod's size.
+func (s *backend) updateSlots(now time.Time, o *Options) {
+	// All pods of a model share one guess of their maximum slots. With a guess per pod, a slow pod, on
+	// which requests pile up, would seem the largest and get even more requests.
+	m := s.model
+	m.guess = max(m.guess, s.workers.each(s.estimator.Guess()))
+	given, source := s.given(now, o)
+	s.size = s.estimator.Size(now, given)
+	s.slots, s.source = s.size.Slots, source
+	if !s.size.Found {
+		return
+	}
+	s.source = regions.SlotsLearned
+	if isHighest := s.slots >= given.Sibling; isHighest && s.state().Takes() {
+		m.found, m.foundAt = s.workers.each(s.slots), now
 	}
 }
 
-// ceiling returns the most sequences that the pod may be given: the lower of its configured and its
-// reported slots or, if it has neither, an estimate.
-func (s *backend) ceiling(o *Options) (int, regions.SlotsSource) {
-	f, w := &s.facts, s.workers
+// given returns what is known about the pod's size without watching it, and the source of the lowest maximum.
+func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
+	f, w, m := &s.facts, s.workers, s.model
+	g := capacity.Given{Configured: max(0, s.configured), Default: w.scale(max(1, o.DefaultSlots))}
+	slots, source := f.Slots, f.Source
+	if w != nil && w.Slots > 0 {
+		slots, source = w.scale(w.Slots), w.Source
+	}
+	overridden := source != regions.SlotsReported && w == nil || slots > g.Configured
 	switch {
-	case w != nil && w.Slots > 0 && (s.configured == 0 || w.scale(w.Slots) <= s.configured):
-		return w.scale(w.Slots), w.Source
-	case s.configured > 0 && (f.Source != regions.SlotsReported || f.Slots <= 0 || s.configured < f.Slots):
-		return s.configured, regions.SlotsConfigured
-	case f.Slots > 0 && f.Source != regions.SlotsLearned:
-		return f.Slots, f.Source
+	case g.Configured > 0 && (slots <= 0 || overridden):
+		return g, regions.SlotsConfigured
+	case slots > 0 && source == regions.SlotsReported:
+		g.Reported = slots
+		return g, source
+	case slots > 0 && source != regions.SlotsLearned:
+		g.Configured = slots
+		return g, source
+	case slots > 0:
+		g.Default = slots
 	}
-	assumed := w.scale(max(1, o.DefaultSlots))
-	if f.Slots > 0 && (w == nil || f.Slots > assumed) {
-		assumed = f.Slots
+	if !o.Infer {
+		g.Configured = g.Default
+		return g, regions.SlotsLearned
 	}
-	if o.Infer {
-		return max(assumed, w.scale(s.model.guess)), regions.SlotsLearned
+	g.Guess = w.scale(m.guess)
+	g.Batch, g.Gauged = f.Batch, now.Sub(s.gauged) < gaugesFor
+	if now.Sub(m.foundAt) < foundFor {
+		g.Sibling = w.scale(m.found)
 	}
-	return assumed, regions.SlotsLearned
+	return g, regions.SlotsLearned
+}
+
+// recordServed passes the lease's completed request to the estimator.
+func (l *Lease) recordServed(now time.Time, took time.Duration) {
+	s, o := l.backend, &l.pool.options
+	if !o.Infer {
+		return
+	}
+	given, _ := s.given(now, o)
+	s.estimator.Served(now, given, l.ticket.Sample(s.ended-1, took))
+	s.updateSlots(now, o)
 }
 
 // applyGauges updates the pod's slot limit from a new load report of its engine.
@@ -81,18 +109,23 @@ func (s *backend) ceiling(o *Options) (int, regions.SlotsSource) {
 // Triton's own scheduler does not report them, and it has a queue in normal operation, where it
 // collects the next batch.
 func (s *backend) applyGauges(now time.Time, f regions.Facts) {
-	known := s.inFlight + s.reportedByPeers(now)
-	if gauges := [...]int{f.Active, f.Waiting, int(f.KV)}; gauges != s.gauges || known > 0 {
+	e, known := &s.estimator, s.inFlight+s.reportedByPeers(now)+s.sharedLoad(now)
+	if f.Batch > 0 && f.Waiting >= 0 {
+		e.Pending(f.Batch, known, f.Waiting)
+		s.gauged = now
+		return
+	}
+	if gauges := [...]int{f.Active, f.Waiting, int(f.KV)}; gauges != s.gauges || known > 0 || gauges == [3]int{} {
 		s.gauges, s.gaugesMoved = gauges, now
 	} else if now.Sub(s.gaugesMoved) > frozenAfter {
-		s.limit = s.limit.Memory(0, 0, now).Queue(slots.Load{}, now)
+		e.Room, e.Queue = e.Room.Memory(0, 0, now), e.Queue.Queue(slots.Load{}, now)
 		return
 	}
 	if f.Active < 0 {
-		s.limit = s.limit.Memory(known, f.KV, now)
+		e.Room = e.Room.Memory(known, f.KV, now)
 		return
 	}
-	s.limit = s.limit.Memory(f.Active, f.KV, now)
+	e.Room = e.Room.Memory(f.Active, f.KV, now)
 	if f.Waiting >= 0 {
 		// The gauges can miss short requests that start and end between two updates, so count at
 		// least the requests that the agents know to be on the pod. A small excess is only the delay
@@ -102,8 +135,11 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 		if counted := known - f.Waiting; counted > f.Active+f.Active/gaugeTolerance {
 			load.Running = counted
 		}
-		s.limit, s.gauged = s.limit.Queue(load, now), now
-		s.model.plateau = cmp.Or(s.limit.Plateau(), s.model.plateau)
+		if f.KV < regions.Whole/2 {
+			load.Service = 0 // memory is not what limits the pod, so a higher limit shows its effect at once
+		}
+		e.Queue, s.gauged = e.Queue.Queue(load, now), now
+		s.model.plateau = cmp.Or(e.Queue.Plateau(), s.model.plateau)
 	}
 }
 
@@ -115,20 +151,17 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 	}
 	load := s.streamLoad(now)
 	switch {
-	case !o.Infer, s.streaming == 0 && load.Waiting == 0:
+	case !o.Infer, s.streaming == 0, s.facts.Batch > 0:
 		load = slots.Load{Service: load.Service} // no evidence, so an old limit may lapse
-	case load.Waiting == 0:
+	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
+		load.Running = max(capacity.MinInferred, load.Running-load.Running/10)
+	case load.Waiting > 0:
+		return // one slow request, or a backlog of prompts
+	default:
 		// Count only the streams that have started, because the other requests may be queued.
 		load.Running = min(load.Running, s.started(now))
-	case load.Waiting < minOverdue:
-		return
-	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
-		load.Running = max(minInferred, load.Running-load.Running/10)
-	default:
-		load.Running = max(minInferred, load.Running)
 	}
-	s.limit = s.limit.Queue(load, now)
-	s.updateSlots(o)
+	s.estimator.Queue = s.estimator.Queue.Queue(load, now)
 }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
@@ -212,8 +245,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		// barely raises the mean, while a lasting slowdown still raises it gradually.
 		own = min(own, 2*m.promptTTFT.Value())
 	} else if o.Infer {
-		s.limit = s.limit.Started(min(l.inFlight+1, s.started(now)))
-		s.updateSlots(o)
+		s.estimator.Queue = s.estimator.Queue.Started(min(l.inFlight+1, s.started(now)))
+		s.updateSlots(now, o)
 	}
 	if l.typical() {
 		m.promptTTFT.Add(now, own, o.HalfLife)

@@ -98,7 +98,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 	}
 	var best *backend
 	for s := range p.eachAllowedLocked(m, req.Pods) {
-		usable := s.mayBeBusy() && s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.load(now) < s.slots
+		usable := s.mayBeBusy() && s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.load(now) < s.size.Admits
 		if usable && (best == nil || s.load(now) < best.load(now)) {
 			best = s
 		}
@@ -114,9 +114,11 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cached int) *Lease {
 	inFlight := s.load(now)
 	s.pod.lastClaim = p.claims
+	ticket := s.arrivals.Add(now, s.inFlight, inFlight-s.inFlight, s.ended)
 	s.claim()
 	p.notifyLoaded()
 	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: sender.Of(req)})
+	l.ticket = ticket
 	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
@@ -144,7 +146,8 @@ func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Reques
 	return refusal
 }
 
-// examineLocked is findCandidatesLocked for the given backends. trusted reports that the candidates are not suspect.
+// examineLocked is findCandidatesLocked for the given backends. trusted reports that the candidates are not suspect,
+// and have a free slot. Only without such pods are those considered that are suspect, or busy but not known to be full.
 func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	p.candidates, p.backends, p.full = p.candidates[:0], p.backends[:0], p.full[:0]
@@ -158,6 +161,7 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			continue
 		}
 		c, room := s.candidate(now, open)
+		room = room || s.holdsSlotFor(req)
 		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {
 			refusal = Full
 			if !fenced {
@@ -165,10 +169,10 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			}
 			continue
 		}
-		switch {
-		case !s.trusted() && trusted:
+		switch isFree := s.trusted() && c.ModelInFlight < open; {
+		case !isFree && trusted:
 			continue
-		case s.trusted() && !trusted:
+		case isFree && !trusted:
 			trusted = true
 			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
 		}
@@ -177,6 +181,12 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 		p.backends = append(p.backends, s)
 	}
 	return refusal, trusted
+}
+
+// holdsSlotFor reports whether a request is a later step of a sequence, which keeps its slot in Triton between steps.
+// The pod's other requests may be starts that wait for that sequence to end.
+func (s *backend) holdsSlotFor(req *regions.Request) bool {
+	return s.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
 }
 
 // leaseBatch is the number of leases allocated together. Leases are never

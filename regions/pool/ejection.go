@@ -48,7 +48,8 @@ func (p *Pool) tickLocked(now time.Time) {
 		for _, s := range m.backends {
 			if compare {
 				s.inferQueue(now, &p.options)
-				s.recoverFromRefusal(now, &p.options)
+				s.recoverFromRefusal(now)
+				s.updateSlots(now, &p.options)
 			}
 			old := s.state()
 			s.sampleOutput(now)
@@ -57,7 +58,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			}
 			changed = changed || s.state() != old
 		}
-		changed = m.divideWorkers(&p.options) || changed
+		changed = m.divideWorkers(now, &p.options) || changed
 		changed = p.checkSaturationLocked(now, m) || changed
 		p.tickHealthLocked(now, m, passed)
 		if compare {
@@ -78,7 +79,7 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	full := false
 	for _, s := range m.backends {
 		if open := s.open(); open > 0 {
-			if _, room := s.candidate(now, open); room {
+			if c, room := s.candidate(now, open); room && c.ModelInFlight < open {
 				m.fullSince = time.Time{}
 				return false
 			}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 )
 
 // A load report has full weight for freshFor. That spans four of a peer agent's periodic reports;
@@ -34,8 +34,7 @@ type report struct {
 	at      time.Time
 	load    int // waiting and active
 	waiting int
-	claims  uint64 // value of backend.claimed at the report
-	ends    uint64
+	own     int // requests of this agent
 	peers   int // requests of the other agents
 }
 
@@ -43,7 +42,7 @@ type report struct {
 // ignored.
 //
 // Configured and reported slots are both maximums. The pod's queue and KV cache utilization can
-// lower its slots further; see [slots.Limit].
+// lower its slots further; see [capacity.Estimator].
 func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
 	s := p.backendLocked(id, name)
@@ -54,29 +53,33 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	f = s.workers.ownLoad(f)
 	changed := s.facts.Fingerprint != f.Fingerprint
 	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
-		s.incarnation, s.limit = new(incarnation), slots.Limit{}
+		s.incarnation, s.estimator = new(incarnation), capacity.Estimator{}
 	}
 	s.incarnation.fingerprint = f.Fingerprint
-	ceiling, source := s.ceiling(&p.options)
+	given, source := s.given(now, &p.options)
 	fresh := f.At.After(s.facts.At)
 	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 {
 		s.stall.progress.Mark() // responses that are not streamed show no tokens
 	}
+	engine := s.facts.Engine
 	s.facts = f
+	if f.Engine != engine {
+		s.pod.linkEngines()
+	}
 	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
-		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, claims: s.claimed, ends: s.ended, peers: s.reportedByPeers(now)}
+		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, own: s.ownLoad(), peers: s.reportedByPeers(now)}
 	}
 	// Signal a change only if the pod's maximum slots or their source changed. The current limit
 	// below that maximum moves with every report, and the next periodic status publishes it soon
 	// enough.
-	if c, from := s.ceiling(&p.options); c != ceiling || from != source {
+	if g, from := s.given(now, &p.options); g != given || from != source {
 		changed = true
 	}
 	if fresh {
 		s.applyGauges(now, f)
 	}
-	s.updateSlots(&p.options)
+	s.updateSlots(now, &p.options)
 	if changed {
 		p.notify()
 	}
@@ -103,11 +106,11 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 // two reports does not all go to one pod.
 func (s *backend) load(now time.Time) int {
 	peers := s.reportedByPeers(now)
-	known := s.inFlight + peers
+	known := s.inFlight + peers + s.sharedLoad(now)
 	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
 		return known
 	}
-	reported := s.reported.load + int(s.claimed-s.reported.claims) - int(s.ended-s.reported.ends)
+	reported := s.reported.load + s.ownLoad() - s.reported.own
 	if reported >= s.open() { // slots that peers have freed must not lie idle until the next report
 		reported -= max(0, s.reported.peers-peers)
 	}

@@ -2,9 +2,11 @@ package pool
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -28,6 +30,7 @@ type Lease struct {
 	served      uint64 // the pod's completed requests at claim time
 	ended       uint64 // and its ended ones
 	by          sender.ID
+	ticket      capacity.Ticket
 
 	claimedAt time.Time
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
@@ -157,10 +160,12 @@ func (l *Lease) Less() {
 }
 
 // notifyFree calls OnFree for every model on the pod, since they share its
-// capacity.
+// capacity. The lease's own model comes last, so that models on one engine take turns.
 func (l *Lease) notifyFree() {
-	for i := range l.spec.Models {
-		l.pool.notifyFree(l.spec.Models[i].Name)
+	models := l.spec.Models
+	own := slices.IndexFunc(models, func(m regions.PodModel) bool { return m.Name == l.backend.model.name })
+	for i := range models {
+		l.pool.notifyFree(models[(own+1+i)%len(models)].Name)
 	}
 }
 
@@ -324,6 +329,7 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if !l.began {
 		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
+	l.recordServed(now, out.Took)
 	m.residence.Add(now, residence, o.HalfLife)
 	l.backend.record.Residence.Add(now, pace, o.HalfLife)
 }

@@ -17,10 +17,10 @@ type Options struct {
 	// rather than [UnknownModel] before any pod is discovered.
 	Models []regions.ModelName
 	// DefaultSlots is the slot count of a pod with no reported, configured or
-	// learned value.
+	// learned value. It is a limit unless Infer is set.
 	DefaultSlots int
-	// Infer lets the pool raise DefaultSlots while a pod starts requests promptly, and
-	// detect a full pod by late first tokens if its engine reports no queue.
+	// Infer makes DefaultSlots a first guess, which ranks pods but holds no request back. The pool
+	// then finds a full pod by Triton's configuration, late first tokens or its throughput.
 	Infer bool
 	// Prefixes, if not nil, records which prompts each pod was sent.
 	Prefixes *prefix.Index

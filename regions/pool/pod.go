@@ -7,11 +7,11 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
-	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // pod is a discovered server, or a removed one that still has requests in
@@ -32,11 +32,13 @@ type backend struct {
 	// listed is true while discovery lists this model on this pod. An unlisted
 	// backend is kept until its last request ends.
 	listed      bool
-	terminating bool                     // as reported by discovery
-	suspect     bool                     // set by SetSuspect
-	delivering  bool                     // its output outweighs failed checks, as of the last tick
-	probed      verdict.Checks           // set by SetChecks
-	slots       int                      // effective slot count
+	terminating bool           // as reported by discovery
+	suspect     bool           // set by SetSuspect
+	delivering  bool           // its output outweighs failed checks, as of the last tick
+	probed      verdict.Checks // set by SetChecks
+	slots       int            // effective slot count
+	size        capacity.Size
+	sharers     []*backend               // the pod's other models on the same engine
 	ports       [regions.OpenAI + 1]bool // the frontends that it serves
 	workers     *workers                 // nil unless the pod is a router
 	refused     []refused                // nil until it refuses a request as full
@@ -57,7 +59,8 @@ type backend struct {
 	incarnation    *incarnation
 	versions       []int64 // of a Triton model; nil if unknown
 
-	limit       slots.Limit
+	estimator   capacity.Estimator
+	arrivals    capacity.Arrivals
 	refusesIdle bool      // its latest refusal came while it held no request, and it has served none since
 	fullUntil   time.Time // until when it has no room, having refused a request as full
 	gauged      time.Time // when the engine last reported its queue
@@ -109,7 +112,9 @@ type model struct {
 	speed       speed
 	seen        *seenBlocks // nil until a prompt is recorded
 	health      health
-	guess       int              // guessed maximum slots for pods or workers with no configured or reported value
+	guess       int // guessed maximum slots for pods or workers with no configured or reported value
+	found       int // the highest slots of a pod or worker that was found full, as of foundAt
+	foundAt     time.Time
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison
 	compared    int              // number of pods in that median
@@ -127,24 +132,52 @@ func (s *backend) open() int {
 	return s.outlier.Open(s.slots)
 }
 
-// candidate describes the backend for a selector and reports whether it has a
-// free slot.
+// admits returns the load at which the backend gets no more requests, given its open slots. Slow start lowers a
+// limit, but sets none of its own except for a pod that has been failing.
+func (s *backend) admits(open int) int {
+	isLimited := s.size.Admits < capacity.Unlimited || s.outlier.Trial()
+	if isSlowed := open < s.slots && isLimited; isSlowed || open == 0 {
+		return open
+	}
+	return s.size.Admits
+}
+
+// weight returns the backend's weight for balancing, given its open slots.
+func (s *backend) weight(open int) regions.MilliSlots {
+	whole := regions.Slots(s.size.Weight)
+	if open == s.slots {
+		return whole
+	}
+	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(s.slots))
+}
+
+// candidate describes the backend for a selector and reports whether it may be given a request.
 func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: s.pod.id, LastClaim: s.pod.lastClaim, Draw: s.pod.draw,
-		ModelInFlight: s.load(now) + s.unreportedByPeers(now), ModelSlots: regions.Slots(open), Pace: s.pace, Record: &s.record,
+		ModelInFlight: s.load(now) + s.unreportedByPeers(now), ModelSlots: s.weight(open), Pace: s.pace, Record: &s.record,
 	}
-	all := open
-	c.InFlight, c.Prefill = c.ModelInFlight, s.backlog(now)
+	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, s.backlog(now)
+	admits := s.admits(open)
+	all := int64(admits)
 	for _, other := range s.pod.backends {
-		if other != s {
-			all += other.open()
-			c.Prefill += other.backlog(now)
-			c.InFlight += other.load(now) + other.unreportedByPeers(now)
+		if other == s {
+			continue
+		}
+		c.Prefill += other.backlog(now)
+		if slices.Contains(s.sharers, other) || !other.standsForEngine() {
+			continue
+		}
+		c.InFlight += other.load(now) + other.unreportedByPeers(now)
+		if open := other.open(); open > 0 {
+			all += int64(other.admits(open))
+			c.Slots += other.weight(open)
 		}
 	}
-	c.Slots = regions.Slots(all)
-	return c, c.ModelInFlight < open && c.InFlight < all && !now.Before(s.fullUntil)
+	isBelowLimit := c.ModelInFlight < admits && int64(c.InFlight) < all
+	isBelowShare := s.size.Shared && open == s.slots && s.ownLoad()*(1+len(s.peerLoads)) < admits
+	room = isBelowLimit || isBelowShare
+	return c, room && !now.Before(s.fullUntil)
 }
 
 // trusted reports whether the pod is not suspect. Suspect pods get requests
@@ -169,7 +202,7 @@ func (s *backend) idle() bool { return s.inFlight == 0 && s.slotless == 0 }
 
 // update syncs the pod's backends with spec and reports whether anything
 // changed. Backends missing from spec drain.
-func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
+func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
 	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
 	spec.Models = slices.Clone(spec.Models)
 	p.spec, p.id = &spec, spec.ID
@@ -197,13 +230,14 @@ func (p *pod) update(spec regions.Pod, o *Options, find func(regions.ModelName) 
 		}
 		before := s.slots
 		s.configured = m.Slots
-		s.updateSlots(o)
+		s.updateSlots(now, o)
 		changed = changed || s.slots != before
 	}
 	for _, s := range p.backends {
 		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
 		s.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
 	}
+	p.linkEngines()
 	return changed
 }
 

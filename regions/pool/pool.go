@@ -97,7 +97,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 			known = p.restoreOrCreateLocked(spec)
 		}
 		p.pods[spec.ID], p.holders[kvcache.HolderOf(string(spec.ID))] = known, known
-		changed = known.update(spec, &p.options, p.modelLocked) || changed
+		changed = known.update(now, spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {
 		gone.unlist()

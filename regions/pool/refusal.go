@@ -37,8 +37,8 @@ func (s *backend) recordRefusal(now time.Time, by sender.ID, o *Options) {
 		}
 		own.alone = own.held < agreed
 		if agreed > 0 {
-			s.limit = s.limit.Refused(agreed, now)
-			s.updateSlots(o)
+			s.estimator.Room = s.estimator.Room.Refused(agreed, now)
+			s.updateSlots(now, o)
 		}
 	}
 	if !own.alone {
@@ -53,7 +53,7 @@ func (s *backend) recordRefusal(now time.Time, by sender.ID, o *Options) {
 // limits reports whether the pod may have less room for the sender of r than for the others.
 func (s *backend) limits(r refused) bool {
 	mayBePaused := r.alone && s.refusesIdle
-	return mayBePaused || r.limit.Slots(s.slots) < s.slots
+	return mayBePaused || r.limit.Slots(s.size.Admits) < s.size.Admits
 }
 
 // limitsSender reports whether the pod limits any sender.
@@ -64,14 +64,14 @@ func (s *backend) refuses(now time.Time, by sender.ID) bool {
 	for _, r := range s.refused {
 		if r.by == by && s.limits(r) {
 			paused := s.refusesIdle && now.Sub(r.at) < refusalPause
-			return paused || s.load(now) >= r.limit.Slots(s.slots)
+			return paused || s.load(now) >= r.limit.Slots(s.size.Admits)
 		}
 	}
 	return false
 }
 
 // recoverFromRefusal gradually undoes recordRefusal.
-func (s *backend) recoverFromRefusal(now time.Time, o *Options) {
+func (s *backend) recoverFromRefusal(now time.Time) {
 	if len(s.refused) == 0 {
 		return
 	}
@@ -79,8 +79,5 @@ func (s *backend) recoverFromRefusal(now time.Time, o *Options) {
 	for i, r := range s.refused {
 		s.refused[i].limit, _ = r.limit.Recover(s.load(now), now)
 	}
-	if limit, raised := s.limit.Recover(s.load(now), now); raised {
-		s.limit = limit
-		s.updateSlots(o)
-	}
+	s.estimator.Room, _ = s.estimator.Room.Recover(s.load(now), now)
 }

@@ -23,8 +23,8 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	p.tickLocked(now)
 	out := make([]regions.ModelStatus, 0, len(p.models))
 	for _, m := range p.models {
-		m.divideWorkers(&p.options) // a frontend may have left since the last tick
-		status := m.status(max(0, queued[m.name]))
+		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
+		status := m.status(now, max(0, queued[m.name]))
 		status.Failing = m.health.withheld(now)
 		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
 		out = append(out, status)
@@ -33,7 +33,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	return out
 }
 
-func (m *model) status(queued int) regions.ModelStatus {
+func (m *model) status(now time.Time, queued int) regions.ModelStatus {
 	out := regions.ModelStatus{
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.residence.Value(), Arrivals: m.arrivals, Completions: m.completions,
@@ -46,9 +46,12 @@ func (m *model) status(queued int) regions.ModelStatus {
 			count(&out.Pods, v.State, 1)
 		default:
 			count(&out.Pods, v.State, uint16(s.workers.scale(1)))
-			out.Slots += regions.Slots(s.open())
+			out.Slots += regions.Slots(max(min(1, s.open()), s.open()-s.sharedLoad(now)))
 		}
 		out.InFlight += uint32(s.inFlight)
+		if s.sharedLoad(now) > 0 {
+			out.SlotsSource = regions.SlotsLearned // they move with the load of the engine's other models
+		}
 		if s.listed {
 			out.SlotsSource = max(out.SlotsSource, s.source)
 		}

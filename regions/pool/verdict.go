@@ -6,7 +6,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
-	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // evidence gathers what is known about the backend, except for its load.
@@ -50,7 +49,7 @@ func (s *backend) fenced() bool { return s.stall.stalled && s.judge(false).Fence
 
 // verdict returns the backend's verdict, taking its load into account.
 func (s *backend) verdict(now time.Time) verdict.Verdict {
-	return s.judge(s.load(now) >= s.open() || now.Before(s.fullUntil))
+	return s.judge(s.load(now) >= s.admits(s.open()) || now.Before(s.fullUntil))
 }
 
 // Verdict returns the current verdict on the lease's pod. It may be called after [Lease.Done].
@@ -152,7 +151,8 @@ func (s *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !wasWarming && s.outlier.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		s.record.Forget()
-		s.pace, s.limit, s.cache, s.refused, s.refusesIdle = 0, slots.Limit{}, cache{}, nil, false
-		s.updateSlots(o)
+		s.pace, s.cache = 0, cache{}
+		s.forgetLimits()
+		s.updateSlots(now, o)
 	}
 }

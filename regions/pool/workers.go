@@ -2,10 +2,11 @@ package pool
 
 import (
 	"reflect"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // A pod may be the frontend of a router. Its slots are then those of its workers, divided among the frontends in
@@ -72,8 +73,8 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		default:
 			last.Workers = next
 		}
-		s.model.divideWorkers(&p.options)
-		s.updateSlots(&p.options)
+		s.model.divideWorkers(p.ticked, &p.options)
+		s.updateSlots(p.ticked, &p.options)
 		changed = true
 	}
 	if changed {
@@ -83,10 +84,12 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 }
 
 // forgetLimits drops what was learned while the frontend had another part of the pool.
-func (s *backend) forgetLimits() { s.limit, s.refused, s.refusesIdle = slots.Limit{}, nil, false }
+func (s *backend) forgetLimits() {
+	s.estimator, s.refused, s.refusesIdle = capacity.Estimator{}, nil, false
+}
 
 // divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
-func (m *model) divideWorkers(o *Options) (changed bool) {
+func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 	if !m.hasRouters {
 		return false
 	}
@@ -95,7 +98,7 @@ func (m *model) divideWorkers(o *Options) (changed bool) {
 			if w := s.workers; w.frontends != len(group) || w.index != i {
 				w.frontends, w.index, changed = len(group), i, true
 				s.forgetLimits()
-				s.updateSlots(o)
+				s.updateSlots(now, o)
 			}
 		}
 	}

@@ -32,7 +32,9 @@ func (x *exchange) choose() (place.Place, error) {
 		return x.found()
 	}
 	queued := x.search.Queued(now, x.proxy.opts.Admit.WaitLimit(x.req))
-	if x.search.Futile() && x.try(now, admit.Line{}) == admit.Done {
+	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for it
+	skipsQueue := isLaterStep || x.search.Futile()
+	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
 	err := x.proxy.admission.Enter(x.ctx, queued, x.begun, x.try)

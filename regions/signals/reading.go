@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
 // staleAfter is the age at which scraped metrics are dropped. It tolerates two
@@ -87,6 +86,10 @@ func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now 
 // count or, without either, the estimate.
 func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
+	f.Batch, f.Engine, f.Sequences = m.layout.Batch, m.layout.Engine, m.layout.Sequences
+	if llm := w.engineLocked(name); llm != "" && f.Engine != "" {
+		f.Batch, f.Engine = 0, llm
+	}
 	if m.kvReported.After(w.at) {
 		f.At = m.kvReported
 	}
@@ -106,6 +109,9 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 		return f
 	}
 	reported := w.modelMetricsLocked(name)
+	if reported.Tokens != nil {
+		f.Generated = reported.Tokens.Generated
+	}
 	if b := reported.Batch; b != nil {
 		f.Waiting, f.Active = int(min(b.Waiting, maxReported)), int(min(b.Active, maxReported))
 		f.Generated, f.Open = b.Generated, int(min(b.Open, maxReported))
@@ -131,34 +137,6 @@ func (w *watch) kvUsageLocked(name regions.ModelName, m *model) (regions.Permill
 		return -1, time.Time{}
 	}
 	return m.kvUsage, m.kvReported
-}
-
-// modelMetricsLocked returns a model's metrics from the last scrape. An
-// ensemble's backend reports under the inner model's name, so if the pod serves
-// one model and has one set of backend metrics, they are attributed to that
-// model.
-func (w *watch) modelMetricsLocked(name regions.ModelName) triton.ModelMetrics {
-	on, met := w.page.Models[name]
-	if !met {
-		on.Pending = -1
-	}
-	if on.Batch != nil || on.KV != nil || len(w.models) != 1 {
-		return on
-	}
-	var engine *triton.ModelMetrics
-	for _, m := range w.page.Models {
-		if m.Batch == nil && m.KV == nil {
-			continue
-		}
-		if engine != nil {
-			return on // ambiguous: several models have backend metrics
-		}
-		engine = &m
-	}
-	if engine != nil {
-		on.Batch, on.KV = engine.Batch, engine.KV
-	}
-	return on
 }
 
 // reportsBusyLocked reports whether the pod's own metrics show any requests.

@@ -201,6 +201,8 @@ func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 // model's request count on the pod at assignment, including this one. ahead is
 // the number queued at the gateway or inside the pod. Unknown pods are ignored.
 // The caller must not hold any lock that OnFacts takes.
+//
+// Deprecated: The pool estimates slots from all requests, and needs no observations.
 func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelName, inFlight, ahead int, out regions.Outcome) {
 	w := s.find(pod)
 	if w == nil {

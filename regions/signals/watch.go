@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -21,8 +22,9 @@ type watch struct {
 	mu      sync.Mutex // guards the fields below and serializes OnFacts
 	pod     regions.Pod
 	page    triton.Metrics
-	at      time.Time // last successful scrape; zero if none
-	tried   time.Time // last scrape attempt
+	engines []regions.ModelName // llmEngines of page
+	at      time.Time           // last successful scrape; zero if none
+	tried   time.Time           // last scrape attempt
 	failing bool
 	models  map[regions.ModelName]*model
 	stopped bool
@@ -32,6 +34,8 @@ type watch struct {
 type model struct {
 	slots           slots.State
 	reported        int // slots reported by the pod; 0 if none
+	layout          modelconfig.Layout
+	layoutFails     bool
 	taking          bool
 	fingerprint     regions.Fingerprint
 	last            regions.Fingerprint // previous fingerprint, to detect a change
@@ -64,6 +68,7 @@ func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 	}
 	if w.pod.Metrics != pod.Metrics {
 		w.page, w.at, w.tried, w.failing = triton.Metrics{}, time.Time{}, time.Time{}, false
+		w.engines = nil
 		for _, m := range w.models {
 			m.reported, m.queues, m.wait = 0, false, -1
 		}
@@ -148,14 +153,10 @@ func (s *Signals) applyScrape(w *watch, at netip.AddrPort, page triton.Metrics, 
 		s.options.Logger.Info("pod metrics scrape recovered", "pod", w.pod.ID)
 	}
 	before, again := w.page, !w.at.IsZero()
-	w.page, w.at = page, now
+	w.page, w.engines, w.at = page, llmEngines(page), now
 	for name, m := range w.models {
-		on := w.modelMetricsLocked(name)
-		m.queues = m.queues || on.Pending > 0
-		if on.Batch != nil && on.Batch.Max > 0 {
-			m.reported = int(min(on.Batch.Max, maxReported))
-		}
-		if wait, known := on.Wait(before.Models[name]); known && again {
+		w.applyMetricsLocked(name, m)
+		if wait, known := page.Models[name].Wait(before.Models[name]); known && again {
 			m.wait = wait
 		}
 		s.publishLocked(w, name, m, now)
@@ -178,7 +179,7 @@ func (s *Signals) updateSlots(w *watch) {
 	}
 }
 
-// refreshFingerprints fetches the model fingerprints that are due.
+// refreshFingerprints fetches the model fingerprints and layouts that are due.
 func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
 	now := s.options.Now()
 	w.mu.Lock()
@@ -192,6 +193,7 @@ func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
 	}
 	w.mu.Unlock()
 	for i, name := range due {
+		s.refreshLayout(ctx, w, at, name)
 		within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 		got, err := s.asker.Fingerprint(within, at, name)
 		cancel()

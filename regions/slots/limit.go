@@ -52,8 +52,8 @@ type Limit struct {
 
 	refusal refusal
 
-	proven int // most sequences seen running without a queue
-	// peak is like proven, but counts only reports of the pod's load. It is exact, whereas proven may
+	proven int // most sequences seen running
+	// peak is like proven, but counts only reports of a load without a queue. It is exact, whereas proven may
 	// include a peer agent's request that had just ended.
 	peak int
 
@@ -106,7 +106,7 @@ type Load struct {
 // A queue alone does not show how many sequences fit, because the requests may only be waiting for
 // the prefill of earlier prompts. The queue sets a lasting limit only if the pod has stalled (see
 // Load.Stalled), or if the running count is unchanged and at least l.peak. That limit then rises
-// gradually.
+// gradually, and is dropped if the pod goes on to run more.
 //
 // A pod that queues at its peak, and at exactly the count where a pod of the model has stopped before,
 // has reached its engine's maximum batch size. That setting does not depend on the workload, so the
@@ -115,7 +115,11 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	running, waiting, service := load.Running, load.Waiting, load.Service
 	l.blocked = 0
 	if waiting > 0 && l.waited {
-		l.blocked = max(1, running)
+		// An engine that is still starting requests must not run out of them before the next reports.
+		l.blocked = max(1, running+2*max(0, running-l.running))
+	}
+	if running > max(l.byQueue, l.peak, l.running) {
+		l.byQueue = 0 // the queue was a backlog of prompts
 	}
 	if running > l.batch {
 		l.batch = 0
@@ -131,7 +135,7 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 		l.byQueue, l.step, l.adjusted = running, 0, now
 	case l.blocked > 0 && load.Stalled, l.plateau > 0:
 		// A pod may also stall briefly, so one report removes at most a quarter of its limit.
-		l.proven = max(l.blocked, l.proven*3/4)
+		l.proven = max(1, running, l.proven*3/4)
 		l.peak, l.batch = l.proven, 0
 		l.byQueue, l.step, l.adjusted = l.proven, 0, now
 	case waiting > 0, l.byQueue == 0:
@@ -148,8 +152,8 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	if l.byQueue > maxSlots {
 		l.byQueue = 0
 	}
+	l = l.Started(running)
 	if waiting == 0 {
-		l = l.Started(running)
 		l.peak = max(l.peak, running)
 	}
 	l.waited, l.running = waiting > 0, running
@@ -167,7 +171,7 @@ func (l Limit) Started(running int) Limit {
 func (l Limit) Plateau() int { return l.plateau }
 
 // Guess returns a maximum slot count for pods that have no configured or reported one: twice the
-// most sequences that this pod has run without a queue.
+// most sequences that this pod has run.
 func (l Limit) Guess() int { return min(2*l.proven, maxSlots) }
 
 // Slots returns how many sequences fit now, at most ceiling.

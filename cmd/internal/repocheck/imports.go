@@ -16,7 +16,7 @@ var pure = []string{
 	"gossip/trust", "gossip/view", "gossip/wire",
 	"internal/evict", "internal/loadreport", "internal/retry",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/verdict",
-	"regions/internal/sender",
+	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/sender",
 	"regions/outlier", "regions/override",
 	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",
 	"regions/quota", "regions/scale", "regions/slots", "regions/spelling", "regions/spill",

@@ -1,0 +1,57 @@
+package capacity
+
+import (
+	"math"
+	"math/bits"
+)
+
+// level holds moving averages over requests that met a similar concurrency.
+type level struct {
+	samples  int
+	position float64
+	seconds  float64
+	scatter  float64 // mean relative deviation of one request from the level's throughput
+}
+
+// minRound is the fewest requests that an average should cover.
+const minRound = 8
+
+// add records a sample in averages over the given number of requests.
+func (l *level) add(s Sample, memory int) {
+	position, seconds := float64(s.Position), s.Took.Seconds()
+	if l.samples > 0 {
+		deviation := math.Abs(seconds*l.throughput()/position - 1)
+		l.scatter += (deviation - l.scatter) / float64(min(l.samples, memory))
+	}
+	l.samples = min(l.samples+1, Unlimited)
+	weight := 1 / float64(min(l.samples, memory))
+	l.position += (position - l.position) * weight
+	l.seconds += (seconds - l.seconds) * weight
+}
+
+// throughput returns requests per second, by Little's law.
+func (l *level) throughput() float64 { return l.position / l.seconds }
+
+// curve is a pod's throughput by concurrency: 1, 2, up to 4, up to 8 and so on.
+type curve [14]level
+
+func levelOf(position int) int { return min(bits.Len(uint(position-1)), len(curve{})-1) }
+
+// knee returns the concurrency above which throughput stops rising, up to the level top, and whether it was seen to
+// rise until there. Rising means by a quarter for each doubling.
+//
+// It searches downward, because the nearest levels were measured last, most likely under the same workload.
+func (c *curve) knee(top int) (concurrency int, rises bool) {
+	best, lowest := &c[top], &c[top]
+	for i := top - 1; i >= 0 && c[i].samples > 0; i-- {
+		below := &c[i]
+		gain := best.throughput() / below.throughput()
+		if gain*gain*gain > min(2, best.position/below.position) {
+			return int(math.Round(min(lowest.position, best.throughput()*below.seconds))), true
+		}
+		if lowest = below; gain < 1 {
+			best = below
+		}
+	}
+	return int(math.Round(lowest.position)), false
+}

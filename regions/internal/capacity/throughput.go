@@ -1,0 +1,93 @@
+package capacity
+
+import "time"
+
+// overload is the multiple of its knee that a pod must hold to be found full. It spans more than two levels of the
+// curve, so a workload that only slows down at a constant concurrency does not reach it.
+const overload = 3
+
+// throughput finds the concurrency beyond which a pod completes no more requests, from their latency and order.
+//
+// The two complement each other. If requests are of similar length, latency is exact. If they are not, short ones
+// overtake the others on a pod that runs them side by side, but never in a queue.
+type throughput struct {
+	curve    curve
+	parallel recentMax // requests that may have run side by side
+	together together
+	proven   int // the most requests known to have run side by side
+
+	found   int  // the knee of a pod that was found full; otherwise 0
+	refuted bool // a trial has shown that the last limit, measured or configured, was too low
+	trial   trial
+}
+
+// knee returns the concurrency that fills the pod, or 0 if none is known. It is at least the configured batch.
+func (t *throughput) knee(batch int) int {
+	if t.refuted {
+		return 0
+	}
+	return max(t.found, batch)
+}
+
+// admits returns the limit, which is doubled during a trial.
+func (t *throughput) admits(limit int) int {
+	if t.trial.running {
+		return 2 * limit
+	}
+	return limit
+}
+
+func (t *throughput) add(now time.Time, s Sample, batch int) {
+	top := levelOf(s.Position)
+	t.curve[top].add(s, max(s.Position/2, minRound)) // a load that rises through the level renews it
+	sideBySide := max(s.Overtook+1, t.together.add(now, s))
+	t.parallel.add(max(sideBySide, s.MayHaveOvertaken+1), max(s.Position, 2*minRound))
+	t.proven = max(t.proven, sideBySide)
+
+	knee, rises := t.curve.knee(top)
+	known := t.knee(batch)
+	if rises && known == 0 {
+		t.proven = max(t.proven, knee)
+	}
+	knee = max(knee, t.parallel.value(), batch)
+	isFull := t.curve[top].position >= float64(max(overload*knee, MinInferred+1))
+	isNews := known == 0 || knee < known
+	switch {
+	case isFull && isNews:
+		t.found, t.refuted, t.trial = knee, false, trial{usual: t.curve[top].throughput()}
+	case known == 0:
+	case sideBySide > known:
+		t.found = sideBySide
+	default:
+		t.refuted = t.trial.refutes(withNextBatch(known), s)
+	}
+}
+
+// together counts requests that end at nearly the same time, as those of one batch do.
+type together struct {
+	began time.Time
+	count int
+}
+
+// add returns the number of requests that have ended with this one, at more than eight times the pod's mean rate.
+func (t *together) add(now time.Time, s Sample) int {
+	if now.Sub(t.began) > s.Took/time.Duration(8*s.Position)*time.Duration(t.count) {
+		*t = together{began: now}
+	}
+	t.count++
+	return t.count
+}
+
+// recentMax is the largest value in the current and the previous round of samples.
+type recentMax struct{ current, previous, samples, round int }
+
+// add records a value. The current round lasts for at least the given number of samples.
+func (r *recentMax) add(value, round int) {
+	if r.samples >= r.round {
+		*r = recentMax{previous: r.current}
+	}
+	r.samples++
+	r.current, r.round = max(r.current, value), max(r.round, round)
+}
+
+func (r *recentMax) value() int { return max(r.current, r.previous) }

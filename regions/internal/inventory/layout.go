@@ -1,0 +1,22 @@
+package inventory
+
+import (
+	"context"
+	"net/netip"
+	"net/url"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+)
+
+// Layout reads how the Triton server at an address schedules a model. Other servers have the zero layout.
+func (v *Inventory) Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error) {
+	s := v.at(at)
+	if !s.addresses().HTTP.IsValid() {
+		return modelconfig.Layout{}, nil
+	}
+	layout, err := modelconfig.Resolve(s.kserveName(model), func(name regions.ModelName) ([]byte, error) {
+		return v.get(ctx, at, "/v2/models/"+url.PathEscape(string(name))+"/config")
+	})
+	return layout, unlessAbsent(err)
+}
