@@ -265,11 +265,13 @@ PEBBLE := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 
 # Each tutorial runs in network namespaces of its own, which needs root or user namespaces.
 .PHONY: test-tutorials
-test-tutorials: build ## run the tutorials on llama-server and the recipes on simulated pods, and read the dashboard in Chromium (needs root)
+test-tutorials: build ## run the tutorials on llama-server and Triton and the recipes on simulated pods, and read the dashboard in Chromium (needs root)
 	$(ENGINES)/setup demo
 	type -P "$${CHROMIUM:-chromium}" curl ip openssl unbound >/dev/null || .ci/install chromium curl iproute2 openssl unbound
 	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
+	regions/triton/conformance/setup $(TRITON)
+	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_triton.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
 	.tools/engines/latest/bin/python $(ENGINES)/certificates.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_growth.py
@@ -307,6 +309,17 @@ bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HA
 	$(ENGINES)/setup gateway
 	go build -o bin/instantpod ./simulations/internal/instantpod
 	.tools/engines/routers/bin/python $(ENGINES)/gateway.py $(ARGS)
+
+# The commit of the previous release, 0.4.0. PREVIOUS names a binary to use instead.
+PREVIOUS_COMMIT := e9a2818f
+PREVIOUS ?=
+
+.PHONY: bench-parity
+bench-parity: build ## compare untuned throughput with NGINX and the previous release; ARGS="--row batching" PREVIOUS=binary
+	$(ENGINES)/setup parity
+	$(if $(PREVIOUS),,source $(ENGINES)/install.sh && install_release $(PREVIOUS_COMMIT))
+	PYTHONPATH=$(CURDIR)/$(ENGINES) .tools/engines/parity/bin/python -m unittest --quiet parity.test_report
+	PYTHONPATH=$(CURDIR)/$(ENGINES) .tools/engines/parity/bin/python -m parity $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
 
 CHART_TEST = RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off ./deploy -helm $(CURDIR)/.tools/engines/helm/bin/helm
 

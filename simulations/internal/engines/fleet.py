@@ -29,6 +29,7 @@ CLAIM_PORT = 7945  # as in package simulations/layout
 GOSSIP_PORT = 7946
 POD_PORT = 8000
 GRPC_PORT = 8001
+TRITON_METRICS_PORT = 8002
 HTTP_PORT = 8080
 ADMIN_PORT = 8088
 
@@ -163,21 +164,26 @@ class Fleet:
         self.wait_for(http_url(host, POD_PORT) + "/health")
         return {"name": name, "openai": f"{host}:{POD_PORT}", "models": [model]}
 
-    def start_triton(self, name: str, host: str, models: Sequence[str]) -> dict[str, Any]:
-        """Starts Triton with models from the models folder and returns its pod configuration."""
-        repository = self.folder / name
-        for model in models:
-            (repository / model / "1").mkdir(parents=True)
-            shutil.copy(HERE / f"models/{model}.pbtxt", repository / model / "config.pbtxt")
-            shutil.copy(HERE / "models/model.py", repository / model / "1")
+    def launch_triton(self, name: str, host: str, repository: Path, *flags: str) -> None:
+        """Starts Triton on its default ports, without waiting for it."""
         self.start(
             name,
             TRITON / "tritonserver",
             f"--model-repository={repository}",
             f"--backend-config=python,shm-region-prefix-name={self.folder.name}-{name}",
             *(f"--http-address={host}", f"--http-port={POD_PORT}"),
-            *(f"--grpc-address={host}", f"--grpc-port={GRPC_PORT}", "--allow-metrics=false"),
+            *(f"--grpc-address={host}", f"--grpc-port={GRPC_PORT}"),
+            *(f"--metrics-address={host}", f"--metrics-port={TRITON_METRICS_PORT}", *flags),
         )
+
+    def start_triton(self, name: str, host: str, models: Sequence[str], metrics: bool = False) -> dict[str, Any]:
+        """Starts Triton with models from the models folder and returns its pod configuration."""
+        repository = self.folder / name
+        for model in models:
+            (repository / model / "1").mkdir(parents=True)
+            shutil.copy(HERE / f"models/{model}.pbtxt", repository / model / "config.pbtxt")
+            shutil.copy(HERE / "models/model.py", repository / model / "1")
+        self.launch_triton(name, host, repository, f"--allow-metrics={int(metrics)}")
         self.wait_for(http_url(host, POD_PORT) + "/v2/health/ready")
         return {"name": name, "http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "models": models}
 

@@ -59,6 +59,19 @@ install_go() {
   once "$1" "$(cat "$here/$2"/go.{mod,sum} "$here/$2"/*/*.go)" create_go_programs "$here/$2"
 }
 
+create_release() {
+  git -C "$root" cat-file -e "$1^{commit}" || fail "this clone lacks commit $1: fetch it, or name a binary in PREVIOUS"
+  mkdir -p "$2/source"
+  git -C "$root" archive "$1" | tar -x -C "$2/source"
+  go build -C "$2/source" -buildvcs=false -o "$2/rhumb" ./cmd/rhumb
+  rm -rf "$2/source"
+}
+
+# install_release COMMIT builds $tools/release/rhumb from that commit.
+install_release() {
+  once release "$1" create_release "$1"
+}
+
 find_conda() {
   type -P micromamba || type -P mamba || type -P conda
 }

@@ -24,7 +24,7 @@ events {{ worker_connections {connections}; multi_accept on; }}
 http {{
   access_log off; keepalive_requests 100000000; client_body_buffer_size 1m; client_max_body_size 100m;
   client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path unused; uwsgi_temp_path unused;
-  scgi_temp_path unused; ssl_certificate tls.crt; ssl_certificate_key tls.key; ssl_protocols TLSv1.3;
+  scgi_temp_path unused; http2_max_concurrent_streams 1000; {certificate}
   upstream plain {{ least_conn; {http} keepalive 2048; keepalive_requests 100000000; }}
   upstream calls {{ least_conn; {grpc} keepalive 2048; keepalive_requests 100000000; }}
   server {{
@@ -90,6 +90,7 @@ def start_nginx(site: Site) -> None:
         port=HTTP_PORT,
         h2_port=H2_PORT,
         ssl="ssl" if site.tls else "",
+        certificate="ssl_certificate tls.crt; ssl_certificate_key tls.key; ssl_protocols TLSv1.3;" if site.tls else "",
         http="".join(f"server {pod}:{POD_PORT}; " for pod in site.pods),
         grpc="".join(f"server {pod}:{GRPC_PORT}; " for pod in site.pods),
     )

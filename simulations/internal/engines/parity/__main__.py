@@ -1,0 +1,141 @@
+"""Compares untuned Rhumb with NGINX's least_conn, from a cold start. Fails if this build is worse in a row."""
+
+import argparse
+import asyncio
+import json
+import multiprocessing
+import os
+import resource
+import signal
+import sys
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
+from parity.loads import Target
+from parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, shortfalls, table
+from parity.rows import ROWS, Row
+from proxies import H2_PORT, Site, start_nginx
+
+
+def start_pods(fleet: Fleet, row: Row, proxies: Sequence[str]) -> dict[str, Site]:
+    """Gives each proxy a subnet with pods of its own."""
+    sites = {}
+    for subnet, proxy in enumerate(proxies, 1):
+        site = sites[proxy] = Site(fleet, fleet.host(subnet, 1), [], tls=False)
+        for number, pod in enumerate(row.pods, 1):
+            site.pods.append(fleet.host(subnet, 10 + number))
+            pod.start(fleet, f"{proxy}-pod-{number}", site.pods[-1])
+    for site in sites.values():
+        for pod, host in zip(row.pods, site.pods, strict=True):
+            fleet.wait_for(http_url(host, POD_PORT) + pod.ready_path)
+    return sites
+
+
+def start_reference(site: Site, row: Row) -> Target:
+    start_nginx(site)
+    return Target(
+        model=row.model,
+        http=f"{site.host}:{HTTP_PORT}",
+        grpc=f"{site.host}:{H2_PORT}",
+        health_url=http_url(site.host) + row.pods[0].ready_path,
+        # NGINX cannot read a sequence's ID, so sequences go straight to the pods.
+        sticky=[f"{host}:{POD_PORT}" for host in site.pods],
+    )
+
+
+def start_agent(site: Site, row: Row, name: str, binary: Path) -> Target:
+    address = f"{site.host}:{HTTP_PORT}"
+    pods = [
+        {"name": host} | {api: f"{host}:{port}" for api, port in pod.ports.items()}
+        for pod, host in zip(row.pods, site.pods, strict=True)
+    ]
+    agent = {
+        "listen": [address],
+        "discovery": [{"type": "static", "pods": pods}],
+        "models": [{"name": row.model, "profile": row.profile}] if row.profile else [],
+    }
+    config = site.fleet.folder / f"{name}.yaml"
+    config.write_text(json.dumps({"admin": {"listen": f"{site.host}:{ADMIN_PORT}"}, "agent": agent}))
+    site.fleet.start(
+        name, "env", f"RHUMB_HOME={site.fleet.folder / name}", binary.resolve(), "agent", "--config", config
+    )
+    site.fleet.wait_for(
+        http_url(site.host, ADMIN_PORT) + "/api/v1/pods",
+        lambda page: [pod["state"] for pod in page if pod["model"] == row.model] == ["ready"] * len(pods),
+    )
+    health_url = f"http://{address}/rhumb/health/{row.model}"
+    return Target(model=row.model, http=address, grpc=address, health_url=health_url, sticky=[address])
+
+
+def run_client(folder: Path, row: Row, target: Target) -> list[Request]:
+    die_with_parent()
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    os.chdir(folder)
+    return asyncio.run(row.load(target))
+
+
+def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target]) -> Runs:
+    """Sends a row's load to all targets from the same moment, each from a process of its own."""
+    with multiprocessing.get_context("fork").Pool(len(targets)) as pool:
+        start = time.monotonic() + 0.5
+        clients = [(fleet.folder, row, replace(target, start=start)) for target in targets.values()]
+        return dict(zip(targets, pool.starmap(run_client, clients, chunksize=1), strict=True))
+
+
+def measure(name: str, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
+    row = ROWS[name]
+    logs = f"parity/{name}/{proxies[0]}" if row.proxy_bound else f"parity/{name}"
+    with open_fleet(next(iter(binaries.values())), logs) as fleet:
+        targets = {
+            proxy: start_reference(site, row) if proxy == REFERENCE else start_agent(site, row, proxy, binaries[proxy])
+            for proxy, site in start_pods(fleet, row, proxies).items()
+        }
+        return send_load(fleet, row, targets)
+
+
+def print_progress(name: str, runs: Runs) -> None:
+    for proxy, requests in runs.items():
+        errors = Counter(request.error for request in requests if request.error)
+        cause = f", most often: {errors.most_common(1)[0][0]}" if errors else ""
+        print(f"{name}, {proxy}: {len(requests)} requests, {errors.total()} failed{cause}", file=sys.stderr)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="make bench-parity", description=__doc__)
+    add = parser.add_argument
+    add("--row", action="append", choices=ROWS, help="run only this row; can be repeated")
+    add("--proxy", choices=(CANDIDATE, PREVIOUS), help="compare only this proxy with NGINX")
+    add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary of this build")
+    add("--previous", type=Path, default=TOOLS / "release/rhumb", help="the binary of the previous release")
+    args = parser.parse_args()
+    binaries = {CANDIDATE: args.rhumb, PREVIOUS: args.previous}
+    if args.proxy:
+        binaries = {args.proxy: binaries[args.proxy]}
+    for binary in binaries.values():
+        if not binary.is_file():
+            parser.error(f"{binary} does not exist")
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+
+    proxies = [REFERENCE, *binaries]
+    results: dict[str, Runs] = {}
+    problems: list[str] = []
+    try:
+        for name in args.row or ROWS:
+            groups = [[proxy] for proxy in proxies] if ROWS[name].proxy_bound else [proxies]
+            results[name] = {proxy: run for group in groups for proxy, run in measure(name, group, binaries).items()}
+            print_progress(name, results[name])
+            if CANDIDATE in proxies and not ROWS[name].proxy_bound:
+                problems += [f"FAIL: {name}, {shortfall}" for shortfall in shortfalls(results[name])]
+    finally:
+        print(table(results, list(binaries)), flush=True)
+    if problems:
+        sys.exit("\n".join([*problems, f"Logs are in {TOOLS / 'logs/parity'}"]))
+
+
+if __name__ == "__main__":
+    main()
