@@ -1,0 +1,35 @@
+"""Runs docs/triton.md on two real Triton servers.
+
+Run it in a network namespace of its own, because it takes the page's addresses.
+"""
+
+import re
+import subprocess
+
+from fleet import ROOT, TRITON, open_fleet
+from pages import Step, Terminal, read_steps
+from tutorial_one_machine import find
+
+PAGE = ROOT / "docs/triton.md"
+PODS_URL = "http://127.0.0.1:8488/api/v1/pods"
+
+
+def main() -> None:
+    page = PAGE.read_text()
+    subprocess.check_call(["ip", "link", "set", "lo", "up"])
+    with open_fleet(ROOT / "bin/rhumb", "tutorial-triton") as fleet:
+        for host in re.findall(r"--backend http://([\d.]+):", page):
+            subprocess.check_call(["ip", "address", "add", host, "dev", "lo"])
+            fleet.start_triton(f"triton-{host}", host, ["echo"], metrics=True)
+        terminal = Terminal(fleet, "user")
+        (terminal.home / "client.py").write_text(find(r"```python\n(.*?)```", page)[1])
+        terminal.run(Step("", f"source '{TRITON}/venv/bin/activate'"))
+        for step in read_steps(PAGE):
+            terminal.run(step)
+            if step.command.startswith("rhumb serve"):  # it is ready with the first pod
+                fleet.wait_for(PODS_URL, lambda pods: [pod["state"] for pod in pods] == ["ready", "ready"])
+    print("ok: Triton responded over HTTP and gRPC")
+
+
+if __name__ == "__main__":
+    main()
