@@ -11,9 +11,9 @@ import (
 )
 
 // Limits on the number of discovered models and adapters, so that all of them fit in a region's
-// gossiped status.
+// gossiped status, and leave 32 entries for routes and configured models.
 const (
-	maxModels   = 64
+	maxModels   = 224 // including adapters
 	maxAdapters = 128
 )
 
@@ -114,7 +114,13 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 		}
 	}
 	c.Discovered = map[regions.ModelName]bool{}
-	room := map[bool]int{false: maxModels, true: maxAdapters}
+	adapters := 0
+	for _, is := range isAdapter {
+		if is && adapters < maxAdapters {
+			adapters++
+		}
+	}
+	room := map[bool]int{false: maxModels - adapters, true: adapters}
 	for _, names := range [...]map[regions.ModelName]bool{known, isAdapter} {
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			if kind, listed := isAdapter[name]; listed && !c.Discovered[name] && room[kind] > 0 {

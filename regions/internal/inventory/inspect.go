@@ -285,6 +285,9 @@ func (v *Inventory) markAdapters(ctx context.Context, pod regions.Pod, s *Server
 	}
 }
 
+// maxIndexed bounds the names kept of one index. It exceeds maxModels so that the log can count those left out.
+const maxIndexed = 4096
+
 // addRepository adds the ready models in Triton's repository index to s. It applies only to a pod
 // that is configured with [regions.AnyModel] and has no OpenAI model list.
 func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Server) error {
@@ -292,8 +295,10 @@ func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Serve
 		return nil
 	}
 	index, err := v.client.Index(ctx, pod.HTTP)
+	listed := map[regions.ModelName]bool{}
 	for _, m := range index {
-		if _, listed := findModel(s.Models, m.Name); !listed && m.State == triton.StateReady && m.Name.Valid() && len(s.Models) <= maxModels {
+		if !listed[m.Name] && m.State == triton.StateReady && m.Name.Valid() && len(s.Models) < maxIndexed {
+			listed[m.Name] = true
 			s.Models = append(s.Models, engine.Model{Name: m.Name})
 		}
 	}

@@ -57,11 +57,12 @@ type Inventory struct {
 // entry holds one pod's inspection state.
 type entry struct {
 	state
-	inspected time.Time         // when the last inspection began; zero if the pod must be inspected again
-	early     float64           // drawn from [0, 1) at that time; see inspectionGap
-	checked   time.Time         // when the pod's secondary ports last responded
-	unready   time.Time         // since when inspections have got status 503; zero if the last did not
-	logged    map[string]string // the last problem logged, by check
+	inspected time.Time           // when the last inspection began; zero if the pod must be inspected again
+	early     float64             // drawn from [0, 1) at that time; see inspectionGap
+	checked   time.Time           // when the pod's secondary ports last responded
+	unready   time.Time           // since when inspections have got status 503; zero if the last did not
+	logged    map[string]string   // the last problem logged, by check
+	ready     []regions.ModelName // see takeTurns; never modified
 	verified  [len(defaultPorts)]verification
 }
 

@@ -243,7 +243,7 @@ func TestDiscoveryIsBounded(t *testing.T) {
 		s.server.Models = append(s.server.Models, engine.Model{Name: name}, engine.Model{Name: "a" + name, Base: "m99"})
 	}
 	c := resolve([]state{s}, nil, map[regions.ModelName]bool{"m99": true})
-	if len(c.Pods[0].Models) != maxModels || len(c.Adapters) != maxAdapters || !c.Discovered["m99"] {
+	if len(c.Pods[0].Models) != maxModels-maxAdapters || len(c.Adapters) != maxAdapters || !c.Discovered["m99"] {
 		t.Errorf("%d models and %d adapters; m99 kept: %v", len(c.Pods[0].Models), len(c.Adapters), c.Discovered["m99"])
 	}
 	s.pod.Models[0].Name = "m99"

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,15 +78,33 @@ func (v *Inventory) within(ctx context.Context, timeout time.Duration, check fun
 	return sight
 }
 
-// checkKServe asks whether each model is ready. It reports those that are not, and returns the others.
+// checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
+// but if one of them fails, all are.
 func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+	v.mu.RLock()
+	wereReady := e.ready
+	v.mu.RUnlock()
+	due, waiting := takeTurns(pod.Models, wereReady)
+	passed := v.checkModels(ctx, e, pod.HTTP, due, report)
+	failed := func(name regions.ModelName) bool { return !slices.Contains(passed, name) }
+	if len(waiting) > 0 && slices.ContainsFunc(wereReady[:modelsPerRound], failed) {
+		waiting = v.checkModels(ctx, e, pod.HTTP, waiting, report)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.ready = slices.Concat(waiting, passed)
+	return e.ready
+}
+
+// checkModels asks whether each model is ready. It reports those that are not, and returns the others.
+func (v *Inventory) checkModels(ctx context.Context, e *entry, at netip.AddrPort, names []regions.ModelName, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
 	var (
 		all    sync.WaitGroup
 		mu     sync.Mutex
 		passed []regions.ModelName
 	)
 	check := func(name regions.ModelName) {
-		if sight := v.checkModel(ctx, e, pod.HTTP, name); sight != regions.SawReady {
+		if sight := v.checkModel(ctx, e, at, name); sight != regions.SawReady {
 			report(name, sight)
 			return
 		}
@@ -93,11 +112,11 @@ func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, 
 		defer mu.Unlock()
 		passed = append(passed, name)
 	}
-	for i, m := range pod.Models {
-		if i < len(pod.Models)-1 {
-			all.Go(func() { check(m.Name) })
+	for i, name := range names {
+		if i < len(names)-1 {
+			all.Go(func() { check(name) })
 		} else {
-			check(m.Name) // a new goroutine would have to grow its stack
+			check(name) // a new goroutine would have to grow its stack
 		}
 	}
 	all.Wait()

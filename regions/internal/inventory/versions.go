@@ -14,7 +14,7 @@ import (
 func (v *Inventory) readVersions(ctx context.Context, pod regions.Pod, found *Server, last map[regions.ModelName][]int64) map[regions.ModelName][]int64 {
 	var names []regions.ModelName
 	if _, ok := wildcard(pod); ok {
-		for _, m := range found.Models {
+		for _, m := range found.Models[:min(len(found.Models), maxModels)] {
 			names = append(names, m.Name)
 		}
 	} else {
