@@ -83,7 +83,7 @@ func TestKeys(t *testing.T) {
 		{"/v2/models/nobodys/generate", []string{"Authorization", one}, 403},
 		{"/v2/models/mistral/generate", []string{"Authorization", all}, 200},
 		{"/v2/repository/index", nil, 401},
-		{"/v2/repository/index", []string{"Authorization", one}, 404},
+		{"/v2/repository/models/llama/load", []string{"Authorization", one}, 404},
 	} {
 		if res, body := d.do("POST", tt.path, tt.fields...); res.StatusCode != tt.want {
 			t.Errorf("%s with %.40q: %d, want %d: %s", tt.path, tt.fields, res.StatusCode, tt.want, body)

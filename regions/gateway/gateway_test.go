@@ -116,7 +116,7 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/v2/models/Llama-3.1/generate", 200, "POST /v2/models/Llama-3.1/generate"},
 
 		// Admin routes.
-		{"POST", "/v2/repository/index", 404, notFound},
+		{"POST", "/v2/repository/other/index", 404, notFound},
 		{"POST", "/v2/repository/models/llama/load", 404, notFound},
 		{"POST", "/v2/repository/models/llama/unload", 404, notFound},
 		{"GET", "/v2/systemsharedmemory/status", 404, notFound},

@@ -32,6 +32,7 @@ var grpcRoutes = map[string]route{
 	service + "ServerLive":         {name: routeHealth, serve: (*Gateway).liveCall},
 	service + "ServerReady":        {name: routeHealth, serve: (*Gateway).readyCall},
 	service + "ServerMetadata":     {name: routeServer, serve: (*Gateway).metadataCall},
+	service + "RepositoryIndex":    {name: routeList, serve: (*Gateway).indexCall},
 	"/grpc.health.v1.Health/Check": {name: routeHealth, serve: (*Gateway).checkCall},
 }
 

@@ -175,6 +175,8 @@ func find(path string) (r route, allow string, ok bool) {
 		return route{name: routeHealth, serve: (*Gateway).live}, http.MethodGet, true
 	case "/v2/health/ready":
 		return route{name: routeHealth, serve: (*Gateway).ready}, http.MethodGet, true
+	case "/v2/repository/index":
+		return route{name: routeList, serve: (*Gateway).repositoryIndex}, http.MethodPost, true
 	case "/v1/models":
 		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
 	case healthPath:
