@@ -28,6 +28,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/responseid"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -279,6 +280,15 @@ func (g *Gateway) SetPolicy(p Policy) {
 // ServeHTTP handles, logs and counts one request. It does not recover the panic that aborts a
 // response.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if mayNameSeveralModels(r) {
+		lanes.Serve(w, r, g.serve)
+		return
+	}
+	g.serve(w, r, nil)
+}
+
+// serve handles a request for one model. It implements [lanes.Handler].
+func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream) (idledOut bool) {
 	if r.ProtoMajor == 2 {
 		growStack()
 		lazy := deadlines.NewLazy(w)
@@ -286,6 +296,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w = lazy
 	}
 	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
+	v.lanes = whole
 	defer func() { v.release() }()
 	r = g.begin(v, r)
 	defer g.finish(v, r)
@@ -294,6 +305,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(v, r, err)
 	}
 	v.done = true
+	return v.rec.IdledOut
 }
 
 // handle runs the steps listed in the package comment. If it returns an error, it has not responded.

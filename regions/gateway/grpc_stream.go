@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/spool"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
 // streamIdle is how long the gateway waits for the first message of a gRPC
@@ -21,8 +22,13 @@ import (
 // request.
 const streamIdle = 10 * time.Minute
 
+// mayNameSeveralModels reports whether r is a client's gRPC stream. A spillover token is for one model.
+func mayNameSeveralModels(r *http.Request) bool {
+	return r.URL.Path == service+"ModelStreamInfer" && rpc.IsCall(r) && r.Header[spillHeader] == nil
+}
+
 // readStream receives the first message of a gRPC stream, which selects the model
-// and the pod. Later messages are checked as they pass.
+// and the pod. Later messages are checked as they pass, or diverted if they name another model.
 func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(v), limits: limits, due: 1, wait: streamIdle}
 	messages := client.Inflate(r.Header, from, limits)
@@ -51,7 +57,9 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	scanner.Field = nil
 	v.state.decodeMessage()
 	v.route.model = regions.ModelName(scanner.Model)
-	v.measureMessage(first.Reader, int64(binary.BigEndian.Uint32(prefix.Bytes()[1:])))
+	size := int64(binary.BigEndian.Uint32(prefix.Bytes()[1:]))
+	v.measureMessage(first.Reader, size)
+	messages = v.lanes.Divert(messages, scanner.Model, max(0, size-limits.Size))
 	v.stream = &limitedStream{limits: limits, ReadCloser: struct {
 		io.Reader
 		io.Closer

@@ -200,7 +200,7 @@ func TestGRPCStreamRouting(t *testing.T) {
 		t.Errorf("the end: %v", err)
 	}
 
-	// A later message for another model goes no further.
+	// A later message for another model is routed by itself.
 	stream, err = triton.ModelStreamInfer(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -211,14 +211,24 @@ func TestGRPCStreamRouting(t *testing.T) {
 	if _, err := stream.Recv(); err != nil {
 		t.Fatal(err)
 	}
+	if pods.last().Replayable {
+		t.Error("a model that does not generate is replayable")
+	}
 	if err := stream.Send(&inferencepb.ModelInferRequest{ModelName: "llama"}); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := stream.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "must name the same model") {
+	if out, err := stream.Recv(); err != nil || pods.last().Model != "llama" {
 		t.Errorf("another model: %v, %v", out, err)
 	}
-	if pods.last().Replayable {
-		t.Error("a model that does not generate is replayable")
+
+	// A name that is not in the first field must not reach the first model's pod unchecked.
+	late := &inferencepb.ModelInferRequest{Id: "late"}
+	late.ProtoReflect().SetUnknown([]byte("\x0a\x05llama"))
+	if err := stream.Send(late); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := stream.Recv(); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), "must name the same model") {
+		t.Errorf("a late name: %v, %v", out, err)
 	}
 }
 

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 	"github.com/rhumb-lb/rhumb/regions/shape"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -23,7 +25,25 @@ type relay struct{ gateway *Gateway }
 
 // ServeHTTP implements http.Handler.
 func (h relay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if mayNameSeveralModels(r) {
+		lanes.Serve(w, r, h.serveLane)
+		return
+	}
+	h.serve(w, r, nil)
+}
+
+// serveLane implements [lanes.Handler].
+func (h relay) serveLane(w http.ResponseWriter, r *http.Request, whole *lanes.Stream) (idledOut bool) {
+	lazy := deadlines.NewLazy(w)
+	defer lazy.Finish()
+	var account meter.Account
+	h.serve(lazy, r.WithContext(meter.NewContext(r.Context(), &account)), whole)
+	return account.IdledOut
+}
+
+func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream) {
 	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: time.Now(), release: func() {}}
+	v.lanes = whole
 	defer func() { v.release() }()
 	r = r.WithContext(r.Context()) // a copy, because the body is replaced
 	v.id = usage.RequestID(r.Header[usage.IDHeader])

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -56,6 +57,7 @@ type requestState struct {
 	resort   *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream
+	lanes      *lanes.Stream     // takes that stream's messages for other models; may be nil
 	background *backgroundWriter // nil unless the response runs in the background
 }
 

@@ -14,7 +14,7 @@ const (
 	errNoMessage = BodyError("the gRPC message is not valid protobuf for this method")
 	errNameTwice = BodyError("the gRPC message sets model_name twice")
 	errNameLong  = BodyError("the model's name must have at most 255 bytes")
-	errOther     = BodyError("all messages of a gRPC stream must name the same model; open another stream")
+	errOther     = BodyError("all messages of a gRPC call must name the same model, unless they are on a stream and begin with model_name")
 )
 
 // prefixSize is the length of a gRPC message header: a compression flag and a four-byte length.

@@ -34,6 +34,8 @@ type attempt struct {
 	stop     context.CancelCauseFunc
 	watchdog *vigil.Vigil // armed only while waiting for the pod
 
+	load *streamLoad // nil unless the request is a gRPC stream to a pod
+
 	scheme, host string // of the destination
 
 	conn       *link.Conn // nil before connecting, and with TLS
@@ -108,6 +110,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	if x.req.From != "" && to.Pod != nil {
 		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
 	}
+	a.load = newStreamLoad(a)
 	a.watchdog = a.newWatchdog()
 	a.awake.Lock()
 	return a
@@ -209,7 +212,7 @@ func (a *attempt) send() (*http.Response, error) {
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		a.x.prompt = a.x.stream.calls.Size()
 	}
-	a.body, a.res = res.Body, res
+	a.body, a.res = a.load.responses(res.Body), res
 	if !a.awaitsToken() {
 		a.reportOutput()
 	}
@@ -297,7 +300,7 @@ func rejectedByGateway(res *http.Response) bool {
 // openBody opens the request body. Sending it restarts the stall watchdog.
 func (a *attempt) openBody() io.ReadCloser {
 	if a.x.duplex() {
-		return a.sent.Open(a.onInput)
+		return a.load.requests(a.sent.Open(a.onInput))
 	}
 	return a.sent.Open(func() {
 		if !a.answered() {
@@ -462,6 +465,10 @@ func (a *attempt) release(outcome regions.Outcome) {
 			a.stop(nil)
 		}
 		x.proxy.inFlight.end(a)
+	}
+	if a.load != nil {
+		a.releaseStream(outcome)
+		return
 	}
 	now := x.proxy.opts.Now()
 	a.dest.Done(now, outcome)

@@ -163,6 +163,7 @@ func (s *stream) routeNextRequest() {
 		s.end = err
 		if cause := cmp.Or(x.cause(), err); !errors.Is(err, io.EOF) && !errors.Is(cause, errClientGone) {
 			s.lost, s.end = cause, io.EOF
+			x.account.IdledOut = errors.Is(cause, errIdle)
 		}
 		return
 	}

@@ -142,8 +142,8 @@ func TestASequenceStaysOnItsPod(t *testing.T) {
 		r := generateRequest(fmt.Sprint(i), "hi", 3)
 		r.Parameters["sequence_id"] = &inferencepb.InferParameter{ParameterChoice: &inferencepb.InferParameter_Int64Param{Int64Param: 42}}
 		roundTrip(t, c, r)
-		if n := len(g.pool.Loads()); n != 1 {
-			t.Errorf("after request %d it is on %d pods", i, n)
+		if n := len(g.pool.Loads()); n != 0 {
+			t.Errorf("after request %d it holds slots on %d pods", i, n)
 		}
 	}
 	if err := c.CloseSend(); err != nil {

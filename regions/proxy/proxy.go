@@ -83,6 +83,8 @@ type Proxy struct {
 	rejecters *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
 	log       *slog.Logger
 	metrics   *metrics
+
+	idleStreams idleStreams
 }
 
 // New returns a Proxy. It starts no goroutines; call [Proxy.CloseIdle] when done.

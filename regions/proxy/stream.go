@@ -61,6 +61,7 @@ func (x *exchange) newStream() *stream {
 	switch {
 	case x.req.Frontend == regions.GRPC:
 		if !x.duplex() || profile.Name == "" || profile.Name == resume.OpenAI().Name {
+			x.spreadStream()
 			return nil
 		}
 		s.calls = answer.NewCalls(x.body, answer.CallOptions{

@@ -50,8 +50,10 @@ func (a *attempt) request() *http.Request {
 	if a.dest.Pod != nil && x.proxy.opts.Load != nil && x.req.Replayable && x.req.Frontend == regions.HTTP && x.proxy.opts.ReportsLoad(a.dest.PodID(), x.req.Model) {
 		req.Header.Set(loadFormatHeader, "text")
 	}
-	if x.stream != nil && x.stream.calls != nil {
+	if x.duplex() {
 		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
+	}
+	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(a.slots())
 	}
 	// A chunked body has been stored by now, and is sent with its length.

@@ -21,6 +21,8 @@ type Account struct {
 	Delegated bool
 	// HandedBack reports that the region has lost the stream's pod, and has asked the caller to continue it elsewhere.
 	HandedBack bool
+	// IdledOut means that a gRPC stream was ended for lack of requests, with none outstanding.
+	IdledOut bool
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)

@@ -93,6 +93,15 @@ func (c *Calls) Whole() bool {
 	return !c.opaque
 }
 
+// Pinned reports whether the stream must stay on its pod even when it is idle. It then takes no further [Slots].
+func (c *Calls) Pinned() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pinnedLocked()
+}
+
+func (c *Calls) pinnedLocked() bool { return c.opaque || c.stateful }
+
 // Owed reports whether the pod has, or may have, an unfinished request.
 func (c *Calls) Owed() bool {
 	c.mu.Lock()

@@ -107,7 +107,7 @@ func (c *Calls) Leaves() bool {
 func (c *Calls) Rest() (rests, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.opaque || c.stateful || !c.begun || c.clientErr != nil && !c.draining || c.body == nil || c.pass > 0 || len(c.in) > 0 {
+	if c.pinnedLocked() || !c.begun || c.clientErr != nil && !c.draining || c.body == nil || c.pass > 0 || len(c.in) > 0 {
 		return false, false
 	}
 	whole = true
@@ -164,6 +164,7 @@ func (c *Calls) nextLocked() []byte {
 			return nil
 		case t.sent:
 			continue
+		case c.pinnedLocked():
 		case c.runningLocked() > c.held && !c.slots.Take():
 			c.pollLocked()
 			return nil
