@@ -10,8 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
@@ -133,6 +131,14 @@ func TestIdleStreamsSpreadOverPods(t *testing.T) {
 		if a, b := inFlightOn(pods[0]), inFlightOn(pods[1]); a != 2 || b != 2 {
 			m.t.Errorf("the pods run %d and %d requests, want 2 each", a, b)
 		}
+
+		s.wantPromptReply(s.openGRPCStream(), streamRequest("llama", "", "hi", 1))
+		for range 5 {
+			s.wantPromptReply(s.openGRPCStream(), streamRequest("llama", "", "hi", 100))
+		}
+		if a, b := inFlightOn(pods[0]), inFlightOn(pods[1]); min(a, b) != 4 {
+			m.t.Errorf("beside one idle stream, the pods run %d and %d requests, want 4 and 5", a, b)
+		}
 	})
 }
 
@@ -143,15 +149,10 @@ func TestOnlyOutstandingRequestsAreSilence(t *testing.T) {
 			s.t.Fatal(err)
 		}
 		s.wantPromptReply(c, sequenceRequest("first", 1))
-		observer, _ := s.pool.Claim(time.Now(), regions.Request{Model: "llama", Aside: true})
-		defer observer.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
-		fallsSilent := func() bool {
-			for range 500 {
-				if time.Sleep(10 * time.Millisecond); observer.Condition(time.Now()).Health != evict.Working {
-					return true
-				}
-			}
-			return false
+		fallsSilent := func() bool { // a silent pod gets a canary
+			before := s.pods[0].Stats("llama").Started
+			time.Sleep(10 * time.Second)
+			return s.pods[0].Stats("llama").Started > before
 		}
 		if fallsSilent() {
 			s.t.Error("an idle stream made its pod silent")

@@ -192,9 +192,9 @@ func (l *streamLoad) reportLocked(n int) {
 	x, change := l.a.x, n-l.reported
 	switch {
 	case n == 0:
-		x.proxy.idleStreams.add(l.a.seat(), 1)
+		x.proxy.idleStreams.add(l.request.Model, 1)
 	case l.reported == 0:
-		x.proxy.idleStreams.add(l.a.seat(), -1)
+		x.proxy.idleStreams.add(l.request.Model, -1)
 	}
 	l.reported = n
 	x.series().inFlight.Add(float64(change))
@@ -218,7 +218,7 @@ func (l *streamLoad) close(outcome regions.Outcome) (wasIdle bool) {
 		outcome.End = regions.EndClientGone
 	}
 	l.leases = nil
-	l.a.x.proxy.idleStreams.add(l.a.seat(), -1)
+	l.a.x.proxy.idleStreams.add(l.request.Model, -1)
 	return wasIdle
 }
 

@@ -11,45 +11,52 @@ import (
 )
 
 // An idle stream is no load, but its later requests must go to its pod. Clients that connect one after another would
-// all choose the same pod, so a stream that cannot move prefers the pods with the fewest idle streams.
+// all choose the same pod. So while a model has idle streams, a new one prefers the pods with the fewest open calls.
 
-// idleStreams counts the gRPC streams that are open on each pod and have no outstanding request.
+// idleStreams counts each model's gRPC streams that are open on a pod and have no outstanding request.
 type idleStreams struct {
 	mu sync.Mutex
-	at map[regions.Seat]int
+	of map[regions.ModelName]int
 }
 
-func (s *idleStreams) add(seat regions.Seat, n int) {
+func (s *idleStreams) add(model regions.ModelName, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.at == nil {
-		s.at = map[regions.Seat]int{}
+	if s.of == nil {
+		s.of = map[regions.ModelName]int{}
 	}
-	if s.at[seat] += n; s.at[seat] == 0 {
-		delete(s.at, seat)
+	if s.of[model] += n; s.of[model] == 0 {
+		delete(s.of, model)
 	}
 }
 
-// crowded returns those of the pods that have more than another. It modifies pods.
-func (s *idleStreams) crowded(pods []regions.PodID, model regions.ModelName) []regions.PodID {
+func (s *idleStreams) has(model regions.ModelName) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.of[model] > 0
+}
+
+// crowded returns those of the pods that have more attempts than another, idle or not. It modifies pods.
+func (f *inFlight) crowded(pods []regions.PodID, model regions.ModelName) []regions.PodID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	attempts := func(pod regions.PodID) int { return len(f.at[regions.Seat{Pod: pod, Model: model}]) }
 	fewest := math.MaxInt
 	for _, pod := range pods {
-		fewest = min(fewest, s.at[regions.Seat{Pod: pod, Model: model}])
+		fewest = min(fewest, attempts(pod))
 	}
-	return slices.DeleteFunc(pods, func(pod regions.PodID) bool { return s.at[regions.Seat{Pod: pod, Model: model}] == fewest })
+	return slices.DeleteFunc(pods, func(pod regions.PodID) bool { return attempts(pod) == fewest })
 }
 
 // spreadingPool is a pool that uses crowded pods only if no other has a slot.
 type spreadingPool struct {
 	*pool.Pool
-	idle *idleStreams
+	open *inFlight
 }
 
 // Claim implements place.Pool.
 func (p spreadingPool) Claim(now time.Time, req regions.Request) (*pool.Lease, pool.Refusal) {
-	if crowded := p.idle.crowded(p.Eligible(req), req.Model); len(crowded) > 0 {
+	if crowded := p.open.crowded(p.Eligible(req), req.Model); len(crowded) > 0 {
 		elsewhere := req
 		elsewhere.Tried = slices.Concat(req.Tried, crowded)
 		if lease, refusal := p.Pool.Claim(now, elsewhere); refusal == pool.Claimed {
@@ -61,10 +68,10 @@ func (p spreadingPool) Claim(now time.Time, req regions.Request) (*pool.Lease, p
 
 // spreadStream applies that preference to a stream that will stay on its first pod.
 func (x *exchange) spreadStream() {
-	if !x.duplex() || x.fleet != nil || x.req.Affinity != "" {
+	if !x.duplex() || x.req.Affinity != "" || !x.proxy.idleStreams.has(x.req.Model) {
 		return
 	}
 	places := *x.search.Places
-	places.Pool = spreadingPool{x.proxy.opts.Pool, &x.proxy.idleStreams}
+	places.Pool = spreadingPool{x.proxy.opts.Pool, &x.proxy.inFlight}
 	x.search.Places = &places
 }
