@@ -13,8 +13,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"go.uber.org/goleak"
+
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func request(model string, size int) []byte {
 	m := rpc.Message(nil).String(1, model).String(3, strings.Repeat(model, size))
