@@ -149,8 +149,8 @@ agent:
   # hash, each model's affinity setting selects the hash key. A model can override the algorithm.
   # balance: least-connections
 
-  # Raise a pod's slots from 8 if none are reported or configured, and detect a full pod by its
-  # response times if its engine has no load metrics.
+  # Find a pod's slots from Triton's configuration or from measurements, if none are reported or
+  # configured. With false, such a pod gets at most 8 requests at a time.
   # learn_slots: true
 
   # Health checks of pods.

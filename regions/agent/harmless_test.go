@@ -70,7 +70,8 @@ func (f healthyFleet) mayStartTwice() bool {
 	return false
 }
 
-// TestHealthyEnginesLoseNoRequest sends the same requests to an engine and through a fleet of equal engines.
+// TestHealthyEnginesLoseNoRequest sends the same requests to an engine and through a fleet of equal engines. It
+// also checks that bursts take at most 1.1 times as long as under plain least connections.
 func TestHealthyEnginesLoseNoRequest(t *testing.T) {
 	seeds := *harmlessSeeds
 	if gossiptest.Raced { // the detector makes a seed five times as slow
@@ -81,6 +82,11 @@ func TestHealthyEnginesLoseNoRequest(t *testing.T) {
 			f := drawFleet(seed)
 			t.Logf("%+v", f)
 			inVirtualTime(t, f.check)
+		})
+		t.Run(fmt.Sprint("bursts ", seed), func(t *testing.T) {
+			b := drawBursts(seed)
+			t.Logf("%+v", b)
+			inVirtualTime(t, b.check)
 		})
 	}
 }

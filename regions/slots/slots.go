@@ -3,8 +3,8 @@
 // [Limit] follows the pod's queue and KV cache utilization, as its engine reports them or as the pool
 // infers them from first tokens.
 //
-// [Policy.Step] covers the remaining case: a pod that reports no such metrics and whose responses
-// are not streamed. It estimates the slots from the latency of finished requests.
+// [Policy.Step] estimates the slots from the latency of finished requests. It remains for other
+// programs; the agent does not use it.
 //
 // That estimator works like TCP Vegas (Brakmo and Peterson, 1994) and the gradient limiters in
 // Netflix's concurrency-limits: it compares time to first token (TTFT) at full and at light load.

@@ -34,8 +34,8 @@ type Agent struct {
 	// Pod selection: least-connections, cache-aware, round-robin, weighted, ip-hash, uri-hash, hash,
 	// peak-ewma or lanes.
 	Balance string `mapstructure:"balance" default:"least-connections" case:"lower"`
-	// Estimates a pod's slots (concurrent requests) from response times if its engine's metrics do not
-	// reveal them.
+	// Finds a pod's slots (concurrent requests) from Triton's configuration or from measurements, if none
+	// are set or reported. With false, such a pod has 8.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
 	// Health checks of pods.
 	Probe Probe `mapstructure:"probe"`

@@ -4,7 +4,7 @@ import "time"
 
 // refillTime bounds the time from the end of one request until its successor runs: a round trip, and a step of the
 // engine. A full pod is given the work of this time in advance. A longer wait inside it would delay spillover.
-const refillTime = 200 * time.Millisecond
+const refillTime = 100 * time.Millisecond
 
 // completions counts a pod's completed requests in the current and the previous second.
 type completions struct {

@@ -58,6 +58,8 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	case known == 0:
 	case sideBySide > known:
 		t.found = sideBySide
+	case t.trial.usual == 0 && knee <= known && s.Position > known+known/2+1:
+		t.trial.usual = t.curve[top].throughput() // the curve confirms the configuration, so no trial is urgent
 	default:
 		t.refuted = t.trial.refutes(withNextBatch(known), s)
 	}

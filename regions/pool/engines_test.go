@@ -1,0 +1,73 @@
+package pool_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+func TestModelsOnOneEngineShareItsSlots(t *testing.T) {
+	var woken []regions.ModelName
+	o := pool.DefaultOptions()
+	o.Infer, o.OnFree = true, func(m regions.ModelName) { woken = append(woken, m) }
+	p := readyWith(o, "a=bls,llama,other")
+	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "llama": "llm", "other": "other"} {
+		p.Learn(epoch, "a", model, regions.Facts{Slots: 64, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+	}
+	var last *pool.Lease
+	for range 40 {
+		claim(t, p, "other")
+		last = claim(t, p, "bls")
+	}
+	if got, status := room(p, epoch), p.Models(epoch, nil)[1]; got != 24 || status.Slots != regions.Slots(24) {
+		t.Errorf("room for %d requests and %d milli-slots, want 24 slots", got, status.Slots)
+	}
+	woken = nil
+	last.Done(epoch, regions.Outcome{End: regions.EndServed})
+	if want := []regions.ModelName{"llama", "other", "bls"}; !slices.Equal(woken, want) {
+		t.Errorf("the freed slot is offered to %v, want %v", woken, want)
+	}
+}
+
+func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
+	for name, c := range map[string]struct {
+		hasBatcher, starts bool
+		want               pool.Refusal
+	}{
+		"a later step":              {true, false, pool.Claimed},
+		"a start":                   {true, true, pool.Full},
+		"a model without sequences": {false, false, pool.Full},
+	} {
+		p := inferring("a=llama:1")
+		p.Learn(epoch, "a", "llama", regions.Facts{Sequences: c.hasBatcher})
+		claim(t, p, "llama")
+		state := regions.State{Kind: regions.StateSequence, ID: "7", Creates: c.starts}
+		if _, got := p.Claim(epoch, regions.Request{Model: "llama", State: state}); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+// During a migration, another proxy sends to the same pods without any limit.
+func TestForeignQueueDoesNotLockTheAgentOut(t *testing.T) {
+	p := inferring("a=llama")
+	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
+		p.Learn(now, "a", "llama", regions.Facts{Batch: 8, Active: -1, Waiting: 500, At: now})
+	}
+	if got := room(p, at(2*time.Second)); got != 16 {
+		t.Errorf("room for %d requests, want two batches of 8", got)
+	}
+}
+
+func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
+	p := inferring("a=llama b=llama")
+	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
+		p.Learn(now, "a", "llama", regions.Facts{Active: 16, Waiting: 4, At: now})
+	}
+	if got := room(p, at(2*time.Second)); got != 32 {
+		t.Errorf("room for %d requests, want twice what the full pod runs", got)
+	}
+}
