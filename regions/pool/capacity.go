@@ -54,8 +54,21 @@ func (s *backend) updateSlots(now time.Time, o *Options) {
 		return
 	}
 	s.source = regions.SlotsLearned
-	if isHighest := s.slots >= given.Sibling; isHighest && s.state().Takes() {
+	if s.state().Takes() {
 		m.found, m.foundAt = s.workers.each(s.slots), now
+	}
+}
+
+// refreshSlots updates the sizes of the model's pods as time passes. A limit that they share ends for all at once;
+// otherwise the first would get the whole queue.
+func (m *model) refreshSlots(now time.Time, o *Options) {
+	if now.Sub(m.foundAt) >= foundFor {
+		m.found = 0
+	}
+	for _, s := range m.backends {
+		s.inferQueue(now, o)
+		s.recoverFromRefusal(now)
+		s.updateSlots(now, o)
 	}
 }
 
@@ -86,7 +99,7 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	}
 	g.Guess = w.scale(m.guess)
 	g.Batch, g.Gauged = f.Batch, now.Sub(s.gauged) < gaugesFor
-	if now.Sub(m.foundAt) < foundFor {
+	if m.found > 0 {
 		g.Sibling = w.scale(m.found)
 	}
 	return g, regions.SlotsLearned

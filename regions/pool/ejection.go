@@ -45,12 +45,10 @@ func (p *Pool) tickLocked(now time.Time) {
 	}
 	changed := false
 	for _, m := range p.models {
+		if compare {
+			m.refreshSlots(now, &p.options)
+		}
 		for _, s := range m.backends {
-			if compare {
-				s.inferQueue(now, &p.options)
-				s.recoverFromRefusal(now)
-				s.updateSlots(now, &p.options)
-			}
 			old := s.state()
 			s.sampleOutput(now)
 			if s.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod

@@ -113,7 +113,7 @@ type model struct {
 	seen        *seenBlocks // nil until a prompt is recorded
 	health      health
 	guess       int // guessed maximum slots for pods or workers with no configured or reported value
-	found       int // the highest slots of a pod or worker that was found full, as of foundAt
+	found       int // the slots of the pod or worker that was last found full; 0 if none recently
 	foundAt     time.Time
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison

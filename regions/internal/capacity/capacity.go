@@ -43,7 +43,7 @@ type Given struct {
 	// Default is the size assumed without any of those, at least 1. Guess is the highest [Estimator.Guess] among the
 	// model's pods.
 	Default, Guess int
-	// Sibling is the highest limit that was recently found for a pod of the same model.
+	// Sibling is a limit that was recently found for a pod of the same model.
 	Sibling int
 	// Gauged means that the pod reports its queue, which makes measurements unnecessary.
 	Gauged bool
