@@ -15,3 +15,18 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	p.claims++
 	return p.occupyLocked(now, l.backend, &req, 0)
 }
+
+// Time measures one of the requests that share l through [Lease.More], so that each counts toward the pod's capacity
+// as it would with a lease of its own. Call it when the request is sent, and call served before its slot is released.
+func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
+	p, s := l.pool, l.backend
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.timed = true
+	ticket := s.arrivals.Add(sent, max(0, s.inFlight-1), s.load(sent)-s.inFlight, s.ended)
+	return func(now time.Time) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		s.recordServed(now, ticket.Sample(s.ended, now.Sub(sent)), &p.options)
+	}
+}

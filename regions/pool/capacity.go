@@ -105,15 +105,13 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	return g, regions.SlotsLearned
 }
 
-// recordServed passes the lease's completed request to the estimator.
-func (l *Lease) recordServed(now time.Time, took time.Duration) {
-	s, o := l.backend, &l.pool.options
-	if !o.Infer {
-		return
+// recordServed passes a completed request to the estimator.
+func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) {
+	if o.Infer {
+		given, _ := s.given(now, o)
+		s.estimator.Served(now, given, sample)
+		s.updateSlots(now, o)
 	}
-	given, _ := s.given(now, o)
-	s.estimator.Served(now, given, l.ticket.Sample(s.ended-1, took))
-	s.updateSlots(now, o)
 }
 
 // applyGauges updates the pod's slot limit from a new load report of its engine.

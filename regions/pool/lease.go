@@ -44,6 +44,7 @@ type Lease struct {
 	streaming bool   // counted in backend.streaming; guarded by the pool's lock
 
 	more    int  // extra slots taken by More; guarded by the pool's lock
+	timed   bool // its requests are measured by Time; guarded by the pool's lock
 	began   bool // guarded by the pool's lock
 	done    bool // guarded by the pool's lock
 	suspect bool // guarded by the pool's lock
@@ -329,7 +330,9 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if !l.began {
 		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
-	l.recordServed(now, out.Took)
+	if s := l.backend; !l.timed {
+		s.recordServed(now, l.ticket.Sample(s.ended-1, out.Took), o)
+	}
 	m.residence.Add(now, residence, o.HalfLife)
 	l.backend.record.Residence.Add(now, pace, o.HalfLife)
 }

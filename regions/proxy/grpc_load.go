@@ -152,6 +152,10 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 // follow returns a function that releases a request's lease at its last response.
 func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Request) func(tally.Response) {
 	outcome := regions.Outcome{End: regions.EndServed, SawBytes: true, Prompt: request.Size}
+	served := func(time.Time) {}
+	if l.movable() {
+		served = lease.Time(l.a.x.proxy.opts.Now())
+	}
 	return func(r tally.Response) {
 		lease.Progress().Mark() // also for a response that the client does not get
 		outcome.Took = l.a.x.proxy.opts.Now().Sub(sent)
@@ -159,6 +163,9 @@ func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Req
 		outcome.Answer += r.Size
 		if r.Failed {
 			outcome.End = regions.EndFailed
+		}
+		if r.Last && outcome.End == regions.EndServed {
+			served(sent.Add(outcome.Took))
 		}
 		if r.Last {
 			l.leave(lease, outcome)
