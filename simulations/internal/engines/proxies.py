@@ -91,8 +91,9 @@ def start_nginx(site: Site) -> None:
         h2_port=H2_PORT,
         ssl="ssl" if site.tls else "",
         certificate="ssl_certificate tls.crt; ssl_certificate_key tls.key; ssl_protocols TLSv1.3;" if site.tls else "",
-        http="".join(f"server {pod}:{POD_PORT}; " for pod in site.pods),
-        grpc="".join(f"server {pod}:{GRPC_PORT}; " for pod in site.pods),
+        # By default, one connection that a pod closes at the wrong moment takes it out for 10 s.
+        http="".join(f"server {pod}:{POD_PORT} max_fails=0; " for pod in site.pods),
+        grpc="".join(f"server {pod}:{GRPC_PORT} max_fails=0; " for pod in site.pods),
     )
     (site.fleet.folder / "nginx.conf").write_text(config)
     site.fleet.start("nginx", program("nginx"), "-e", "stderr", "-p", site.fleet.folder, "-c", "nginx.conf")
