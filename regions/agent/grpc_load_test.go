@@ -15,7 +15,7 @@ import (
 
 func (s *site) wantInFlight(when string, want int) {
 	s.t.Helper()
-	time.Sleep(100 * time.Millisecond)
+	<-time.After(100 * time.Millisecond)
 	synctest.Wait()
 	got := 0
 	for _, p := range s.pool.Pods() {
@@ -93,7 +93,7 @@ func TestRequestsOnAStreamHoldOneSlotEach(t *testing.T) {
 			_ = c.Send(streamRequest("llama", fmt.Sprint("hang", i), "hi", 1))
 			s.wantInFlight("unanswered", min(i+1, podSlots))
 		}
-		time.Sleep(2 * testTimeout)
+		<-time.After(2 * testTimeout)
 		s.wantInFlight("after the stream's deadline", 0)
 	})
 }
@@ -151,7 +151,7 @@ func TestOnlyOutstandingRequestsAreSilence(t *testing.T) {
 		s.wantPromptReply(c, sequenceRequest("first", 1))
 		fallsSilent := func() bool { // a silent pod gets a canary
 			before := s.pods[0].Stats("llama").Started
-			time.Sleep(10 * time.Second)
+			<-time.After(10 * time.Second)
 			return s.pods[0].Stats("llama").Started > before
 		}
 		if fallsSilent() {

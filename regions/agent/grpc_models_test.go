@@ -69,7 +69,7 @@ func TestUnusedModelDoesNotEndItsStream(t *testing.T) {
 			c := s.openGRPCStream()
 			for _, model := range []string{"llama", "mistral", "mistral", "mistral", "mistral", "llama"} {
 				s.wantPromptReply(c, streamRequest(model, "", "hi", 1))
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 			}
 			began := time.Now()
 			if _, err := c.Recv(); err == nil || time.Since(began) > o.Limits.Idle {

@@ -133,10 +133,10 @@ func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	v.mu.Unlock()
 	switch {
 	case err == nil && changed:
-		v.log.Info("found Triton's "+port.key+" port", "pod", pod.ID, "address", at)
+		v.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", at)
 	case known.warned && !last.warned:
-		v.log.Warn("Triton's "+port.key+" port is not used; to name it, replace the backend's URL with a static pod in agent.discovery: "+
-			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT}", "pod", pod.ID, "error", err)
+		v.log.Warn("a port of Triton is not used; to name it, replace the backend's URL with a static pod in agent.discovery: "+
+			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT}", "pod", pod.ID, "port", port.key, "error", err)
 	}
 }
 
