@@ -21,6 +21,7 @@ type metrics struct {
 	duration *prometheus.HistogramVec // route, model
 	calls    *prometheus.CounterVec   // route, model, code
 	limited  *prometheus.CounterVec   // reason
+	declined *prometheus.CounterVec   // model
 	// fallbacks counts requests that went to a fallback model, by the name that they asked for.
 	fallbacks *prometheus.CounterVec
 	// badSpillTokens counts requests with an invalid spillover token.
@@ -66,6 +67,10 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m.fallbacks = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_gateway_fallbacks_total",
 		Help: "Requests sent to a fallback model, by the model name that the client used.",
+	}, []string{"model"})
+	m.declined = factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "rhumb_gateway_spillover_declined_total",
+		Help: "Spillover requests returned to their region because no pod could take them. They are not failures, and rhumb_gateway_requests_total and rhumb_proxy_requests_total omit them.",
 	}, []string{"model"})
 	m.badSpillTokens = factory.NewCounter(prometheus.CounterOpts{
 		Name: "rhumb_gateway_strangers_total",

@@ -101,6 +101,10 @@ func (g *Gateway) modelLabel(v *requestState) string {
 func (g *Gateway) record(v *requestState, r *http.Request) {
 	rec, model := &v.rec.Record, g.modelLabel(v)
 	g.describe(v, rec)
+	if v.rec.Declined {
+		g.recordDeclined(v, r, model)
+		return
+	}
 	g.metrics.observe(rec.Route, model, v.key.Label(), v.status, time.Duration(rec.Took))
 	if rpc.IsCall(r) {
 		rec.GRPCStatus = "none"
@@ -140,6 +144,14 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 	}
 	if g.log.Enabled(context.Background(), level) {
 		g.logRequest(level, v, r)
+	}
+}
+
+// recordDeclined counts a spillover request that this region had no room for. The record of its own region lists the attempt.
+func (g *Gateway) recordDeclined(v *requestState, r *http.Request, model string) {
+	g.metrics.declined.WithLabelValues(model).Inc()
+	if g.log.Enabled(context.Background(), slog.LevelDebug) {
+		g.logRequest(slog.LevelDebug, v, r)
 	}
 }
 

@@ -135,7 +135,7 @@ func TestDivertedRequestWaitsForAPeerUntilItsLastChance(t *testing.T) {
 			answer <- text
 		}()
 		if want == "there:2" {
-			regionstest.Eventually(t, patience, func() bool { return len(there.metric("rhumb_proxy_requests_total")) > 0 }, "the peer refuses")
+			regionstest.Eventually(t, patience, func() bool { return there.pool.Models(time.Now(), nil)[0].Arrivals > 1 }, "the peer refuses, and is asked again")
 			there.pool.SetState(time.Now(), "a", llama, regions.PodReady)
 		}
 		if got := <-answer; got != want {

@@ -127,6 +127,13 @@ func (x *exchange) countEnd() {
 	if x.search.Resorted() {
 		return // the exchange with the provider counts
 	}
+	x.account.Declined = x.declined()
+	if x.account.Declined {
+		return
+	}
+	if x.end == regions.EndNotStarted && x.failure.client { // the client left the queue, to which a refusal had returned it
+		x.end = regions.EndClientGone
+	}
 	m := x.proxy.metrics
 	if !x.known && !x.proxy.opts.Pool.Lists(x.req.Model) {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()

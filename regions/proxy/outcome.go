@@ -83,6 +83,8 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, link.ErrNotBegun):
 		a.cause = retry.NotBegun
 		return regions.EndNotStarted, a.lost(err)
+	case errors.Is(err, errUnfit) && a.lastPeerLacksPort():
+		return regions.EndFailed, noPortError(a.x.req.Model, a.x.req.Frontend) // EndNotStarted would mark the region as full
 	case errors.Is(err, errUnfit):
 		a.cause = retry.Unfit
 		return regions.EndNotStarted, a.lost(err)

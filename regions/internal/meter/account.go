@@ -27,6 +27,8 @@ type Account struct {
 	// are not added to Record.
 	Progress func(Progress)
 
+	// Declined means that a request from another region was returned there unstarted, which is no failure.
+	Declined bool
 	// Arrived is when the gateway began to handle the request, and Received how much later the proxy got it.
 	Arrived  time.Time
 	Received time.Duration
