@@ -232,6 +232,18 @@ func TestChartFailover(t *testing.T) {
 	}
 }
 
+func TestChartIgnoresLowDemandOnRequest(t *testing.T) {
+	f := newFleet(t)
+	for template, kind := range map[string]string{"hpa.yaml": "hpa", "scaledobject.yaml": "keda"} {
+		for value, want := range map[string]bool{"true": true, "false": false} {
+			got := renderChart(t, f.values("us-east", "--set", "autoscaling.kind="+kind+",autoscaling.ignoreLow="+value)...)[template][0]
+			if strings.Contains(got, "_low") != want {
+				t.Errorf("%s with ignoreLow=%s:\n%s", template, value, got)
+			}
+		}
+	}
+}
+
 // TestChartRestarts checks which changes replace the pods.
 func TestChartRestarts(t *testing.T) {
 	f := newFleet(t)

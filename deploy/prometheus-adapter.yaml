@@ -11,6 +11,16 @@ rules:
           and (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
             >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"}))
         )
+    # Needed only with autoscaling.ignoreLow. An HPA always keeps one pod.
+    - seriesQuery: rhumb_scale_low_pods{namespace!=""}
+      resources: {overrides: {namespace: {resource: namespace}}}
+      name: {as: demand_pods_without_low}
+      metricsQuery: >-
+        sum by (model) (
+          sum by (namespace, model) (rhumb_scale_demand_pods{<<.LabelMatchers>>} - <<.Series>>{<<.LabelMatchers>>})
+          and (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
+            >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"}))
+        )
     # Needed only with autoscaling.failover. Each agent reports the figure of its whole region.
     - seriesQuery: rhumb_scale_failover_pods{namespace!=""}
       resources: {overrides: {namespace: {resource: namespace}}}

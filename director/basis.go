@@ -77,9 +77,13 @@ func capacityOf(ms *regions.ModelStatus) regions.MilliSlots {
 	return min(ms.Slots, regions.Slots(maxSequences))
 }
 
-// loadOf returns in-flight plus queued requests.
+// loadOf returns in-flight plus queued requests, without those of low priority, which move no clients.
 func loadOf(ms *regions.ModelStatus) regions.MilliSlots {
-	return regions.Slots(int(min(ms.InFlight, maxSequences)) + int(min(ms.Queued, maxSequences)))
+	return slotsOf(ms.InFlight-min(ms.InFlight, ms.LowInFlight)) + slotsOf(ms.Queued-min(ms.Queued, ms.LowQueued))
+}
+
+func slotsOf(requests uint32) regions.MilliSlots {
+	return regions.Slots(int(min(requests, maxSequences)))
 }
 
 // currentBasis builds a Basis from the current inputs.

@@ -135,8 +135,9 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	}
 	return Supply{
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
-		Now: now, Free: max(0, scale(can)-now), Wait: have.Wait, Residence: have.Residence,
+		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
+		backlog: ms.LowQueued > 0,
 	}
 }
 

@@ -99,6 +99,8 @@ type Supply struct {
 
 	// lull is Lasting minus the average load. It holds the plan still, but has no bearing on shedding.
 	lull regions.MilliSlots
+	// backlog means that requests of low priority are queued. They may spill over to distant regions too.
+	backlog bool
 }
 
 // Target returns the load at which clients start to overflow to other regions.

@@ -101,6 +101,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 	models := make([]regions.ModelStatus, len(s.Models))
 	for i, m := range s.Models {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
+		m.LowInFlight, m.LowQueued = 0, 0
 		if m.SlotsSource == regions.SlotsLearned {
 			m.Slots = 0 // estimated slots move with the load
 		}

@@ -142,6 +142,9 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	}
 	a.InFlight = saturatingAdd(a.InFlight, b.InFlight)
 	a.Queued = saturatingAdd(a.Queued, b.Queued)
+	a.LowInFlight = saturatingAdd(a.LowInFlight, b.LowInFlight)
+	a.LowQueued = saturatingAdd(a.LowQueued, b.LowQueued)
+	a.Reserves = a.Reserves || b.Reserves
 	a.Arrivals += b.Arrivals
 	a.Completions += b.Completions
 	a.Failures += b.Failures

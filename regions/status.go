@@ -149,6 +149,11 @@ type ModelStatus struct {
 	UsualTTFT Micros `json:",omitempty"`
 	// AliasOf is the model whose pods the status of a route describes. Plans do not depend on it.
 	AliasOf ModelName `json:",omitempty"`
+	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority, and move no clients.
+	LowInFlight uint32 `json:",omitempty"`
+	LowQueued   uint32 `json:",omitempty"`
+	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
+	Reserves bool `json:",omitempty"`
 }
 
 // PodCounts counts a pool's pods by state.
@@ -167,7 +172,7 @@ type SpillRow struct {
 	Model   ModelName
 	Targets []SpillTarget // best first
 	// Further continues Targets, for requests that may not use some of those. Its entries have no Endpoint. It is
-	// empty unless an agent of the source has set [Status.Restricted].
+	// empty unless an agent of the source has set [Status.Restricted], or has queued requests of low priority.
 	Further []SpillTarget `json:",omitempty"`
 	// Lifetime is how long after its receipt this SpillRow may be used.
 	Lifetime time.Duration

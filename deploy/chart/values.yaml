@@ -166,6 +166,7 @@ autoscaling:
   # The fraction of each pod's capacity that running and queued requests should fill. The rest is
   # headroom while new pods load the model.
   demand: 0.7
+  ignoreLow: false   # requests of low priority start a first pod, but no more: docs/batch.md
   # The fraction that they may fill after the loss of any one region, such as 0.65; 0 disables it.
   # Set it in every region: docs/scaling.md.
   failover: 0

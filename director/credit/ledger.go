@@ -130,7 +130,7 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 				w.Claimed, w.Pods = m.Slots, m.Pods.Taking()
 			}
 			w.InFlight += regions.Slots(int(m.InFlight))
-			w.Queued += regions.Slots(int(m.Queued))
+			w.Queued += regions.Slots(int(m.Queued - min(m.Queued, m.LowQueued)))
 			w.Completed = w.Completed || !c.risen.IsZero() && now.Sub(c.risen) < completionWindow
 			out[p] = w
 		}

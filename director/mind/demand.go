@@ -47,6 +47,14 @@ func newDemand() *demand {
 	}
 }
 
+// arrivalWeight returns countScale, less the part of a model's load that has low priority. A job must not make its
+// model one that the fleet's name has to offer.
+func arrivalWeight(m *regions.ModelStatus) int64 {
+	all := int64(m.InFlight) + int64(m.Queued)
+	low := min(all, int64(m.LowInFlight)+int64(m.LowQueued))
+	return countScale - countScale*low/max(1, all)
+}
+
 // countArrivals adds the requests reported since the last call to the model mix.
 func (d *demand) countArrivals(s regions.Snapshot) {
 	seen := make(map[arrivalKey]uint64, len(d.seen))
@@ -54,7 +62,7 @@ func (d *demand) countArrivals(s regions.Snapshot) {
 		for _, m := range r.Status.Models {
 			key := arrivalKey{r.Status.Agent, r.Status.Epoch, m.Name}
 			if last, ok := d.seen[key]; ok && m.Arrivals > last {
-				d.mix[m.Name] += int64(min(m.Arrivals-last, math.MaxInt32)) * countScale
+				d.mix[m.Name] += int64(min(m.Arrivals-last, math.MaxInt32)) * arrivalWeight(&m)
 			}
 			seen[key] = m.Arrivals
 		}

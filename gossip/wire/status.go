@@ -222,6 +222,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		Arrivals: s.Arrivals, Completions: s.Completions, Failures: s.Failures, Kv: kv,
 		PodsReady: uint32(s.Pods.Ready), PodsWarming: uint32(s.Pods.Warming), PodsEjected: uint32(s.Pods.Ejected),
 		PodsDraining: uint32(s.Pods.Draining), PodsGone: uint32(s.Pods.Gone),
+		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -235,6 +236,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		PoolID:      m.GetPoolId(),
 		Slots:       regions.MilliSlots(m.GetSlots()), SlotsSource: regions.SlotsSource(m.GetSlotsSource()),
 		InFlight: m.GetInFlight(), Queued: m.GetQueued(),
+		LowInFlight: min(m.GetLowInFlight(), m.GetInFlight()), LowQueued: min(m.GetLowQueued(), m.GetQueued()), Reserves: m.GetReserves(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

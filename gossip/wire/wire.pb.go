@@ -768,7 +768,10 @@ type Model struct {
 	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
 	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
 	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
-	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"` // position of an alias's model in Status.models, from 1
+	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`               // position of an alias's model in Status.models, from 1
+	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"` // the part of in_flight that has low priority
+	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`         // the part of queued that has low priority
+	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                            // the agent has recently had requests of higher priority
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -976,6 +979,27 @@ func (x *Model) GetAliasOf() uint32 {
 		return x.AliasOf
 	}
 	return 0
+}
+
+func (x *Model) GetLowInFlight() uint32 {
+	if x != nil {
+		return x.LowInFlight
+	}
+	return 0
+}
+
+func (x *Model) GetLowQueued() uint32 {
+	if x != nil {
+		return x.LowQueued
+	}
+	return 0
+}
+
+func (x *Model) GetReserves() bool {
+	if x != nil {
+		return x.Reserves
+	}
+	return false
 }
 
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
@@ -2202,7 +2226,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xc9\x05\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa8\x06\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2232,7 +2256,11 @@ const file_wire_proto_rawDesc = "" +
 	"\x05curve\x18\x17 \x03(\rR\x05curve\x12\x1d\n" +
 	"\n" +
 	"usual_ttft\x18\x18 \x01(\x04R\tusualTtft\x12\x19\n" +
-	"\balias_of\x18\x19 \x01(\rR\aaliasOfB\x05\n" +
+	"\balias_of\x18\x19 \x01(\rR\aaliasOf\x12\"\n" +
+	"\rlow_in_flight\x18\x1a \x01(\rR\vlowInFlight\x12\x1d\n" +
+	"\n" +
+	"low_queued\x18\x1b \x01(\rR\tlowQueued\x12\x1a\n" +
+	"\breserves\x18\x1c \x01(\bR\breservesB\x05\n" +
 	"\x03_kv\"\xa0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

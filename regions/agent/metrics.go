@@ -26,6 +26,12 @@ var demandPodsDesc = prometheus.NewDesc(
 	[]string{"model"}, nil,
 )
 
+var lowPodsDesc = prometheus.NewDesc(
+	"rhumb_scale_low_pods",
+	"The part of rhumb_scale_demand_pods that is due to running, queued and spilled requests of low priority.",
+	[]string{"model"}, nil,
+)
+
 var failoverPodsDesc = prometheus.NewDesc(
 	"rhumb_scale_failover_pods",
 	"Full pods that this region needs so that the fleet's load still fits after the loss of any one region. "+
@@ -44,6 +50,7 @@ type demand struct {
 func (d *demand) Describe(to chan<- *prometheus.Desc) {
 	to <- demandDesc
 	to <- demandPodsDesc
+	to <- lowPodsDesc
 	to <- failoverPodsDesc
 }
 
@@ -59,6 +66,7 @@ func (d *demand) Collect(to chan<- prometheus.Metric) {
 	}
 	for _, m := range facts.Models {
 		to <- prometheus.MustNewConstMetric(demandPodsDesc, prometheus.GaugeValue, m.PodsOrFirst(), string(m.Name))
+		to <- prometheus.MustNewConstMetric(lowPodsDesc, prometheus.GaugeValue, m.LowPods(), string(m.Name))
 		if pods, known := m.FailoverPods(); known {
 			to <- prometheus.MustNewConstMetric(failoverPodsDesc, prometheus.GaugeValue, pods, string(m.Name))
 		}

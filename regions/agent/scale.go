@@ -19,12 +19,18 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 			out[cmp.Or(adapters[name].Base, name)] += n
 		}
 	}
+	lowOut := map[regions.ModelName]regions.MilliSlots{}
+	if a.spill != nil && a.pool.Yields(regions.ClassLow) {
+		for name, n := range a.spill.LowOut() {
+			lowOut[cmp.Or(adapters[name].Base, name)] += n
+		}
+	}
 	for name, n := range a.providers.Running() {
 		out[cmp.Or(adapters[name].Base, name)] += regions.Slots(n)
 	}
 	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{
 		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
-		PodSize: a.pool.PodSize,
+		LowSpilledOut: lowOut, PodSize: a.pool.PodSize,
 	})
 }
 

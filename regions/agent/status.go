@@ -12,7 +12,15 @@ import (
 
 // Status returns the region's current status, as this agent sees it.
 func (a *Agent) Status() regions.Status {
-	return a.status(a.pool.Models(a.opts.Now(), a.proxy.Waiting()))
+	return a.status(a.modelStatuses(a.opts.Now()))
+}
+
+// modelStatuses describes each model's pods and queue.
+func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
+	queued, low := a.proxy.Queued()
+	models := a.pool.Models(now, queued)
+	a.pool.AddLowQueued(models, low)
+	return models
 }
 
 // status builds the region's current status. Gossip fills in Agent, Epoch and
@@ -63,7 +71,7 @@ func (a *Agent) publish(ctx context.Context) error {
 	for {
 		now := a.opts.Now()
 		a.verdicts.update(now)
-		models := a.pool.Models(now, a.proxy.Waiting())
+		models := a.modelStatuses(now)
 		a.logFailing(conditions, models)
 		a.facts.Store(a.scaleFacts(now, models))
 		if !a.opts.Standalone {
@@ -75,6 +83,7 @@ func (a *Agent) publish(ctx context.Context) error {
 			if err := a.gossip.PublishStatus(a.withWithdrawn(status)); err != nil {
 				a.log.Error("failed to publish status", "error", err)
 			}
+			a.pool.ShareReserves(now, a.gossip.Snapshot().Region(a.opts.Region))
 			a.spill.Divide(now)
 			a.spill.Replan(now)
 			a.forgetPeers(now)

@@ -382,6 +382,7 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 		if err := g.read(d, v, r); err != nil {
 			return err
 		}
+		v.applyServiceTier()
 		if err := v.dropQueryFields(r); err != nil {
 			return err
 		}

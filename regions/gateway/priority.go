@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
 	"time"
@@ -59,6 +60,17 @@ func (v *requestState) parseOptions(h http.Header) error {
 		}
 	}
 	return nil
+}
+
+// flexWait ends the wait of a flex request before the ten minutes after which OpenAI's SDKs give up.
+const flexWait = 9 * time.Minute
+
+// applyServiceTier gives low priority to a request whose body, which has been read, asks for the flex tier.
+func (v *requestState) applyServiceTier() {
+	if v.state.flex && v.route.frontend == regions.OpenAI {
+		v.class = regions.ClassLow
+		v.maxWait = cmp.Or(v.maxWait, flexWait)
+	}
 }
 
 // badHeader returns a 400 for an invalid header value.

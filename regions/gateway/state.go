@@ -15,10 +15,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-// stateFields are the fields of a request that tie it to one pod.
+// stateFields are the fields of a request that tie it to one pod, or say when it gets one.
 type stateFields struct {
 	sequence, previousResponse, id string
 	start, noStore, stop           bool
+	flex                           bool // it asks for OpenAI's tier for work that can wait
 	// version is the model version in a gRPC message.
 	version string
 	// message collects the small fields of a ModelInferRequest.
@@ -38,6 +39,8 @@ func (f *stateFields) set(key, value string) {
 		f.noStore = value == "false"
 	case "id":
 		f.id = value
+	case "service_tier":
+		f.flex = value == "flex"
 	case "stop":
 		f.stop = value == "true"
 	}

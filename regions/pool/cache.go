@@ -69,7 +69,7 @@ func (m *model) prefillRate() float64 {
 // addWarmPodsLocked adds to the candidates those full pods that are worth waiting for, because of what
 // they have cached. The request then waits in the engine's own queue, where all agents count it.
 func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
-	if len(req.Prefix) == 0 || req.Overtakes || len(req.Tried) > 0 || len(p.full) == 0 {
+	if len(req.Prefix) == 0 || req.Overtakes || len(req.Tried) > 0 || len(p.full) == 0 || p.restrainsLocked(now, req) {
 		return
 	}
 	free := len(p.candidates)

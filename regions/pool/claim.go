@@ -51,6 +51,7 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 // A pod must have a free slot both for the model and across all its models,
 // counting the known requests of other agents. Requests with Aside set need no
 // slot. A request may also get a full pod that has its prompt cached, if waiting there is quicker.
+// For requests of low priority, see [Pool.SetLowShare].
 func (p *Pool) Claim(now time.Time, req regions.Request) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
 	p.metrics.claim(req.Model, refusal)
@@ -66,6 +67,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	p.tickLocked(now)
 	m.senders.Add(now, sender.Of(req))
+	p.renewReserveLocked(now, req)
 	refusal := p.findCandidatesLocked(now, m, req)
 	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
@@ -99,6 +101,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 	var best *backend
 	for s := range p.eachAllowedLocked(m, req.Pods) {
 		usable := s.mayBeBusy() && s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.load(now) < s.size.Admits
+		usable = usable && !p.isReservedLocked(now, s, &req)
 		if usable && (best == nil || s.load(now) < best.load(now)) {
 			best = s
 		}
@@ -119,6 +122,10 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 	p.notifyLoaded()
 	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: sender.Of(req)})
 	l.ticket = ticket
+	if req.Class < regions.ClassNormal {
+		l.low = p.reserves[s.model.name]
+	}
+	l.countLow(1)
 	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
@@ -161,6 +168,7 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			continue
 		}
 		c, room := s.candidate(now, open)
+		room = room && !p.isReservedLocked(now, s, req)
 		room = room || s.holdsSlotFor(req)
 		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {
 			refusal = Full

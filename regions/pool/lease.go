@@ -31,6 +31,7 @@ type Lease struct {
 	ended       uint64 // and its ended ones
 	by          sender.ID
 	ticket      capacity.Ticket
+	low         *reserve // counts its slots; nil unless the request has low priority
 
 	claimedAt time.Time
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
@@ -137,7 +138,11 @@ func (l *Lease) More(now time.Time) bool {
 	if _, room := s.candidate(now, s.open()); !room {
 		return false
 	}
+	if l.low != nil && p.isReservedLocked(now, s, &regions.Request{Model: s.model.name, Class: regions.ClassLow}) {
+		return false
+	}
 	l.more++
+	l.countLow(1)
 	s.inFlight++
 	s.claimed++
 	p.notifyLoaded()
@@ -151,6 +156,7 @@ func (l *Lease) Less() {
 	held := l.more > 0 && !l.done
 	if held {
 		l.more--
+		l.countLow(-1)
 		s.release()
 		p.notifyLoaded()
 	}
@@ -249,6 +255,7 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 		s.slotless--
 	} else {
 		for range 1 + l.more {
+			l.countLow(-1)
 			s.release()
 		}
 		if l.endPrefill(); l.streaming {
@@ -332,6 +339,9 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	}
 	if s := l.backend; !l.timed {
 		s.recordServed(now, l.ticket.Sample(s.ended-1, out.Took), o)
+	}
+	if l.low != nil {
+		l.low.recordServed(now, l)
 	}
 	m.residence.Add(now, residence, o.HalfLife)
 	l.backend.record.Residence.Add(now, pace, o.HalfLife)

@@ -26,6 +26,7 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 		p.notify()
 	}
 	maps.DeleteFunc(p.removed, func(_ regions.ModelName, m *model) bool { return len(m.backends) == 0 })
+	maps.DeleteFunc(p.reserves, func(name regions.ModelName, _ *reserve) bool { return p.models[name] == nil && p.removed[name] == nil })
 	p.mu.Unlock()
 	p.notifyFree(name)
 }

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -27,12 +28,15 @@ type Pool struct {
 	changed chan struct{} // capacity 1
 	loaded  chan struct{} // capacity 1
 
+	lowShare atomic.Int64 // see SetLowShare
+
 	mu         sync.Mutex // guards the fields below, including all pods and models
 	pods       map[regions.PodID]*pod
 	holders    map[kvcache.Holder]*pod // pods by the ID that prefix hints use
 	leaving    []*pod                  // removed pods with requests in flight
 	models     map[regions.ModelName]*model
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
+	reserves   map[regions.ModelName]*reserve
 	peers      []*peer
 	claims     uint64
 	leases     []Lease // preallocated and unused
@@ -54,14 +58,15 @@ func New(o Options) *Pool {
 		o.Selector = func(regions.ModelName) balance.Selector { return balance.LeastConnections{} }
 	}
 	p := &Pool{
-		options: o,
-		metrics: newMetrics(o.Registry),
-		changed: make(chan struct{}, 1),
-		loaded:  make(chan struct{}, 1),
-		pods:    map[regions.PodID]*pod{},
-		models:  map[regions.ModelName]*model{},
-		removed: map[regions.ModelName]*model{},
-		rng:     rand.New(rand.NewPCG(o.Seed, 0)),
+		options:  o,
+		metrics:  newMetrics(o.Registry),
+		changed:  make(chan struct{}, 1),
+		loaded:   make(chan struct{}, 1),
+		pods:     map[regions.PodID]*pod{},
+		models:   map[regions.ModelName]*model{},
+		removed:  map[regions.ModelName]*model{},
+		reserves: map[regions.ModelName]*reserve{},
+		rng:      rand.New(rand.NewPCG(o.Seed, 0)),
 	}
 	for _, name := range o.Models {
 		p.modelLocked(name)
@@ -139,6 +144,7 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	if m == nil {
 		if m = p.removed[name]; m == nil {
 			m = &model{name: name, selector: p.options.Selector(name)}
+			p.reserves[name] = &reserve{}
 		}
 		delete(p.removed, name)
 		p.models[name] = m

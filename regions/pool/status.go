@@ -27,6 +27,9 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		status := m.status(now, max(0, queued[m.name]))
 		status.Failing = m.health.withheld(now)
 		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
+		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {
+			status.LowInFlight, status.Reserves = uint32(r.lowInFlight), now.Before(r.until)
+		}
 		out = append(out, status)
 	}
 	slices.SortFunc(out, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
@@ -56,10 +59,16 @@ func (m *model) status(now time.Time, queued int) regions.ModelStatus {
 			out.SlotsSource = max(out.SlotsSource, s.source)
 		}
 	}
-	if out.Slots > 0 {
-		out.Wait = regions.Micros(queued) * m.residence.Value() * 1000 / regions.Micros(out.Slots)
-	}
+	out.Wait = expectedWait(&out)
 	return out
+}
+
+// expectedWait returns the queue time of a new request of normal priority.
+func expectedWait(m *regions.ModelStatus) regions.Micros {
+	if m.Slots <= 0 {
+		return 0
+	}
+	return regions.Micros(m.Queued-m.LowQueued) * m.Residence * 1000 / regions.Micros(m.Slots)
 }
 
 // fingerprint returns the fingerprint shared by all pods in rotation, or zero

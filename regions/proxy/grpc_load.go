@@ -206,7 +206,7 @@ func (l *streamLoad) reportLocked(n int) {
 	l.reported = n
 	x.series().inFlight.Add(float64(change))
 	if x.req.From != "" {
-		x.proxy.spilledIn.Add(x.proxy.opts.Now(), x.req.Model, x.req.From, change)
+		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req, change)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 type Traffic struct {
 	Refused, SpilledIn   map[regions.ModelName]int
 	SpilledOut, Diverted map[regions.ModelName]regions.MilliSlots
+	LowSpilledOut        map[regions.ModelName]regions.MilliSlots
 	// Failover lacks the models whose figure is unknown.
 	Failover map[regions.ModelName]regions.MilliSlots
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
@@ -27,6 +28,7 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			Name: m.Name, InFlight: m.InFlight, Queued: m.Queued,
 			Refused: uint32(t.Refused[m.Name]), SpilledOut: t.SpilledOut[m.Name], SpilledIn: uint32(max(0, t.SpilledIn[m.Name])),
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
+			Low: m.LowInFlight + m.LowQueued, LowSpilledOut: t.LowSpilledOut[m.Name],
 			Failover: failover, HasFailover: hasFailover,
 		})
 	}

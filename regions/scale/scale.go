@@ -47,6 +47,9 @@ type Model struct {
 	Refused uint32
 	// SpilledOut is the load that this agent has in flight in other regions and at hosted providers.
 	SpilledOut regions.MilliSlots
+	// Low is the part of InFlight and Queued that has low priority, and LowSpilledOut that of SpilledOut.
+	Low           uint32
+	LowSpilledOut regions.MilliSlots
 	// Diverted is this agent's share of the load that directors send to other
 	// regions because this one has too few pods.
 	Diverted regions.MilliSlots
@@ -108,6 +111,12 @@ const firstPod = 0.5
 // without demand, and otherwise enough to start one pod.
 func (m *Model) PodsOrFirst() float64 { return m.podsOrFirst(m.requests()) }
 
+// LowPods returns the part of [Model.PodsOrFirst] that is due to requests of low priority.
+func (m *Model) LowPods() float64 {
+	others := m.requestsHere() - regions.Slots(int(m.Low)) + max(0, m.SpilledOut-m.LowSpilledOut, m.Diverted)
+	return m.PodsOrFirst() - m.podsOrFirst(others)
+}
+
 // FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. It returns false if the
 // figure is unknown.
 func (m *Model) FailoverPods() (float64, bool) { return m.podsOrFirst(m.Failover), m.HasFailover }
@@ -130,5 +139,9 @@ func (m *Model) demand() regions.MilliSlots {
 // requests totals a model's requests. Directors measure Diverted by where clients are, so it includes the
 // requests that still arrive here and are spilled out. Adding the two would count those twice.
 func (m *Model) requests() regions.MilliSlots {
-	return regions.Slots(int(m.InFlight)+int(m.Queued)+int(m.Refused)) + max(0, m.SpilledOut, m.Diverted)
+	return m.requestsHere() + max(0, m.SpilledOut, m.Diverted)
+}
+
+func (m *Model) requestsHere() regions.MilliSlots {
+	return regions.Slots(int(m.InFlight) + int(m.Queued) + int(m.Refused))
 }

@@ -15,9 +15,20 @@ func (s *Spiller) usageLocked(k target) *usage {
 	return s.usage[k]
 }
 
-func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, m regions.ModelName) *Lease {
-	s.usageLocked(target{t.Region, m}).change(now, regions.Slots(1))
-	return &Lease{spiller: s, target: *t, model: m}
+func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, req *regions.Request) *Lease {
+	l := &Lease{spiller: s, target: *t, model: req.Model, low: req.Class < regions.ClassNormal, sent: now}
+	l.countLocked(now, regions.Slots(1))
+	return l
+}
+
+// countLocked changes the usage of the lease's target, and returns it.
+func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
+	used := l.spiller.usageLocked(target{l.target.Region, l.model})
+	used.change(now, by)
+	if l.low {
+		used.lowInFlight += by
+	}
+	return used
 }
 
 // Lease is a claim on one slot in a peer region.
@@ -25,6 +36,8 @@ type Lease struct {
 	spiller  *Spiller
 	target   regions.SpillTarget
 	model    regions.ModelName
+	low      bool
+	sent     time.Time
 	released bool // guarded by the spiller's lock
 
 	// These are set only if the request has prompt hashes.
@@ -48,14 +61,15 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		return
 	}
 	l.released = true
-	region, key := l.target.Region, target{l.target.Region, l.model}
-	s.usageLocked(key).change(now, -regions.Slots(1))
+	used := l.countLocked(now, -regions.Slots(1))
 	switch {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
-		s.failed[region] = now
+		s.failed[l.target.Region] = now
+	case out.End == regions.EndNotStarted && l.low:
+		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:
-		s.full[key] = now
+		used.full = used.full.after(now, l.sent, used.inFlight)
 	case out.End == regions.EndServed && l.retention != nil:
 		l.retention.Learn(now, l.forecast, out)
 	}
@@ -64,15 +78,6 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 // lostPause is how long a region is skipped after a connection failure. In that time the directors
 // notice too, and stop listing it as a spillover target.
 const lostPause = 3 * time.Second
-
-// fullPause is how long a full region is skipped for a model: about the time that a busy pool
-// needs to free a slot.
-const fullPause = 250 * time.Millisecond
-
-func (s *Spiller) fullLocked(k target, now time.Time) bool {
-	at, ok := s.full[k]
-	return ok && now.Sub(at) < fullPause
-}
 
 func (s *Spiller) failedLocked(region regions.ID, now time.Time) bool {
 	at, ok := s.failed[region]

@@ -40,7 +40,6 @@ type Spiller struct {
 	rows      map[regions.ModelName]receivedRow
 	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
 	failed    map[regions.ID]time.Time               // latest connection failure
-	full      map[target]time.Time                   // latest rejection for lack of capacity
 	usage     map[target]*usage
 	retention map[target]*kvcache.Retention
 	index     int // this agent's index among the region's live agents
@@ -62,7 +61,7 @@ type target struct {
 func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
-		full: map[target]time.Time{}, usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{},
+		usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{},
 	}
 }
 
@@ -100,7 +99,7 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	cached := 0                         // prompt bytes that best probably has
 	var over regions.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
-		if !same(t.Region) || s.failedLocked(t.Region, now) || s.fullLocked(target{t.Region, req.Model}, now) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(target{t.Region, req.Model}).mayAsk(now, req.Class, must) {
 			continue
 		}
 		would := s.usageLocked(target{t.Region, req.Model}).withOneMore()
@@ -121,7 +120,7 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	if best.Region == "" {
 		return nil, false
 	}
-	lease := s.claimLocked(now, &best, req.Model)
+	lease := s.claimLocked(now, &best, &req)
 	lease.recordPromptLocked(now, &req)
 	return lease, true
 }
@@ -187,12 +186,21 @@ func (s *Spiller) Knows(m regions.ModelName) bool {
 
 // Out returns the slots that this agent holds in peer regions, per model.
 func (s *Spiller) Out() map[regions.ModelName]regions.MilliSlots {
+	return s.sum(func(x *usage) regions.MilliSlots { return x.inFlight })
+}
+
+// LowOut returns the part of [Spiller.Out] that has low priority.
+func (s *Spiller) LowOut() map[regions.ModelName]regions.MilliSlots {
+	return s.sum(func(x *usage) regions.MilliSlots { return x.lowInFlight })
+}
+
+func (s *Spiller) sum(load func(*usage) regions.MilliSlots) map[regions.ModelName]regions.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sum := map[regions.ModelName]regions.MilliSlots{}
 	for k, x := range s.usage {
-		if x.inFlight > 0 {
-			sum[k.model] += x.inFlight
+		if load(x) > 0 {
+			sum[k.model] += load(x)
 		}
 	}
 	return sum

@@ -10,21 +10,25 @@ import (
 // scope decides which targets of a row one request may use.
 type scope struct {
 	req   *regions.Request
-	fleet regions.Snapshot // empty unless the request is restricted
+	fleet regions.Snapshot // empty unless the request is restricted or has low priority
 }
 
 func (s *Spiller) scopeOf(req *regions.Request) scope {
-	if len(req.Only) == 0 && req.Residency == "" {
+	if len(req.Only) == 0 && req.Residency == "" && req.Class >= regions.ClassNormal {
 		return scope{req: req}
 	}
 	return scope{req, s.opts.Snapshot()}
 }
 
 // targets yields the request's targets, best first, with their positions in the row. Each target that the request's
-// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow.
+// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow. A request of low priority
+// may use them all.
 func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget] {
 	return func(yield func(int, regions.SpillTarget) bool) {
 		missing := 0
+		if c.req.Class < regions.ClassNormal {
+			missing = len(row.Further)
+		}
 		for i, t := range row.Targets {
 			if !c.allows(t.Region) {
 				missing++

@@ -21,6 +21,9 @@ type usage struct {
 	inFlight regions.MilliSlots
 	counted  regions.MilliSlots // load that the latest row accounts for
 	levels   []level            // oldest first, at most one per millisecond; the first predates the averaging window
+
+	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
+	full, fullForLow backoff
 }
 
 // level is the load in flight from a time onward.

@@ -26,7 +26,7 @@ spec:
     - type: External
       external:
         metric:
-          name: rhumb_scale_demand_pods
+          name: {{ if $scaling.ignoreLow }}demand_pods_without_low{{ else }}rhumb_scale_demand_pods{{ end }}
           selector:
             matchLabels: {model: {{ toYaml .model }}}
         target: {type: AverageValue, averageValue: {{ round (mulf $scaling.demand 1000) 0 }}m}

@@ -14,7 +14,13 @@
 {{- if eq $scaling.kind "keda" }}
 {{- range $scaling.targets }}
 {{- $demand := printf "rhumb_scale_demand_pods{namespace=%q,model=%q}" $namespace .model }}
-{{- $query := printf "sum(%s) and on () (count(%s) >= count(up{job=\"rhumb-agent\",namespace=%q}))" $demand $demand $namespace }}
+{{- $pods := printf "sum(%s)" $demand }}
+{{- if $scaling.ignoreLow }}
+{{- /* Any demand keeps one pod. Older agents report no low demand. */}}
+{{- $low := printf "(sum(rhumb_scale_low_pods{namespace=%q,model=%q}) or vector(0))" $namespace .model }}
+{{- $pods = printf "(%s - %s > %v or clamp_max(%s, %v))" $pods $low (divf $scaling.demand 2) $pods (divf $scaling.demand 2) }}
+{{- end }}
+{{- $query := printf "%s and on () (count(%s) >= count(up{job=\"rhumb-agent\",namespace=%q}))" $pods $demand $namespace }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject

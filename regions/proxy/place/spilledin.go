@@ -33,9 +33,14 @@ type guests struct {
 
 // Add adjusts the number of requests from a region. by is negative when they finish.
 func (g *Guests) Add(now time.Time, m regions.ModelName, from regions.ID, by int) {
+	g.Count(now, &regions.Request{Model: m, From: from}, by)
+}
+
+// Count is like [Guests.Add] for a request. One of low priority does not show that its region is full for others.
+func (g *Guests) Count(now time.Time, req *regions.Request, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	key := origin{m, from}
+	key := origin{req.Model, req.From}
 	have := g.of[key]
 	if have == nil {
 		if g.of == nil {
@@ -44,7 +49,8 @@ func (g *Guests) Add(now time.Time, m regions.ModelName, from regions.ID, by int
 		have = &guests{}
 		g.of[key] = have
 	}
-	if have.n += by; by > 0 {
+	have.n += by
+	if by > 0 && req.Class >= regions.ClassNormal {
 		have.last = now
 	}
 }

@@ -1,0 +1,23 @@
+package admit
+
+import "github.com/rhumb-lb/rhumb/regions"
+
+// WaitingLow returns the number of queued requests of low priority per model.
+func (ls *Lines) WaitingLow() map[regions.ModelName]int {
+	out := map[regions.ModelName]int{}
+	for m, l := range ls.byModel {
+		for _, lane := range l.lanes {
+			if lane.class < regions.ClassNormal {
+				out[m] += len(lane.tickets)
+			}
+		}
+	}
+	return out
+}
+
+// Queued returns, per model and as of one moment, the number of queued requests and how many have low priority.
+func (a *Admission) Queued() (all, low map[regions.ModelName]int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.lines.Waiting(), a.lines.WaitingLow()
+}

@@ -1,0 +1,168 @@
+package pool
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	defaultLowShare regions.Permille = 750
+
+	// reserveFor is how long after a request of higher priority a model keeps slots from low requests.
+	reserveFor = 15 * time.Minute
+
+	// peerReserveFor is how long another agent's word on that holds. It is repeated with every status.
+	peerReserveFor = 10 * regions.StatusEvery
+
+	// A guess has settled once so many requests per pod, or two rounds of them, went beyond the proven concurrency without
+	// raising it. It is tested again after settledFor.
+	minFruitless = 16
+	settledFor   = 15 * time.Minute
+
+	// minOvertaken is the fewest requests among which one that ends early is more than chance.
+	minOvertaken = 3
+)
+
+// reserve is the state with which a model keeps slots free for requests above low priority.
+type reserve struct {
+	until, peerUntil time.Time // by this agent's requests, and by those of the region's other agents
+	lowInFlight      int
+
+	// The reserve keeps a pod without metrics below the overload at which the estimator finds it full. These fields
+	// notice instead that the proven concurrency has stopped growing.
+	mostProven   int
+	fruitless    int
+	settledUntil time.Time
+	// overtakes means that responses show how many requests run at once, being streams or of widely varying length.
+	overtakes   bool
+	mostStreams int // that one pod has generated at once
+}
+
+// SetLowShare sets how full a pod may be for a request of low priority to start on it, while its model has other
+// requests too. Zero selects three quarters. With [regions.Whole], low requests are counted like all others.
+func (p *Pool) SetLowShare(share regions.Permille) {
+	p.lowShare.Store(int64(share))
+}
+
+func (p *Pool) currentLowShare() regions.Permille {
+	return cmp.Or(regions.Permille(p.lowShare.Load()), defaultLowShare)
+}
+
+// Yields reports whether requests of a class take only spare capacity, and so are left out of the plan.
+func (p *Pool) Yields(class regions.Class) bool {
+	return class < regions.ClassNormal && p.currentLowShare() < regions.Whole
+}
+
+// ShareReserves keeps a reserve for each model for which an agent of the region reports one, since a job and the users
+// may reach different agents. Call it with every status. region may be nil.
+func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
+	if region == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range region.Models {
+		status := &region.Models[i]
+		if r := p.reserves[status.Name]; r != nil && status.Reserves {
+			r.peerUntil = now.Add(peerReserveFor)
+		}
+	}
+}
+
+// AddLowQueued completes the result of [Pool.Models] with how many of the queued requests have low priority. They do
+// not count toward the wait, because all others overtake them.
+func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelName]int) {
+	if !p.Yields(regions.ClassLow) {
+		return
+	}
+	for i := range models {
+		m := &models[i]
+		m.LowQueued = min(m.Queued, uint32(max(0, low[m.Name])))
+		m.Wait = expectedWait(m)
+	}
+}
+
+// renewReserveLocked notes a request that wants a slot.
+func (p *Pool) renewReserveLocked(now time.Time, req *regions.Request) {
+	if req.Class >= regions.ClassNormal && !req.Aside {
+		p.reserves[req.Model].until = now.Add(reserveFor)
+	}
+}
+
+// restrainsLocked reports whether a request must leave the reserve alone. A continuation, or a request whose state is
+// on a pod, belongs to work that has already been admitted.
+func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
+	if !p.Yields(req.Class) || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
+		return false
+	}
+	r := p.reserves[req.Model]
+	return now.Before(r.until) || now.Before(r.peerUntil)
+}
+
+// isReservedLocked reports whether the free slots of s are kept from a request. An agent's only low request may take
+// any slot, so that a job never starves.
+func (p *Pool) isReservedLocked(now time.Time, s *backend, req *regions.Request) bool {
+	if !p.restrainsLocked(now, req) {
+		return false
+	}
+	r := p.reserves[req.Model]
+	return r.lowInFlight > 0 && s.load(now)+s.unreportedByPeers(now) >= p.lowLimitLocked(now, s, r)
+}
+
+// lowLimitLocked returns the load at which s gets no more low requests.
+func (p *Pool) lowLimitLocked(now time.Time, s *backend, r *reserve) int {
+	given, _ := s.given(now, &p.options)
+	running, known := s.estimator.Running(given, s.size)
+	share, proven := p.currentLowShare(), r.provenByOrder(s)
+	isBlind := !given.Gauged && given.Batch == 0 && given.Configured == 0 && given.Reported == 0
+	isSettled := known || now.Before(r.settledUntil)
+	switch {
+	case isBlind && r.overtakes && isSettled:
+		running = min(s.slots, proven)
+	case known:
+	case isBlind && !r.overtakes:
+		return 2 * s.open() // only an overload lets the estimator measure such a pod
+	case isBlind:
+		running = min(running, max(given.Default, 2*proven))
+		fallthrough
+	default:
+		share = max(share, defaultLowShare) // a guess is twice the proven load, so half of it would never prove more
+	}
+	return max(1, s.outlier.Open(running)*int(share)/int(regions.Whole))
+}
+
+// provenByOrder returns the most requests that the order of responses has shown s to run at once.
+func (r *reserve) provenByOrder(s *backend) int {
+	seen := max(s.model.parallel, r.mostStreams)
+	return min(seen, s.workers.scale(s.model.guess/2))
+}
+
+// recordServed notes a completed low request.
+func (r *reserve) recordServed(now time.Time, l *Lease) {
+	if l.streaming {
+		r.mostStreams = max(r.mostStreams, l.backend.streaming+1)
+	}
+	endedMeanwhile := int(l.backend.ended - 1 - l.ended)
+	overtookMost := l.inFlight >= minOvertaken && endedMeanwhile <= l.inFlight/4
+	isShort := now.Sub(l.claimedAt) < l.backend.model.residence.Value().Duration()/3
+	showsSpread := overtookMost && isShort
+	r.overtakes = r.overtakes || l.streaming || showsSpread
+	switch proven := r.provenByOrder(l.backend); {
+	case proven > r.mostProven+r.mostProven/8:
+		r.mostProven, r.fruitless, r.settledUntil = proven, 0, time.Time{}
+	case !r.overtakes, l.inFlight < proven, now.Before(r.settledUntil):
+	case r.fruitless < max(minFruitless, 2*proven)*len(l.backend.model.backends):
+		r.fruitless++
+	default:
+		r.fruitless, r.settledUntil = 0, now.Add(settledFor)
+	}
+}
+
+// countLow adjusts the number of slots that low requests hold, if the lease is for one.
+func (l *Lease) countLow(by int) {
+	if l.low != nil {
+		l.low.lowInFlight += by
+	}
+}

@@ -1,0 +1,157 @@
+package pool_test
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+func lowRequest() regions.Request { return regions.Request{Model: "llama", Class: regions.ClassLow} }
+
+// roomFor returns how many such requests could start.
+func roomFor(p *pool.Pool, now time.Time, req regions.Request) int {
+	lease, _ := p.Claim(now, req)
+	if lease == nil {
+		return 0
+	}
+	defer lease.Done(now, regions.Outcome{End: regions.EndClientGone})
+	return 1 + roomFor(p, now, req)
+}
+
+func TestReserveLastsFifteenMinutesAfterAUser(t *testing.T) {
+	p := ready("a=llama:8")
+	p.Claim(epoch, regions.Request{Model: "llama", Aside: true})
+	if got := roomFor(p, epoch, lowRequest()); got != 8 {
+		t.Errorf("without users: room for %d, want 8", got)
+	}
+	claim(t, p, "llama").Done(epoch, regions.Outcome{End: regions.EndServed})
+	for _, c := range []struct{ minutes, room int }{{0, 6}, {14, 6}, {15, 8}} {
+		now := at(time.Duration(c.minutes) * time.Minute)
+		if got, says := roomFor(p, now, lowRequest()), p.Models(now, nil)[0].Reserves; got != c.room || says != (c.room < 8) {
+			t.Errorf("after %d minutes: room for %d, want %d; Reserves is %v", c.minutes, got, c.room, says)
+		}
+	}
+}
+
+func TestLowRequestsLeaveTheReserve(t *testing.T) {
+	weights := regions.Fingerprint{Version: 1}
+	for name, c := range map[string]struct {
+		users, peers, room int
+		share              regions.Permille
+		req                regions.Request
+	}{
+		"users count":         {users: 2, room: 4},
+		"other agents count":  {users: 1, peers: 2, room: 3},
+		"one request goes on": {users: 6, room: 1},
+		"a full pod":          {users: 8},
+		"another share":       {users: 1, share: 500, room: 3},
+		"no reserve":          {users: 1, share: regions.Whole, room: 7},
+		"spilled in":          {users: 1, req: regions.Request{From: "us"}, room: 5},
+		"pinned":              {users: 1, req: regions.Request{Pods: []regions.PodID{"a"}}, room: 7},
+		"continuations":       {users: 1, req: regions.Request{Same: weights}, room: 7},
+	} {
+		p := ready("a=llama:8")
+		p.Learn(epoch, "a", "llama", regions.Facts{Fingerprint: weights, Active: -1, Waiting: -1})
+		p.SetLowShare(c.share)
+		for range c.users {
+			claim(t, p, "llama")
+		}
+		p.SetPeers(epoch, "peer", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: uint32(c.peers)}})
+		c.req.Model, c.req.Class = "llama", regions.ClassLow
+		if got := roomFor(p, at(time.Second), c.req); got != c.room {
+			t.Errorf("%s: room for %d, want %d", name, got, c.room)
+		}
+	}
+}
+
+func TestUsersOfAnotherAgentGetAReserve(t *testing.T) {
+	p := ready("a=llama:8")
+	p.ShareReserves(epoch, &regions.Region{Models: []regions.ModelStatus{{Name: "llama", Reserves: true}, {Name: "other", Reserves: true}}})
+	if p.Models(epoch, nil)[0].Reserves {
+		t.Error("the agent repeats its peer's word, which would then never expire")
+	}
+	if during, after := roomFor(p, epoch, lowRequest()), roomFor(p, at(time.Minute), lowRequest()); during != 6 || after != 8 {
+		t.Errorf("room for %d and then %d, want 6 and 8", during, after)
+	}
+}
+
+func TestStatusCountsLowRequests(t *testing.T) {
+	p := ready("a=llama:8")
+	claim(t, p, "llama").Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+	stream, _ := p.Claim(epoch, lowRequest())
+	for range 8 {
+		stream.More(epoch)
+	}
+	stream.Less()
+	check := func(inFlight, queued uint32, wait time.Duration) {
+		t.Helper()
+		models := p.Models(epoch, map[regions.ModelName]int{"llama": 24})
+		p.AddLowQueued(models, map[regions.ModelName]int{"llama": 16})
+		if m := models[0]; m.LowInFlight != inFlight || m.LowQueued != queued || m.Wait.Duration() != wait {
+			t.Errorf("got %+v, want %d low in flight, %d queued and a wait of %v", m, inFlight, queued, wait)
+		}
+	}
+	check(5, 16, time.Second)
+	p.SetLowShare(regions.Whole)
+	check(0, 0, 3*time.Second)
+	p.SetLowShare(0)
+	stream.Done(epoch, regions.Outcome{End: regions.EndClientGone})
+	check(0, 16, time.Second)
+}
+
+// runBacklog gives one engine as many low requests as the pool allows, after a single user. It returns the engine's
+// sorted loads in the last three of five minutes.
+func (s *loadSim) runBacklog(job phase) (loads []int) {
+	e := s.engines[0]
+	s.send(&simRequest{left: job.Length, streamed: true})
+	req := lowRequest()
+	req.Streams, req.PromptBytes = job.Streamed, 1000
+	for s.now < 5*time.Minute {
+		s.observe()
+		for lease, _ := s.pool.Claim(at(s.now), req); lease != nil; lease, _ = s.pool.Claim(at(s.now), req) {
+			length := time.Duration(float64(job.Length) * math.Exp(job.Sigma*min(2, s.rng.NormFloat64())))
+			e.waiting = append(e.waiting, &simRequest{lease: lease, streamed: job.Streamed, sent: s.now, arrives: s.now, left: length})
+		}
+		if s.now > 2*time.Minute {
+			loads = append(loads, e.load())
+		}
+		s.now += simStep
+		e.advance(s.now)
+	}
+	slices.Sort(loads)
+	return loads
+}
+
+func TestReserveOnUntunedPods(t *testing.T) {
+	for name, tells := range map[string]disclosure{"nothing": tellsNothing, "gauges": tellsGauges, "config": tellsConfig, "pending": tellsPending} {
+		for slots, least := range map[int]int{4: 3, 16: 11, 64: 45} {
+			for _, job := range []phase{{}, {Sigma: 0.2}, {Sigma: 0.4}, {Sigma: 0.8}, {Streamed: true}, {Sigma: 0.8, Streamed: true}} {
+				t.Run(fmt.Sprint(name, " ", slots, job.Sigma, job.Streamed), func(t *testing.T) {
+					t.Parallel()
+					job.Length = 3 * time.Second
+					least := least
+					if tells == tellsNothing && !job.Streamed {
+						least = slots / 2 // latency alone gives a rough estimate
+					}
+					loads := newLoadSim(1, engineSpec{Slots: slots, Tells: tells}).runBacklog(job)
+					if median, p95 := loads[len(loads)/2], loads[len(loads)*95/100]; median < least || p95 >= slots {
+						t.Errorf("median load %d, p95 %d; want from %d to %d", median, p95, least, slots-1)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestSmallLowShareDoesNotFreezeTheEstimate(t *testing.T) {
+	s := newLoadSim(1, engineSpec{Slots: 64, Tells: tellsGauges})
+	s.pool.SetLowShare(250)
+	if loads := s.runBacklog(phase{Length: 3 * time.Second, Sigma: 0.5}); loads[len(loads)/2] != 16 {
+		t.Errorf("median load %d, want 16", loads[len(loads)/2])
+	}
+}

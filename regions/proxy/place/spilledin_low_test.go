@@ -1,0 +1,19 @@
+package place
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestLowGuestsDoNotBlockTheWayBack(t *testing.T) {
+	var g Guests
+	now := time.Unix(1e9, 0)
+	g.Count(now, &regions.Request{Model: "llama", From: "eu", Class: regions.ClassLow}, 1)
+	g.Count(now, &regions.Request{Model: "llama", From: "us"}, 1)
+	if from := g.From(now, "llama"); !slices.Equal(from, []regions.ID{"us"}) || g.Counts()["llama"] != 2 {
+		t.Errorf("blocked %v, with the counts %v", from, g.Counts())
+	}
+}

@@ -1,0 +1,60 @@
+package spill
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// fullPause is how long a full region is skipped for a model: about the time that a busy pool
+	// needs to free a slot.
+	fullPause = 250 * time.Millisecond
+
+	// longestPause bounds the pause for a region that keeps refusing.
+	longestPause = 2 * time.Second
+
+	// rampTime is how long after a pause the load on a region is still limited. A refusal in that time doubles the pause.
+	rampTime = 4 * fullPause
+)
+
+// backoff spares a region that has refused requests. Its budget cannot: that is seconds old, and includes the slots
+// that the region keeps from low requests.
+type backoff struct {
+	refused time.Time
+	pause   time.Duration
+	held    regions.MilliSlots // this agent's load there after the refusal
+}
+
+// after returns the backoff after the refusal of a request that was sent at the given time.
+func (b backoff) after(now, sent time.Time, held regions.MilliSlots) backoff {
+	switch {
+	case !sent.After(b.refused): // it was already on its way, and shows nothing new
+	case sent.Sub(b.refused) < b.pause+rampTime:
+		b.pause = min(2*b.pause, longestPause)
+	default:
+		b.pause = fullPause
+	}
+	return backoff{refused: now, pause: b.pause, held: held}
+}
+
+// allows reports whether the region may be sent another request. During the pause, one may only replace another that has
+// ended. Then one more is tried, and twice as many every fullPause. A request without a local pod waits only for fullPause.
+func (b backoff) allows(now time.Time, inFlight regions.MilliSlots, must bool) bool {
+	switch since := now.Sub(b.refused); {
+	case since < fullPause:
+		return false
+	case must, since >= b.pause+rampTime:
+		return true
+	case since < b.pause:
+		return inFlight < b.held
+	default:
+		return inFlight < b.held+regions.Slots(1<<((since-b.pause)/fullPause))
+	}
+}
+
+// mayAsk reports whether the target may be sent a request. A refusal of low requests says nothing about room for others.
+func (s *usage) mayAsk(now time.Time, class regions.Class, must bool) bool {
+	allowsClass := class >= regions.ClassNormal || s.fullForLow.allows(now, s.lowInFlight, must)
+	return allowsClass && s.full.allows(now, s.inFlight, must)
+}
