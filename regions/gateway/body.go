@@ -81,7 +81,7 @@ func (g *Gateway) bodyLimits(v *requestState) client.Limits {
 
 // forwarderLimits returns the forwarder's limits if it has any, or else the proxy's defaults.
 func (g *Gateway) forwarderLimits() client.Limits {
-	if f, ok := g.opts.Forward.(interface{ BodyLimits() client.Limits }); ok {
+	if f, ok := g.opts.Forward.(bodyLimiter); ok {
 		return f.BodyLimits()
 	}
 	l := proxy.DefaultLimits()

@@ -1,0 +1,25 @@
+// Package forwarding lists the optional methods of a gateway's forwarder. The gateway and the agent both assert against
+// the list, so a changed signature fails to compile instead of turning a feature off.
+package forwarding
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+)
+
+// Optional has every method that package gateway looks for.
+type Optional interface {
+	BodyLimits() client.Limits
+	Details(model regions.ModelName) engine.Details
+	IsAdapter(name regions.ModelName) bool
+	Loading() bool
+	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
+	RouteOf(model regions.ModelName) proxy.Route
+	Statistics(ctx context.Context) (modelstats.Report, error)
+}
