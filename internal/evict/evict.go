@@ -18,9 +18,6 @@ const (
 	// peerSilence is how long another region has to look after a stream that has stopped. It needs 7 s to find a pod
 	// silent, and cannot ask for a bidirectional stream to be moved.
 	peerSilence = 8 * time.Second
-	// copyYields is how long a copy may be silent in a slot that a queued request could use. It is a third of the
-	// queue's default wait.
-	copyYields = 10 * time.Second
 	// briefHold is how long a request that may have paused its pod stays, if the model could do without the next pod too.
 	// A prompt that is not huge is tokenized by then, and any request that arrives as a pod freezes looks the same.
 	briefHold = 5 * time.Second
@@ -69,8 +66,10 @@ type Destination struct {
 	Ending Ending
 	// Reading means that the request's own prompt may have stopped the pod's streams, and may still be being read.
 	Reading bool
-	// Wanted means that requests for the model are queued.
-	Wanted bool
+	// Silence is how long the pod has held requests without showing progress to anyone.
+	Silence time.Duration
+	// Hung means that it also answers no canary, and that no prompt that it holds explains this.
+	Hung bool
 	// Widespread means that another pod, which had no prompt to read, has stopped answering at the same time.
 	Widespread bool
 	// Redundant means that the model has two other pods in rotation, or another region. Only [Unanswering] needs it.
@@ -89,6 +88,7 @@ type Mobility uint8
 const (
 	Stateful    Mobility = iota // it needs this pod
 	Unique                      // it must not run again, or its output cannot be continued
+	Replayed                    // like Restartable, but it has no retry left, so it can only be copied
 	Restartable                 // the client has no output, and the request may run again
 	Resumable                   // its output can be continued
 )
@@ -107,10 +107,10 @@ const (
 // Role says whether an attempt is one of two.
 type Role uint8
 
-// The roles. A request is not copied again unless its copy has won, so a healthy engine sees it at most twice.
+// The roles. A request has one copy at a time.
 const (
 	Only   Role = iota
-	First       // it has a copy, or has had one that did not win
+	First       // it has a copy, or another region is in charge of that
 	Second      // it is a copy
 )
 
@@ -128,6 +128,13 @@ type Request struct {
 	// rest of a result of vigil.Holds.
 	Hold time.Duration
 	Role Role
+	// Usual is how long the model's requests of its size wait for output, or 0 if that is unknown.
+	Usual time.Duration
+	// Copies counts the copies that were sent during this silence, and SinceCopy is the age of the latest.
+	Copies    int
+	SinceCopy time.Duration
+	// Credit is the state of its model's budget.
+	Credit Credit
 	// Duplex means that the client is still sending, so that the request cannot run twice at once.
 	Duplex bool
 	// Elsewhere means that another destination could serve it, or its client's retry. Only [Frozen] and TimedOut need it.
@@ -140,10 +147,10 @@ type Request struct {
 // Action is what happens to a request.
 type Action uint8
 
-// The actions. Without proof, a request leaves only for a slot that is free.
+// The actions. Without proof, a request moves or fails only if a destination that works can take it.
 const (
 	Stay Action = iota
-	Copy        // run a second attempt in a free slot, and end the first when that delivers
+	Copy        // run a second attempt, and end the first when that delivers
 	Move        // end the attempt, and retry or resume the request elsewhere
 	Fail
 )
@@ -157,7 +164,8 @@ const (
 	CounterStill  Reason = "counter-still"
 	ProbesFail    Reason = "probes-fail"
 	StreamStopped Reason = "stream-stopped"
-	SlotWanted    Reason = "slot-wanted"
+	Overdue       Reason = "overdue"
+	CopyHangs     Reason = "copy-hangs"
 	Deadline      Reason = "deadline"
 
 	IsStateful    Reason = "stateful"
@@ -173,6 +181,7 @@ func Decide(d Destination, r Request) (Action, Reason) {
 	var (
 		proven   = d.Health == Frozen && r.Silence > 0
 		doubt    = doubtAbout(d, r)
+		again    = mayRunAgain(d, r, doubt)
 		movable  = r.Mobility >= Restartable
 		released = d.Widespread || d.Redundant && r.Silence >= briefHold
 		held     = r.Hold > LongSilence || r.Hold > 0 && !released
@@ -190,15 +199,15 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		return Fail, Timeout
 	case r.Stage == Orphaned && doubt == ProbesFail:
 		return Fail, doubt
-	case r.Role == Second && d.Wanted && r.Silence >= copyYields:
-		return Fail, SlotWanted
+	case copyHangs(r, doubt):
+		return Fail, CopyHangs
 	case proven && r.Elsewhere && movable:
 		return Move, CounterStill
 	case proven && r.Elsewhere && waitsInVain:
 		return Fail, CounterStill
-	case doubt != "" && movable && !held && !r.Duplex && r.Role == Only:
+	case again && r.Mobility >= Replayed && !held && !r.Duplex && r.Role == Only:
 		return Copy, doubt
-	case doubt != "" && movable && r.Duplex: // it cannot be copied
+	case again && movable && r.Duplex: // it cannot be copied
 		return Move, doubt
 	case d.Ending == Stays:
 		return Stay, ""
@@ -227,6 +236,8 @@ func doubtAbout(d Destination, r Request) Reason {
 		return StreamStopped
 	case r.EveryToken && d.Health >= Halted && !d.Reading && r.Silence >= streamSilence:
 		return StreamStopped
+	case isOverdue(d, r):
+		return Overdue
 	default:
 		return ""
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -12,6 +13,9 @@ const MaxKills = 2
 
 // steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
 const steadyFlow = time.Second
+
+// lateDeath is how long a pod must run a request for its death to suggest another cause, such as a restart.
+const lateDeath = 8 * time.Second
 
 // kills counts the pods that have died, one after another, while they ran a request.
 type kills struct {
@@ -24,10 +28,11 @@ type kills struct {
 type podFailure struct {
 	lease *pool.Lease
 	dead  bool
+	after time.Duration // since the attempt began
 }
 
 // note records an attempt. It may be called again with the same one.
-func (k *kills) note(r Result, fate Fate) {
+func (k *kills) note(now time.Time, r Result, fate Fate) {
 	known := slices.ContainsFunc(k.failures, func(f podFailure) bool { return f.lease == r.Dest.Pod })
 	if known {
 		return
@@ -38,13 +43,25 @@ func (k *kills) note(r Result, fate Fate) {
 		*k = kills{}
 	}
 	if r.At.Local() && r.mayBeDeath() {
-		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead})
+		after := now.Sub(r.Begun)
+		if after >= lateDeath && k.count() > 0 && !k.repeats(now, after) {
+			*k = kills{}
+		}
+		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead, after})
 		k.flowed = r.Flowed
 	}
 	if r.Kills > 0 {
 		k.elsewhere += max(0, r.Kills-k.count())
 		k.flowed = r.Flowed
 	}
+}
+
+// repeats reports whether a pod that is still down failed after about the same time. A request that kills slowly does so
+// at one point of its work, and a rolling restart waits for each pod to return.
+func (k *kills) repeats(now time.Time, after time.Duration) bool {
+	return slices.ContainsFunc(k.failures, func(f podFailure) bool {
+		return (after-f.after).Abs() <= after/4 && !f.lease.Verdict(now).State.Takes()
+	})
 }
 
 func (k *kills) count() int {
@@ -61,6 +78,15 @@ func (k *kills) count() int {
 
 // Kills returns how many pods have died in a row while they ran the request.
 func (p *Policy) Kills() int { return p.kills.count() }
+
+// MayCopyAgain reports whether another copy may follow one that has ended. If a pod has died with the request, the
+// original's pod may be dying too, until it has outlived a long silence.
+func (p *Policy) MayCopyAgain(silence time.Duration) bool {
+	if silence < evict.LongSilence {
+		return p.Kills() == 0
+	}
+	return p.Kills() < MaxKills
+}
 
 // CarryKill records that a pod has died with the request before it came here. One is the most that a caller can claim,
 // so that a wrong claim fails no request by itself.

@@ -22,7 +22,7 @@ func TestSteadyOutputClearsTheKills(t *testing.T) {
 		p.CarryKill()
 		c.result.Stage = Shown
 		for range 2 { // an attempt may be noted twice
-			p.kills.note(c.result, Alive)
+			p.kills.note(c.result.Begun, c.result, Alive)
 			if got := p.Kills(); got != c.want {
 				t.Errorf("%s: %d kills, want %d", name, got, c.want)
 			}

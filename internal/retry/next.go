@@ -19,7 +19,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	if f.Fate == Unchecked && r.mayBeDeath() {
 		return Step{Do: Check}
 	}
-	p.kills.note(r, f.Fate)
+	p.kills.note(now, r, f.Fate)
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
 	if step.Do == Fail && r.Cause.failure() && p.Search.Request.From == "" {

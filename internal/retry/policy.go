@@ -152,5 +152,6 @@ func (p *Policy) Fork(search *place.Search) Policy {
 // Join adds what a copy of the request has been through. won means that the copy goes on in its place.
 func (p *Policy) Join(fork *Policy, won bool) {
 	p.kills.failures = append(p.kills.failures, fork.kills.failures...)
-	p.copyFailed = !won && len(fork.kills.failures) > 0
+	failed := p.copyFailed || len(fork.kills.failures) > 0
+	p.copyFailed = !won && failed
 }

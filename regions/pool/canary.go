@@ -109,6 +109,10 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 		s.recordOvertaking(c.held, c.ended)
 	}
 	p.judgePodLocked(now, s, sight)
+	if sight == regions.SawTimeout && !s.stall.hung && s.seemsHung(now, c, &p.options) {
+		s.stall.hung = true
+		p.notify()
+	}
 	if !c.forModel {
 		s.stall.checking = false
 		s.stall.nextCanary = now.Add(canaryPause)

@@ -28,6 +28,8 @@ const (
 	// hopelessAfter is how long a pod must be stalled to count as failing without proof. It is the default timeout for
 	// a response.
 	hopelessAfter = 10 * time.Minute
+	// hungAfter is how long a pod must be stalled to be reported as hung.
+	hungAfter = 20 * time.Second
 	// counterLasts is how long a reading of the engine's progress counter is current. It spans two scrapes of the
 	// engines that must be scraped most rarely.
 	counterLasts = 2 * suspectSilence
@@ -46,9 +48,13 @@ type stall struct {
 	stalledAt time.Time
 	// frozen means that the stall is proven, and failing that it is proven or has lasted hopelessAfter.
 	frozen, failing bool
-	checking        bool      // a canary is running
-	nextCanary      time.Time // when the next may start
-	timedOut        time.Time // when one last got no response
+	// hung means that nothing known explains the stall. The pod is reported as failing, but keeps its requests.
+	hung bool
+	// largestPrompt is the most bytes that it was given to read at once since it last had no prompt to read.
+	largestPrompt int
+	checking      bool      // a canary is running
+	nextCanary    time.Time // when the next may start
+	timedOut      time.Time // when one last got no response
 	// readingUntil is when the pod should have read the prompts that it got before it fell under suspicion.
 	readingUntil time.Time
 	// readUpTo is when the newest stream was sent that has had output.
@@ -88,6 +94,7 @@ func (s *backend) expectPrompt(now time.Time, bytes int) {
 	if s.stall.silent >= suspectSilence {
 		return
 	}
+	s.stall.largestPrompt = max(s.stall.largestPrompt, bytes)
 	needs := s.model.firstTokenDue(bytes)
 	if needs == 0 {
 		needs = time.Duration(bytes) * (time.Second / assumedPrefill)
@@ -110,6 +117,9 @@ func (s *backend) sampleOutput(now time.Time) {
 func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	s.sampleOutput(now)
 	st := &s.stall
+	if st.fresh && s.inFlight == s.streaming {
+		st.largestPrompt = 0
+	}
 	switch {
 	case st.fresh, !s.responsive():
 		st.silent, st.stalled, st.lastOutput, st.fresh = 0, false, now, false
@@ -120,6 +130,7 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 		st.slots = s.slots
 		st.halted = s.streaming > 0
 	}
+	st.hung = st.hung && st.stalled
 	st.frozen = st.stalled && s.counterStandsStill(now)
 	st.failing = st.stalled && (st.failing || st.frozen || now.Sub(st.stalledAt) >= hopelessAfter)
 	if st.silent < suspectSilence {
@@ -130,8 +141,46 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 // counterStandsStill reports whether the engine's progress counter has long stood still, although it has no prompt to
 // read: all that it is known to hold are streams that have had output.
 func (s *backend) counterStandsStill(now time.Time) bool {
-	isLive := s.facts.Generated > 0 && now.Sub(s.facts.At) < counterLasts
-	return isLive && s.stall.silent >= evict.LongSilence && s.streaming > 0 && s.streaming >= max(s.load(now), s.facts.Open)
+	return s.countsTokens(now) && s.stall.silent >= evict.LongSilence && s.streaming > 0 && s.streaming >= max(s.load(now), s.facts.Open)
+}
+
+// countsTokens reports whether the engine has a progress counter, and the reading of it is current.
+func (s *backend) countsTokens(now time.Time) bool {
+	return s.facts.Generated > 0 && now.Sub(s.facts.At) < counterLasts
+}
+
+// seemsHung reports whether a pod that has just missed a canary has no work that could explain its long stall.
+func (s *backend) seemsHung(now time.Time, c Canary, o *Options) bool {
+	stalledFor := now.Sub(s.stall.stalledAt)
+	switch {
+	case !s.stall.stalled, stalledFor < hungAfter:
+		return false
+	case s.countsTokens(now):
+		return c.held == 0 || stalledFor >= s.model.longestReading(now, s.stall.largestPrompt, o.HalfLife)
+	default:
+		return c.held == 0 && s.load(now) == 0
+	}
+}
+
+// isSilent reports whether the pod has held requests for seconds without any output.
+func (st *stall) isSilent() bool { return st.stalled || st.silent >= suspectSilence }
+
+// SilentPods returns the model's pods that have held requests for seconds without any output.
+func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil {
+		return nil
+	}
+	var silent []regions.PodID
+	for _, s := range m.backends {
+		// The response that frees a slot is output too, although no tick has seen it yet.
+		if st := &s.stall; st.isSilent() && !st.fresh && !st.progress.marked.Load() {
+			silent = append(silent, s.pod.id)
+		}
+	}
+	return silent
 }
 
 // mayBeBusy reports whether the pod gets no requests only because it sends nothing.
@@ -148,7 +197,8 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	passes := s.probed.Pass() && !s.suspect
 	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(s.stall.delivered) >= time.Second}
 	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(s.stall.delivered)) >= suspectSilence
-	switch isSilent := s.stall.stalled || s.stall.silent >= suspectSilence; {
+	at.Silence, at.Hung = s.stall.silent, s.stall.hung
+	switch isSilent := s.stall.isSilent(); {
 	case s.stall.frozen:
 		at.Health = evict.Frozen
 	case s.probed.Fail() && !s.delivering:

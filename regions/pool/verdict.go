@@ -15,7 +15,7 @@ func (s *backend) evidence() verdict.Evidence {
 		Finding: s.probed.Finding, Delivering: s.delivering,
 		Requests: s.outlier.Pod(), Ejection: s.why,
 		RefusesIdle: s.refusesIdle,
-		Stalled:     s.stall.stalled, StallProven: s.stall.failing,
+		Stalled:     s.stall.stalled, StallProven: s.stall.failing || s.stall.hung,
 		AllStalled: s.stall.stalled && s.model.health.stalledPods >= s.model.health.takingPods,
 	}
 }

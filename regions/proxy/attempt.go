@@ -47,6 +47,7 @@ type attempt struct {
 
 	sent       payload         // the request body
 	repeatable bool            // the request may be resent even if it has started to run
+	replayable bool            // like repeatable, but it may have no retry left
 	bound      bool            // the request must stay on this pod, or takes no slot on it
 	allowed    []regions.PodID // the pods that may serve the request; nil for all
 	size       int             // of the body, in bytes
@@ -55,6 +56,7 @@ type attempt struct {
 	stranded   atomic.Bool // it was reported for having stayed on a pod that is being stopped
 
 	cause  retry.Cause   // why it has ended
+	took   time.Duration // until then
 	flowed time.Duration // how long it had streamed output by then
 	kills  int           // the count in a region's response headers; see kills.go
 	fate   retry.Fate    // of its destination after that
@@ -62,8 +64,10 @@ type attempt struct {
 	// awake is held by the request's goroutine, except while that waits for the destination. Whoever else holds it may
 	// read all of the request's state, and start a copy.
 	awake    sync.Mutex
-	copy     *copyRun
-	relaying bool // the retry loop has returned the response
+	copy     *copyRun                    // the latest, which may have ended
+	copies   atomic.Pointer[copyHistory] // nil if none was sent during this silence
+	demanded bool                        // the region that the request came from was asked for a copy
+	relaying bool                        // the retry loop has returned the response
 
 	offer atomic.Pointer[offer.Offer] // of a region that has made one
 
@@ -105,7 +109,8 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.whole = body.Whole()
 	a.allowed, a.size = x.req.Pods, max(x.prompt, int(body.Length()))
 	a.bound = x.req.Aside || pool.Pinned(x.req)
-	a.repeatable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Repeatable() && a.whole
+	a.replayable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Replays > 0 && a.whole
+	a.repeatable = a.replayable && x.policy.Tries.Repeatable()
 	x.series().inFlight.Inc()
 	if x.req.From != "" && to.Pod != nil {
 		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
@@ -419,6 +424,7 @@ func (a *attempt) settle(end regions.End) {
 	x.end, x.written = end, x.written || a.answered() || !a.nothingWritten()
 	now := x.proxy.opts.Now()
 	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
+	a.took = outcome.Took
 	// Record the time to first token (TTFT) only for inference. Metadata requests and rejections
 	// say nothing about the pod's load.
 	if a.hasOutput() && !x.req.Aside {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -29,6 +28,8 @@ var (
 
 // copyRun is a copy's state.
 type copyRun struct {
+	first  *attempt
+	number int // 1 for the first copy during a silence
 	fork   *exchange
 	cancel context.CancelFunc
 	why    evict.Reason
@@ -36,31 +37,75 @@ type copyRun struct {
 	// continues means that the copy asks only for the rest.
 	midStream, continues bool
 
-	winner   atomic.Uint32 // an evict.Role, set once
-	orphaned atomic.Bool   // the first attempt has failed, so the copy must not wait for a slot
-	done     chan struct{}
-	res      *http.Response // valid after done; nil unless the copy delivered first
+	winner atomic.Uint32 // an evict.Role, set once
+	// wanted ends when the first attempt fails, after which the copy must not wait for a slot.
+	wanted context.Context //nolint:containedctx // a copy is one request
+	orphan context.CancelCauseFunc
+	staked bool // the budget counts it as running
+	joined bool // it is in the request's record
+	done   chan struct{}
+	res    *http.Response // valid after done; nil unless the copy delivered first
 }
 
-// startCopy starts a copy of the attempt if a slot is free.
+// copyHistory describes the copies that were sent during an attempt's silence, and have ended. It is immutable.
+type copyHistory struct {
+	count  int
+	latest time.Time // when the last was sent
+	ran    time.Duration
+}
+
+func (a *attempt) pastCopies() copyHistory {
+	switch past := a.copies.Load(); {
+	case past != nil:
+		return *past
+	case a.isPeersCopy():
+		return copyHistory{count: 1, latest: a.begun}
+	default:
+		return copyHistory{}
+	}
+}
+
+func (a *attempt) countCopy(sent time.Time, ran time.Duration) {
+	past := a.pastCopies()
+	a.copies.Store(&copyHistory{count: past.count + 1, latest: sent, ran: past.ran + ran})
+}
+
+// chargeCopies charges the attempt's copies to the budget, because they were not needed.
+func (a *attempt) chargeCopies() {
+	if past := a.copies.Swap(nil); past != nil {
+		a.x.proxy.copies.Waste(a.x.req.Model, past.ran)
+	}
+}
+
+// startCopy starts a copy of the attempt, if there is a slot to take or to wait for.
 func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 	if !a.awake.TryLock() {
 		return // it is not silent any more
 	}
 	defer a.awake.Unlock()
 	x, resumable := a.x, a.mobility() == evict.Resumable
-	if a.relaying && a.mobility() < evict.Restartable { // it has gone on since the decision
+	if a.relaying && a.mobility() < evict.Replayed { // it has gone on since the decision
 		return
 	}
-	c := &copyRun{fork: x.fork(a, why), why: why, midStream: a.relaying, continues: a.relaying && resumable, done: make(chan struct{})}
-	if c.fork.claimed = c.fork.claimSpare(now); c.fork.claimed.None() {
-		a.demandCopy(c.continues)
+	if a.copy != nil {
+		a.copy.join()
+		if !x.policy.MayCopyAgain(a.watchdog.Silence()) {
+			return
+		}
+	}
+	c := &copyRun{
+		first: a, number: a.pastCopies().count + 1, fork: x.fork(a, why), why: why,
+		midStream: a.relaying, continues: a.relaying && resumable, done: make(chan struct{}),
+	}
+	c.fork.claimed = c.fork.claimSpareAfter(now, a.copy)
+	if c.fork.claimed.None() && !c.mayGetSlot(now) {
+		a.demandCopy(now)
 		return
 	}
 	err := c.forkStream(now, x.stream)
 	x.copied.Store(!errors.As(err, new(*resume.EarlyError))) // any other obstacle would remain
 	if err != nil {
-		c.fork.claimed.Done(now, regions.Outcome{End: regions.EndClientGone})
+		c.releaseClaim(now)
 		if errors.Is(err, resume.ErrComplete) { // only the end marker is missing
 			a.stop(errOvertaken)
 		}
@@ -68,8 +113,34 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 	}
 	a.copy, c.fork.copyOf = c, c
 	c.fork.ctx, c.cancel = context.WithCancel(x.ctx)
-	x.proxy.log.Info("request copied", "model", x.req.Model, "from", a.dest.String(), "to", c.fork.claimed.String(), "why", why)
-	go c.run(a)
+	c.wanted, c.orphan = context.WithCancelCause(context.WithoutCancel(x.ctx))
+	context.AfterFunc(c.fork.ctx, func() { c.orphan(errNoSpareSlot) }) // with this cause, the queue counts no client as gone
+	to := "queue"
+	if !c.fork.claimed.None() {
+		to = c.fork.claimed.String()
+		c.stake()
+	}
+	x.proxy.log.Info("request copied", "model", x.req.Model, "from", a.dest.String(), "to", to, "why", why)
+	go c.run()
+}
+
+func (c *copyRun) stake() {
+	c.staked = true
+	c.fork.proxy.copies.Begin(c.fork.req.Model)
+}
+
+func (c *copyRun) unstake() {
+	if y := c.fork; c.staked {
+		c.staked = false
+		y.proxy.copies.End(y.proxy.opts.Now(), y.req.Model, c.res != nil)
+	}
+}
+
+// releaseClaim frees a slot that the copy has claimed and not used.
+func (c *copyRun) releaseClaim(now time.Time) {
+	if to := c.fork.claimed; !to.None() {
+		to.Done(now, regions.Outcome{End: regions.EndClientGone})
+	}
 }
 
 // fork returns an exchange for a copy of the current attempt. It retries only what has not started.
@@ -114,34 +185,16 @@ func (c *copyRun) forkStream(now time.Time, s *stream) error {
 	}
 }
 
-// claimSpare claims a slot that no queued request is waiting for.
-func (x *exchange) claimSpare(now time.Time) place.Place {
-	return x.search.Spare(now, x.proxy.admission.WaitingFor(x.req.Model) > 0)
-}
-
-// awaitSpare returns the destination of a copy's next attempt. A copy never joins the queue.
-func (x *exchange) awaitSpare() (place.Place, error) {
-	for {
-		now := x.proxy.opts.Now()
-		if to := x.claimSpare(now); !to.None() {
-			x.countSpill(to)
-			return to, nil
-		}
-		if x.copyOf.orphaned.Load() || !x.sleepUntil(now.Add(pool.CanariesEvery)) {
-			return place.Place{}, errNoSpareSlot
-		}
-	}
-}
-
 // run sends the copy, and ends the first attempt if it delivers before that.
-func (c *copyRun) run(first *attempt) {
-	defer close(c.done)
+func (c *copyRun) run() {
+	defer c.finish()
+	defer c.recoverPanic()
 	y := c.fork
 	y.countSpill(y.claimed)
 	res, err := c.send() //nolint:bodyclose // the exchange that adopts the copy closes it, or else b.body below
 	if err == nil && c.declare(evict.Second) {
 		c.res = res
-		first.stop(errOvertaken)
+		c.first.stop(errOvertaken)
 		return
 	}
 	y.policy.Acquit()
@@ -158,10 +211,40 @@ func (c *copyRun) run(first *attempt) {
 	b.settle(b.classifyEnd())
 }
 
+// recoverPanic confines a panic to the copy, as the HTTP server does for a request. The first attempt goes on.
+func (c *copyRun) recoverPanic() {
+	cause := recover()
+	if cause == nil {
+		return
+	}
+	y := c.fork
+	y.proxy.log.Error("panic in a copy of a request", "model", y.req.Model, "panic", cause, "stack", string(debug.Stack()))
+	y.policy.Acquit()
+	c.releaseClaim(y.proxy.opts.Now())
+	if y.current == nil {
+		c.first.countCopy(y.proxy.opts.Now(), 0) // so that the next does not follow at once
+		return
+	}
+	y.current.settle(regions.EndClientGone)
+}
+
+// finish records the copy's end. Unless it has won, another may follow.
+func (c *copyRun) finish() {
+	defer close(c.done)
+	c.unstake()
+	if c.res != nil {
+		return
+	}
+	if b := c.fork.current; b != nil {
+		c.first.countCopy(b.begun, b.took)
+	}
+	c.first.x.copied.Store(false)
+}
+
 // needsCheck reports whether the copy's pod must pass a health check first. Whatever has paused the first attempt's pod
-// may have paused that one too, and a copy is not replaced. It reports false if c is nil.
+// may have paused that one too. It reports false if c is nil.
 func (c *copyRun) needsCheck() bool {
-	return c != nil && c.why == evict.ProbesFail && !c.orphaned.Load() && c.fork.ctx.Err() == nil
+	return c != nil && c.why == evict.ProbesFail && c.wanted.Err() == nil && c.fork.ctx.Err() == nil
 }
 
 // declare makes an attempt the winner, and reports false if the other one is.
@@ -229,14 +312,26 @@ func (a *attempt) outrunCopy() bool {
 		return false
 	}
 	a.joinCopy()
+	a.chargeCopies()
 	return true
 }
 
-// joinCopy waits for the end of the attempt's copy, and adds it to the request's record.
+// joinCopy waits for the end of the attempt's copy, and detaches it.
 func (a *attempt) joinCopy() *copyRun {
-	c, x := a.copy, a.x
+	c := a.copy
 	a.copy = nil
+	c.join()
+	return c
+}
+
+// join waits for the copy's end, and adds it to the request's record once.
+func (c *copyRun) join() {
+	if c.joined {
+		return
+	}
+	c.joined = true
 	<-c.done
+	x := c.first.x
 	x.policy.Join(&c.fork.policy, c.res != nil)
 	for _, try := range c.fork.account.Attempts {
 		x.account.AddAttempt(try)
@@ -244,18 +339,21 @@ func (a *attempt) joinCopy() *copyRun {
 	if c.res == nil {
 		c.cancel()
 	}
-	return c
 }
 
 // yieldToCopy is called when an attempt with a copy has failed or been overtaken. It waits for the copy, and reports
 // whether that has become the current attempt. The first attempt must then be ended without blame, unless it has been.
 func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 	timedOut := errors.Is(failure, errStalled) || errors.Is(failure, errFirstByteTimeout)
-	if timedOut && a.outrunCopy() {
-		return nil, false
+	if timedOut {
+		a.copy.giveUp()
 	}
-	a.copy.orphaned.Store(true)
-	if c = a.joinCopy(); c.res == nil {
+	a.copy.orphan(errNoSpareSlot)
+	c = a.joinCopy()
+	if c.res == nil {
+		if a.x.cause() != nil && a.x.req.From == "" { // a peer also leaves when its own copy has won
+			a.chargeCopies()
+		}
 		return c, false
 	}
 	if !a.settled {

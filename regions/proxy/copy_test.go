@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 const forever = 24 * time.Hour
@@ -60,13 +61,18 @@ func (w *pausingWriter) Write(p []byte) (int, error) {
 // silentRig has pods that follow scripts, and runs an agent's periodic work. The first request goes to pod a.
 type silentRig struct {
 	*virtualRig
-	counter func() int64 // the progress counter of pod a; nil if it has none
+	counter func() int64           // the progress counter of pod a; nil if it has none
+	change  func(*regions.Request) // of the request that run sends; may be nil
 
 	mu     sync.Mutex
 	starts string // the pods that have got the request, in order
 }
 
 func newSilentRig(t *testing.T, pods ...silence) *silentRig {
+	return newTunedSilentRig(t, pods)
+}
+
+func newTunedSilentRig(t *testing.T, pods []silence, tune ...func(*proxy.Options)) *silentRig {
 	g, healthy := new(silentRig), healthyChat(t)
 	g.virtualRig = newVirtualRig(t, len(pods), func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -79,7 +85,7 @@ func newSilentRig(t *testing.T, pods ...silence) *silentRig {
 		}
 		<-time.After(time.Microsecond) // the pool ignores a first token that takes no time
 		healthy(w, r)
-	})
+	}, tune...)
 	time.AfterFunc(time.Millisecond, func() {
 		for _, pod := range g.pods[1:] {
 			g.admit(pod.ID)
@@ -90,9 +96,11 @@ func newSilentRig(t *testing.T, pods ...silence) *silentRig {
 
 // failProbes makes the probes of a pod time out, from a second after the request.
 func (g *silentRig) failProbes(pod regions.PodID) {
-	time.AfterFunc(time.Second, func() {
-		g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: time.Now()})
-	})
+	time.AfterFunc(time.Second, func() { g.pauseProbes(pod) })
+}
+
+func (g *silentRig) pauseProbes(pod regions.PodID) {
+	g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: time.Now()})
 }
 
 // run sends a streamed chat, and returns the response, its duration and its record.
@@ -105,6 +113,9 @@ func (g *silentRig) run(body string) (string, time.Duration, *meter.Account) {
 	w, began, account := httptest.NewRecorder(), time.Now(), &meter.Account{Arrived: time.Now()}
 	r := newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body))
 	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+	if g.change != nil {
+		g.change(&req)
+	}
 	g.proxy.Forward(w, r.WithContext(meter.NewContext(r.Context(), account)), req)
 	return w.Body.String(), time.Since(began), account
 }
@@ -148,8 +159,8 @@ func TestSilentRequest(t *testing.T) {
 		"a stream stops":                {pods: []silence{{midStream, forever, false}, {}}, starts: "ab", takes: 3 * time.Second},
 		"a stream stops at a router":    {engine: engine.VLLMRouter, pods: []silence{{midStream, forever, false}, {}}, starts: "ab", takes: 3 * time.Second},
 		"a router reads a long prompt":  {engine: engine.VLLMRouter, pods: []silence{{1, minute, false}, {}}, starts: "a", takes: minute},
-		"the stream goes on first":      {pods: []silence{{midStream, minute, false}, {1, forever, false}, {1, forever, false}}, starts: "a.", takes: minute},
-		"the copy is lost":              {pods: []silence{{midStream, minute, false}, {1, time.Second, true}}, starts: "ab", takes: minute},
+		"the stream goes on first":      {pods: []silence{{midStream, minute, false}, {1, forever, false}, {1, forever, false}}, starts: "a(bc|cb)", takes: minute},
+		"the copy is lost":              {pods: []silence{{midStream, minute, false}, {1, time.Second, true}}, starts: "abbb", takes: minute},
 		"the stream is lost meanwhile":  {pods: []silence{{midStream, 10 * time.Second, true}, {1, minute, false}}, starts: "ab", takes: minute + 3*time.Second},
 		"both go on at once":            {pods: []silence{{midStream, 10 * time.Second, false}, {1, 7 * time.Second, false}}, starts: "ab", takes: 10 * time.Second},
 		"probes fail":                   {probesFail: true, pods: []silence{{0, forever, false}, {}}, starts: "ab", takes: time.Second},

@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
@@ -17,17 +19,24 @@ import (
 // stalledReason is the ReasonHeader with which a request is handed back to the region that it came from, never to return.
 const stalledReason = "stalled"
 
-// MoveStalled looks after the requests whose destinations are silent. In doubt, a copy of a request runs in a free slot
+// MoveStalled looks after the requests whose destinations are silent. In doubt, a copy of a request runs
 // elsewhere; only proof of a stall ends it. Call it several times a second.
 func (p *Proxy) MoveStalled() {
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	now := p.opts.Now()
-	for _, attempts := range p.inFlight.list() {
+	passed := min(now.Sub(p.reviewed), time.Second)
+	p.reviewed = now
+	for seat, attempts := range p.inFlight.list() {
 		at := attempts[0].condition(now)
-		if sound := at.Kind == evict.Pod && at.Health == evict.Working; sound || at.Kind == evict.Remote {
+		if at.Kind == evict.Remote {
 			continue
 		}
+		p.copies.Earn(seat.Model, time.Duration(len(attempts))*passed)
+		if at.Kind == evict.Pod && at.Health == evict.Working {
+			continue
+		}
+		slices.SortFunc(attempts, func(a, b *attempt) int { return a.begun.Compare(b.begun) }) // the budget may not cover all
 		for _, a := range attempts {
 			a.review(now)
 		}
@@ -72,7 +81,11 @@ func (a *attempt) abandon() {
 // review applies the decision about a silent attempt.
 func (a *attempt) review(now time.Time) {
 	at, r := a.condition(now), a.describe(now)
-	at.Wanted = r.Role == evict.Second && a.x.proxy.WaitingFor(a.x.req.Model) > 0
+	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
+	if a.dest.Pod != nil && at.Health != evict.Working {
+		streams := a.x.stream != nil && r.EveryToken
+		r.Usual = a.dest.Pod.Usual(now, a.size, streams)
+	}
 	if at.Health == evict.Frozen {
 		r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
 	}
@@ -80,10 +93,14 @@ func (a *attempt) review(now time.Time) {
 	case do == evict.Stay, a.departure.Load() == abandoned:
 	case do == evict.Copy:
 		a.startCopy(now, why)
-	case do == evict.Move && why == evict.CounterStill, do == evict.Move && a.hasFreeSlot(now):
+	case do == evict.Move && why == evict.CounterStill:
 		a.abandon()
-	case why == evict.SlotWanted:
-		a.x.copyOf.giveUp()
+	case do == evict.Move:
+		a.moveInDoubt(now, at, r, why)
+	case why == evict.CopyHangs:
+		if a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
+			a.x.copyOf.giveUp()
+		}
 	case do == evict.Fail && a.x.outputSent(a):
 		a.stop(errStalled)
 	case do == evict.Fail:
@@ -91,10 +108,30 @@ func (a *attempt) review(now time.Time) {
 	}
 }
 
+// moveInDoubt ends the attempt of a request that cannot be copied, if it has somewhere better to go.
+func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Request, why evict.Reason) {
+	mayQueue := evict.IsUrgent(r) && a.hasQueueToJoin(now)
+	if !mayQueue && !a.hasFreeSlot(now) {
+		return
+	}
+	if why == evict.Overdue && !at.Hung {
+		// Only the pod's recovery would show that its work on the request was worth keeping.
+		p, model, lease := a.x.proxy, a.x.req.Model, a.dest.Pod
+		time.AfterFunc(evict.LongSilence, func() {
+			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.Lost() {
+				p.copies.Waste(model, r.Silence)
+			}
+		})
+	}
+	a.abandon()
+}
+
 // peerJudge is a Spiller that knows what other regions report about themselves.
 type peerJudge interface {
 	HealthOf(region regions.ID, model regions.ModelName) evict.Health
 }
+
+var _ peerJudge = spilling.Optional(nil)
 
 // condition describes the attempt's destination.
 func (a *attempt) condition(now time.Time) evict.Destination {
@@ -137,10 +174,13 @@ func (a *attempt) describe(now time.Time) evict.Request {
 		Duplex:     x.duplex(),
 		SpilledIn:  x.req.From != "",
 	}
+	if past := a.pastCopies(); past.count > 0 {
+		r.Copies, r.SinceCopy = past.count, now.Sub(past.latest)
+	}
 	switch {
 	case x.copyOf != nil:
-		r.Role = evict.Second
-	case x.copied.Load(), a.copyIsElsewhere():
+		r.Role, r.Copies = evict.Second, x.copyOf.number
+	case x.copied.Load(), a.peerMakesCopies():
 		r.Role = evict.First
 	}
 	if !a.answered() {
@@ -172,6 +212,8 @@ func (a *attempt) mobility() evict.Mobility {
 		return evict.Resumable
 	case a.repeatable && !a.x.outputSent(a):
 		return evict.Restartable
+	case a.replayable && !a.x.outputSent(a):
+		return evict.Replayed
 	default:
 		return evict.Unique
 	}
@@ -198,19 +240,6 @@ func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	p, req := a.x.proxy, a.elsewhere(resumes)
 	others := local && p.opts.Pool.HasOther(req, a.dest.PodID())
 	return !a.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
-}
-
-// hasFreeSlot reports whether a copy of the request would find a slot.
-func (a *attempt) hasFreeSlot(now time.Time) bool {
-	if !a.awake.TryLock() {
-		return false
-	}
-	defer a.awake.Unlock()
-	to := a.x.fork(a, evict.ProbesFail).claimSpare(now)
-	if !to.None() {
-		to.Done(now, regions.Outcome{End: regions.EndClientGone})
-	}
-	return !to.None()
 }
 
 // holdCauses keeps the requests that may have caused a pod's pause from being sent to another pod.

@@ -44,7 +44,7 @@ type exchange struct {
 	current *attempt
 	claimed place.Place // destination of the next attempt, if it has been claimed
 	copyOf  *copyRun    // nil unless the exchange is the fork that runs this copy
-	copied  atomic.Bool // the request has a copy, or has had one that did not win
+	copied  atomic.Bool // the request has a copy, or cannot get one
 	// candidates are the untried pods that may hold req.State, such as a stored response.
 	candidates  []regions.PodID
 	stream      *stream // nil unless the response is streamed

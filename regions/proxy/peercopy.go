@@ -3,17 +3,19 @@ package proxy
 import (
 	"bytes"
 	"net/http"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 )
 
-// A spilled request has one copy at most, although two regions look after it. The peer, which sees the pod, makes it. If
-// the peer has no other pod that works, it hands that right back to the region that the request came from.
+// A spilled request gets one copy, although two regions look after it. The peer, which sees the pod, makes it. If
+// the peer has no other pod that works, it hands that right back to the region that the request came from. Only if that
+// copy stays silent can each region have one.
 
 const (
 	// copyHeader says in a request to a peer that the sender makes a copy on demand. In a 103 response it is that demand.
 	copyHeader = "Rhumb-Copy"
-	// isCopy is its value for a request that is a copy or has had one, and mayCopy that for any other.
+	// isCopy is its value for a request that is a copy, and mayCopy that for any other.
 	isCopy, mayCopy = "made", "allowed"
 	// copyDemand is the demand in an event stream that has begun.
 	copyDemand = keepalive.CopyDemand
@@ -21,29 +23,31 @@ const (
 
 // shareCopy tells a peer whether the request may be copied.
 func (x *exchange) shareCopy(h http.Header) {
-	if x.copyOf != nil || x.copied.Load() {
+	if x.copyOf != nil {
 		h.Set(copyHeader, isCopy)
 	} else {
 		h.Set(copyHeader, mayCopy)
 	}
 }
 
-// copyIsElsewhere reports whether another region has, or is in charge of, the attempt's copy.
-func (a *attempt) copyIsElsewhere() bool {
-	if a.dest.Region != nil {
-		return a.departure.Load() != copyDemanded
-	}
-	// A copy that has output has won, and is the only attempt again.
+// peerMakesCopies reports whether the attempt's region is in charge of copying it.
+func (a *attempt) peerMakesCopies() bool {
+	return a.dest.Region != nil && a.departure.Load() != copyDemanded
+}
+
+// isPeersCopy reports whether the request is another region's copy. One that has output has won, and is a copy no more.
+func (a *attempt) isPeersCopy() bool {
 	return a.x.req.From != "" && a.x.in.Header.Get(copyHeader) == isCopy && !a.producing.Load()
 }
 
-// demandCopy asks the region that the request came from for a copy, unless a local pod may yet have room for one.
-func (a *attempt) demandCopy(resumes bool) {
+// demandCopy asks the region that the request came from for a copy, once.
+func (a *attempt) demandCopy(now time.Time) {
 	x := a.x
-	if x.req.From == "" || x.in.Header.Get(copyHeader) == "" || x.proxy.opts.Pool.HasAlternative(a.elsewhere(resumes), a.dest.PodID()) {
+	if x.req.From == "" || x.in.Header.Get(copyHeader) == "" || a.demanded {
 		return
 	}
-	x.copied.Store(true)
+	a.demanded = true
+	a.countCopy(now, 0)
 	go func() { // the write may block
 		if !x.beat.comment(copyDemand) {
 			x.relay1xx(http.StatusEarlyHints, http.Header{copyHeader: {mayCopy}})

@@ -27,6 +27,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
@@ -65,10 +66,12 @@ type Proxy struct {
 	admission *admit.Admission
 	budgets   budget.Models
 	futility  retry.Futility
+	copies    evict.Budgets
 	suspects  suspect.Pods
 	killers   *killers
 	inFlight  inFlight
 	evicting  sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange
+	reviewed  time.Time    // when MoveStalled last ran; guarded by evicting
 	spilledIn place.Guests // counts requests from other regions that run on local pods
 	places    place.Places
 	// emptying means that requests prefer other regions. The next two fields belong to MoveLeaving: since when they do,

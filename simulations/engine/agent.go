@@ -37,6 +37,7 @@ type agent struct {
 	places     place.Places
 	guests     place.Guests
 	budgets    budget.Models
+	copies     copies
 	futility   retry.Futility
 	probers    map[*pod]*prober
 	admit      admit.Options

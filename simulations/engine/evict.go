@@ -7,15 +7,30 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
+// copies is an agent's budget for copies, and the history of each request that has had one during its present silence.
+type copies struct {
+	evict.Budgets
+	past map[*exchange]copyHistory
+}
+
+type copyHistory struct {
+	count  int
+	latest time.Time
+	ran    time.Duration
+}
+
 // reviewRequests applies evict.Decide to the agent's requests on a pod that is under suspicion.
 func (a *agent) reviewRequests(p *pod) {
 	now := a.w.clock.Time()
+	a.earnCopies(p)
 	i := slices.IndexFunc(p.exchanges, func(s *exchange) bool { return s.agent == a })
 	if i < 0 || p.exchanges[i].lease.Condition(now).Health == evict.Working {
 		return
@@ -33,6 +48,19 @@ func (a *agent) reviewRequests(p *pod) {
 	}
 }
 
+// earnCopies credits the budget with the pod's work for the agent since the last review.
+func (a *agent) earnCopies(p *pod) {
+	var work time.Duration
+	for _, s := range p.exchanges {
+		if s.agent == a {
+			work += pool.CanariesEvery
+		}
+	}
+	if work > 0 {
+		a.copies.Earn(p.exchanges[0].req.Model, work)
+	}
+}
+
 // lastHeard returns when the request was sent to its pod, or last had output from it.
 func (s *exchange) lastHeard() time.Time {
 	if x := s.agent.probers[s.pod]; s.streaming && x != nil && x.lastOutput.After(s.began) {
@@ -47,11 +75,19 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 		Mobility: evict.Unique, Silence: silence, EveryToken: p.model.Withholds == 0,
 		Hold: s.hold - s.now().Sub(s.began),
 	}
+	past := s.agent.copies.past[s]
+	r.Copies, r.SinceCopy = past.count, s.now().Sub(past.latest)
+	r.Credit = s.agent.copies.Credit(s.now(), s.req.Model)
+	if s.lease != nil {
+		r.Usual = s.lease.Usual(s.now(), s.work.prompt*bytesPerToken, s.work.streams && r.EveryToken)
+	}
 	switch from, spilled := s.caller.(*spillCaller); {
 	case s.isCopy():
-		r.Role = evict.Second
-	case s.copied, spilled && !s.started && (from.origin.isCopy() || from.origin.copied):
+		r.Role, r.Copies = evict.Second, s.agent.copies.past[s.caller.(copyCaller).origin].count+1
+	case s.copy != nil:
 		r.Role = evict.First
+	case spilled && !s.started && from.origin.isCopy() && past.count == 0:
+		r.Copies, r.SinceCopy = 1, silence
 	}
 	if s.streaming || s.remote != nil && s.remote.started {
 		r.Stage, r.Hold = evict.Flowing, 0
@@ -61,13 +97,14 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 		r.Mobility = evict.Resumable
 	case !s.started && s.policy.Tries.Repeatable():
 		r.Mobility = evict.Restartable
+	case !s.started && s.policy.Tries.Replays > 0:
+		r.Mobility = evict.Replayed
 	}
 	return r
 }
 
 // review carries out the decision about a request.
 func (s *exchange) review(at evict.Destination, r evict.Request) {
-	at.Wanted = r.Role == evict.Second && s.agent.queues.Waiting()[s.req.Model] > 0
 	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), regions.Request{Model: s.req.Model}, pool.Stall{}, false)
 	if at.Health == evict.Frozen {
 		others := pool.Stall{Others: s.agent.pool.HasOther(s.req, s.pod.id)}
@@ -76,8 +113,11 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 	switch do, why := evict.Decide(at, r); {
 	case do == evict.Copy:
 		s.startCopy(why)
-	case why == evict.SlotWanted:
-		s.caller.(copyCaller).origin.dropCopy()
+	case why == evict.CopyHangs:
+		if s.agent.pool.Working(s.now(), s.req.Model) || s.search.CanSpill(s.now()) || s.req.From != "" {
+			s.caller.(copyCaller).origin.detachCopy(false)
+			s.cancel()
+		}
 	case do == evict.Fail:
 		s.abandon(regions.EndTimeout)
 		s.end(broken)
@@ -109,7 +149,7 @@ func (a *agent) holdCauses(p *pod) {
 	}
 }
 
-// startCopy sends the rest of the request to a free slot elsewhere, if there is one.
+// startCopy sends the rest of the request elsewhere, if there is a slot to take or to wait for.
 func (s *exchange) startCopy(why evict.Reason) {
 	resumes := s.resumes
 	if s.started && resumes.Take(s.now(), resume.DefaultLimits()) != nil {
@@ -122,23 +162,105 @@ func (s *exchange) startCopy(why evict.Reason) {
 	c.search = s.search.Fork(&c.req)
 	c.policy = s.policy.Fork(&c.search)
 	c.policy.Shun(s.now(), s.result(retry.Sent, retry.Stalled), why != evict.ProbesFail)
-	if c.search.Spare(s.now(), s.agent.queues.Waiting()[s.req.Model] > 0).None() {
-		if s.req.From != "" && !s.agent.pool.HasAlternative(s.req, s.pod.id) {
-			s.copied, s.demandsCopy = true, true
+	hasSlot := !c.search.Spare(s.now(), s.agent.queues.Waiting()[s.req.Model] > 0).None()
+	if !hasSlot && !c.mayGetSlot(s) {
+		if s.req.From != "" && !s.demandsCopy {
+			s.demandsCopy = true
+			s.countCopy(s.now())
 		}
 		return
 	}
-	s.copy, s.copied = c, true
+	s.copy = c
 	c.register(0)
+	if !hasSlot {
+		s.queueCopy(why)
+		return
+	}
+	s.stakeCopy()
 	c.dispatch(nil)
 }
 
-// dropCopy cancels the request's copy, if it has one.
+// mayGetSlot reports whether a copy has a pod or region to wait for.
+func (s *exchange) mayGetSlot(origin *exchange) bool {
+	return s.agent.pool.HasAlternative(s.req, place.Place{Pod: origin.lease}.PodID()) || s.search.CanSpill(s.now())
+}
+
+// queueCopy has the request's copy wait in the place of the request's arrival.
+func (s *exchange) queueCopy(why evict.Reason) {
+	a, c := s.agent, s.copy
+	try := func(now time.Time, line admit.Line) admit.Verdict {
+		switch {
+		case s.copy != c:
+		case s.lease != nil && !evict.KeepsWaiting(s.lease.Condition(now), why, a.copies.Credit(now, s.req.Model)):
+		case c.search.TryCopy(now, line) == admit.Done:
+			s.stakeCopy()
+		case c.mayGetSlot(s):
+			return admit.Pass
+		}
+		return admit.Done
+	}
+	ticket, err := a.queues.Offer(s.now(), c.search.QueuedCopy(a.admit.LongestWait), s.begun, try, func(_ time.Time, err error) {
+		c.ticket = nil
+		a.w.clock.After(0, func() { c.dispatchCopy(err) }) // do not re-enter the queue from its callback
+	})
+	c.ticket = ticket
+	switch {
+	case ticket == nil:
+		c.dispatch(err)
+	case ticket.Polls():
+		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
+			return !a.ended && a.queues.Poll(s.now(), s.req.Model)
+		})
+	}
+}
+
+// dispatchCopy sends a copy that has left the queue, or frees its slot if it was canceled since.
+func (s *exchange) dispatchCopy(err error) {
+	switch to, _ := s.search.Found(); {
+	case !s.over:
+		s.dispatch(err)
+	case !to.None():
+		to.Done(s.now(), regions.Outcome{End: regions.EndClientGone})
+	}
+}
+
+// stakeCopy records that the request's copy has a slot.
+func (s *exchange) stakeCopy() {
+	s.copied, s.copy.begun = true, s.now()
+	s.agent.copies.Begin(s.req.Model)
+}
+
+func (s *exchange) countCopy(sent time.Time) {
+	all := &s.agent.copies
+	if all.past == nil {
+		all.past = map[*exchange]copyHistory{}
+	}
+	past := all.past[s]
+	all.past[s] = copyHistory{count: past.count + 1, latest: sent, ran: past.ran + s.now().Sub(sent)}
+}
+
+// detachCopy records that the request's copy has won or ended.
+func (s *exchange) detachCopy(won bool) {
+	if s.copied {
+		s.agent.copies.End(s.now(), s.req.Model, won)
+		s.countCopy(s.copy.begun)
+	}
+	if won {
+		delete(s.agent.copies.past, s)
+	}
+	s.copy, s.copied = nil, false
+}
+
+// dropCopy cancels the request's copy, if it has one. Its copies were needless if its own attempt still runs.
 func (s *exchange) dropCopy() {
 	if c := s.copy; c != nil {
-		s.copy = nil
+		s.detachCopy(false)
 		c.cancel()
 	}
+	if past, had := s.agent.copies.past[s]; had && s.lease != nil {
+		s.agent.copies.Waste(s.req.Model, past.ran)
+	}
+	delete(s.agent.copies.past, s)
 }
 
 // isCopy reports whether the exchange is a copy that has not delivered yet.
@@ -153,7 +275,7 @@ type copyCaller struct{ origin *exchange }
 func (c copyCaller) first() {
 	s := c.origin
 	winner := s.copy
-	s.copy = nil
+	s.detachCopy(true)
 	s.delivered = s.tokensSent()
 	s.abandon(regions.EndClientGone)
 	s.remote = winner
@@ -169,7 +291,12 @@ func (c copyCaller) first() {
 func (c copyCaller) ended(how outcome) {
 	s := c.origin
 	if s.copy != nil {
-		s.copy, s.copied = nil, how != busy
+		past := s.agent.copies.past[s]
+		wasRefused := s.copied && how == busy
+		s.detachCopy(false)
+		if wasRefused { // the proxy's copy would go on waiting
+			s.agent.copies.past[s] = past
+		}
 		return
 	}
 	s.delivered, s.remote = s.tokensSent(), nil

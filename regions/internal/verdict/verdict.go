@@ -145,7 +145,7 @@ func Untroubled(terminating bool, finding Finding) bool { return !terminating &&
 func ofStall(e *Evidence) Verdict {
 	v := Verdict{Kind: Full, State: e.Requests, Fenced: !e.AllStalled, Why: "silent: it is busy, or has stalled"}
 	if e.StallProven {
-		v.Kind, v.Why = Failing, "stalled: it passes health checks, but generates nothing"
+		v.Kind, v.Why = Failing, "stalled: it passes health checks, but is hung and generates nothing"
 	}
 	if e.AllStalled {
 		v.Why += "; it still gets requests, because no pod does better"

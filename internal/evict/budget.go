@@ -1,0 +1,91 @@
+package evict
+
+import (
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// workPerWaste is how many seconds a model's requests must run to pay for one second of a needless copy.
+	workPerWaste = 33
+	// stake is what a running copy is expected to cost if it turns out to be needless.
+	stake = overdueSilence
+	// maxSaved keeps a long healthy period from paying for a long run of needless copies.
+	maxSaved = 10 * time.Minute
+)
+
+// Credit is the state of a model's budget for copies.
+type Credit uint8
+
+// The states of a budget.
+const (
+	Ample  Credit = iota
+	Staked        // the running copies would use it up, and none has just won
+	Spent
+)
+
+// Budgets bounds the time that each model spends on needless copies, which are those whose original went on. The zero
+// value is ready to use, and it is safe for concurrent use.
+type Budgets struct {
+	mu     sync.Mutex
+	models map[regions.ModelName]*budget
+}
+
+type budget struct {
+	balance time.Duration
+	running int
+	lastWin time.Time
+}
+
+func (b *Budgets) with(model regions.ModelName, use func(*budget)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.models == nil {
+		b.models = map[regions.ModelName]*budget{}
+	}
+	if b.models[model] == nil {
+		b.models[model] = &budget{balance: stake / 2}
+	}
+	use(b.models[model])
+}
+
+// Earn records time for which the model's requests have run.
+func (b *Budgets) Earn(model regions.ModelName, work time.Duration) {
+	b.with(model, func(m *budget) { m.balance = min(m.balance+work/workPerWaste, maxSaved) })
+}
+
+// Begin records that a copy has a slot, until [Budgets.End].
+func (b *Budgets) Begin(model regions.ModelName) {
+	b.with(model, func(m *budget) { m.running++ })
+}
+
+// End records that a copy has delivered first, if won is set, or has ended otherwise.
+func (b *Budgets) End(now time.Time, model regions.ModelName, won bool) {
+	b.with(model, func(m *budget) {
+		m.running--
+		if won {
+			m.lastWin = now
+		}
+	})
+}
+
+// Waste charges the time for which needless copies have run.
+func (b *Budgets) Waste(model regions.ModelName, ran time.Duration) {
+	b.with(model, func(m *budget) { m.balance -= ran })
+}
+
+// Credit returns the state of the model's budget.
+func (b *Budgets) Credit(now time.Time, model regions.ModelName) Credit {
+	credit := Ample
+	b.with(model, func(m *budget) {
+		switch {
+		case m.balance < 0:
+			credit = Spent
+		case m.balance < time.Duration(m.running)*stake && now.Sub(m.lastWin) >= LongSilence:
+			credit = Staked
+		}
+	})
+	return credit
+}

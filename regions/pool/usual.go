@@ -1,0 +1,84 @@
+package pool
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// slowPrefill is the prompt bytes per second that count as usual without a measurement. With
+	// [evict.OverdueFactor], it allows for an engine on CPUs.
+	slowPrefill = 1000
+	// smallPrompt is the size in bytes below which a prompt hardly affects a request's duration.
+	smallPrompt = 1024
+)
+
+// Usual returns how long the model's requests with a prompt of so many bytes wait for output, or 0 if that is unknown.
+// firstToken means that a token would end the wait, and not only the whole response.
+func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	s, m := l.backend, l.backend.model
+	missedCanary := s.stall.timedOut.After(s.stall.lastOutput)
+	reading := m.baseline.usualTTFT(prompt)
+	whole := cmp.Or(m.baseline.usualWhole(now, prompt, l.pool.options.HalfLife), m.residence.Value().Duration()+slowReading(prompt))
+	switch {
+	case s.countsTokens(now): // only a prompt stops the counter, however long the response is
+		return cmp.Or(reading, min(whole, slowReading(prompt)))
+	case m.completions == 0, m.completions < fewRequests && !missedCanary:
+		return 0
+	case firstToken:
+		return cmp.Or(reading, whole)
+	default:
+		return whole
+	}
+}
+
+func slowReading(prompt int) time.Duration {
+	return time.Duration(max(1, prompt)) * (time.Second / slowPrefill)
+}
+
+// longestReading returns the time after which a prompt no longer explains a pod's silence.
+func (m *model) longestReading(now time.Time, prompt int, halfLife time.Duration) time.Duration {
+	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(now, prompt, halfLife))
+	return evict.OverdueFactor * max(measured, slowReading(prompt))
+}
+
+// usualTTFT returns the time to first token for a prompt size, or 0 if no stream was measured.
+func (u *baseline) usualTTFT(prompt int) time.Duration {
+	return fromNearestBucket(prompt, len(u.ttft), func(i int) regions.Micros { return u.ttft[i].Value() })
+}
+
+// usualWhole returns the time for a response that is not streamed, or 0 if none was measured.
+func (u *baseline) usualWhole(now time.Time, prompt int, halfLife time.Duration) time.Duration {
+	return fromNearestBucket(prompt, len(u.whole), func(i int) regions.Micros {
+		var sum, samples int64
+		for _, mean := range &u.whole[i] {
+			if mean.Value() > 0 {
+				n := int64(max(1, mean.Samples(now, halfLife)))
+				sum += n * int64(mean.Value())
+				samples += n
+			}
+		}
+		return regions.Micros(sum / max(1, samples))
+	})
+}
+
+// fromNearestBucket returns the mean of the nearest bucket of prompt sizes that has one. That of smaller prompts is
+// scaled up.
+func fromNearestBucket(prompt, buckets int, meanOf func(bucket int) regions.Micros) time.Duration {
+	width := sizeBuckets / buckets
+	own := sizeBucket(prompt) / width
+	for distance := range buckets {
+		for _, i := range [...]int{min(own+distance, buckets-1), max(own-distance, 0)} {
+			if mean := meanOf(i).Duration(); mean > 0 {
+				largest := max(smallPrompt, 1<<((i+1)*width-1))
+				return time.Duration(float64(mean) * max(1, float64(prompt)/float64(largest)))
+			}
+		}
+	}
+	return 0
+}

@@ -1,0 +1,170 @@
+package proxy_test
+
+import (
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+// fullPeers is a spiller without room, which shows each request to a function.
+type fullPeers func(regions.Request)
+
+func (fullPeers) Knows(regions.ModelName) bool              { return true }
+func (fullPeers) HasTarget(time.Time, regions.Request) bool { return true }
+func (see fullPeers) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+	see(req)
+	return nil, false
+}
+
+// fill takes all slots of a pod.
+func (g *virtualRig) fill(pod regions.PodID) (leases []*pool.Lease) {
+	for {
+		lease, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Pods: []regions.PodID{pod}})
+		if lease == nil {
+			return leases
+		}
+		leases = append(leases, lease)
+	}
+}
+
+func TestCopyKeepsItsGeography(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var bound, unbound atomic.Int32
+		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
+			o.Spill = fullPeers(func(req regions.Request) {
+				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
+					bound.Add(1)
+				} else {
+					unbound.Add(1)
+				}
+			})
+		})
+		g.change = func(req *regions.Request) { req.Residency, req.Only = "eu", []regions.ID{"here", "paris"} }
+		g.run(streamChat)
+		if bound.Load() == 0 || unbound.Load() > 0 {
+			t.Errorf("asked for a region %d times with the restrictions, and %d times without", bound.Load(), unbound.Load())
+		}
+	})
+}
+
+func TestCopyDoesNotContinueOnOtherWeights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newSilentRig(t, silence{midStream, time.Minute, false}, silence{})
+		other := loaded
+		other.ConfigHash++
+		time.AfterFunc(time.Second, func() { g.pool.Learn(time.Now(), "b", llama, regions.Facts{Fingerprint: other}) })
+		if text, _, _ := g.run(streamChat); !isWholeChat(text) || g.starts != "a" {
+			t.Errorf("started on the pods %q, and got %s", g.starts, text)
+		}
+	})
+}
+
+func TestCopyDoesNotWinWithAnError(t *testing.T) {
+	for _, status := range []int{http.StatusBadRequest, http.StatusInternalServerError} {
+		synctest.Test(t, func(t *testing.T) {
+			var copies atomic.Int32
+			g := &silentRig{virtualRig: newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
+				if podOf(r) == "a" {
+					w = &pausingWriter{w, silence{0, forever, false}, r}
+				} else if copies.Add(1) == 1 {
+					failWith(status, "{}")(w, r)
+					return
+				}
+				healthyChat(t)(w, r)
+			})}
+			time.AfterFunc(time.Millisecond, func() { g.admit("b") })
+			g.failProbes("a")
+			if text, took, _ := g.run(streamChat); !isWholeChat(text) || took > rescueWithin {
+				t.Errorf("%d: after %s and %d copies, got %s", status, took, copies.Load(), text)
+			}
+		})
+	}
+}
+
+func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct {
+		rival       regions.Class
+		from        regions.ID
+		freed, want time.Duration
+	}{
+		"before later requests":       {0, "", 5 * s, 6 * s},
+		"also if it has spilled in":   {0, "there", 5 * s, 6 * s},
+		"behind a higher priority":    {1, "", 5 * s, 7 * s},
+		"even if a slot is just free": {1, "", s - time.Millisecond, 3 * s},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *proxy.Options) { o.Admit.Poll = time.Hour })
+			g.change = func(req *regions.Request) { req.From = c.from }
+			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
+			var rival sync.WaitGroup
+			rival.Go(func() {
+				<-time.After(s / 2)
+				lease := g.fill("b")[0]
+				time.AfterFunc(c.freed-s/2, func() {
+					lease.Progress().Mark()
+					lease.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+				})
+				g.postAs(regions.Request{Class: c.rival, Pods: []regions.PodID{"b"}}, streamChat)
+			})
+			if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < c.want || took >= c.want+s {
+				t.Errorf("%s: after %s, want %s, got %s", name, took, c.want, text)
+			}
+			g.proxy.Free(llama)
+			rival.Wait()
+		})
+	}
+}
+
+func TestPanicEndsOnlyTheCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var panicked atomic.Bool
+		g := newTunedSilentRig(t, []silence{{0, forever, false}, {}}, func(o *proxy.Options) {
+			o.Observe = func(seen regions.Observation) {
+				if seen.Pod == "b" && !panicked.Swap(true) {
+					panic("a bug")
+				}
+			}
+		})
+		g.failProbes("a")
+		text, took, _ := g.run(streamChat)
+		synctest.Wait()
+		if held := g.pool.Pods()[1].InFlight; !panicked.Load() || !isWholeChat(text) || took > rescueWithin || held != 0 {
+			t.Errorf("after %s, with %d slots still held, got %s", took, held, text)
+		}
+	})
+}
+
+func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
+			if podOf(r) == "a" {
+				<-time.After(time.Second)
+				dropConnection(w, r)
+			}
+			healthyChat(t)(w, r)
+		})
+		g.check = func(regions.PodID) { g.pool.SetState(time.Now(), "a", llama, regions.PodGone) }
+		g.admit("b")
+		lease := g.fill("b")[0]
+		var clients sync.WaitGroup
+		for range 8 {
+			clients.Go(func() { g.stream(streamChat) })
+		}
+		<-time.After(2 * time.Second)
+		if queued := g.proxy.WaitingFor(llama); queued != 3 {
+			t.Errorf("%d of 8 retries queue, want the budget's 3", queued)
+		}
+		lease.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+		clients.Wait()
+	})
+}
