@@ -12,6 +12,8 @@ import (
 
 const (
 	maxPause = 15 * time.Second
+	// maxStallPause applies if pods pass their probes and generate nothing, which at first looks like a long prompt.
+	maxStallPause = 45 * time.Second
 	// unsavedBills is how much a killed agent may lose of its finished requests' records; see docs/usage.md.
 	unsavedBills = time.Second
 	// ackDelay is how long a client may take to acknowledge a response. A gateway that is cut off before then cannot tell
@@ -72,13 +74,20 @@ func (h *history) checkService(r request) []violation {
 	switch {
 	case !h.mustServe(r):
 		return nil
-	case r.Pause > maxPause:
+	case r.Pause > allowedPause(h.Stalls):
 		return violate(rulePaused, "no text for %.1f s, with %d bytes delivered", r.Pause.Seconds(), len(r.Text))
 	case r.Error != "":
 		return violate(ruleFailed, "with %d bytes delivered: %s", len(r.Text), r.Error)
 	default:
 		return nil
 	}
+}
+
+func allowedPause(podsStall bool) time.Duration {
+	if podsStall {
+		return maxStallPause
+	}
+	return maxPause
 }
 
 // mustServe reports whether a request may neither fail nor pause.

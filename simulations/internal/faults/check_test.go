@@ -46,6 +46,7 @@ func withOutage(gateway string, kind outageKind, fromSecond, toSecond int) chang
 
 func TestCheck(t *testing.T) {
 	fail := func(_ *history, r *request) { r.Error, r.Text = "502", " x" }
+	stalled := func(h *history, r *request) { h.Stalls, r.Pause = true, maxStallPause }
 	pause := func(_ *history, r *request) { r.Pause++ }
 	bind := func(_ *history, r *request) { r.Bound = true }
 	connect := func(_ *history, r *request) { r.Entry = viaConnect }
@@ -62,6 +63,8 @@ func TestCheck(t *testing.T) {
 	}{
 		{"a good run", nil, ""},
 		{"a failure", []change{fail}, ruleFailed},
+		{"a pause in a stall", []change{stalled}, ""},
+		{"a long pause in a stall", []change{stalled, pause}, rulePaused},
 		{"a long pause", []change{pause}, rulePaused},
 		{"a failure and a pause under a pair", []change{fail, pause, pair}, ""},
 		{"a failure with room abroad", []change{fail, shrinkParis}, ruleFailed},

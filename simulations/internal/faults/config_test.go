@@ -27,11 +27,7 @@ director:
   geo: {overrides: [{cidr: {{.Clients}}/24, lat: 48.9, lon: 2.4}]}
 `))
 
-// stallTimeout is the first-byte timeout of a fleet whose pods stall. Nothing else tells a request without output on a
-// stalled pod from one with a long prompt. The clients' requests take 3 s at most.
-const stallTimeout = "10s"
-
-// agentConfig leaves the other timeouts at their defaults, except for those of a shutdown, which would prolong every run.
+// agentConfig leaves the timeouts at their defaults, except for those of a shutdown, which would prolong every run.
 var agentConfig = template.Must(template.New("agent").Parse(memberConfig + `
 agent:
   name: {{.Name}}
@@ -65,7 +61,7 @@ agent:
   auth: {mode: keys, keys_file: keys.yaml, pepper_file: pepper}
   usage: {file: {{.Name}}.jsonl}
   linger: 2s
-  limits: {drain_timeout: 10s{{if .Stalls}}, first_byte_timeout: ` + stallTimeout + `{{end}}}
+  limits: {drain_timeout: 10s}
 `))
 
 // The IDs of the API keys. The last two may use the provider, from which only its geography keeps the bound one.
@@ -106,7 +102,6 @@ func (f *fleet) writeConfigs(s scenario) {
 			f.must(f.cluster.WriteConfig(name, agentConfig, map[string]any{
 				"Name": name, "Identity": r.name, "Addr": f.addr(name), "Seeds": seeds, "Location": r.location,
 				"Addresses": f.gatewayAddrs(r), "Models": listed, "PodModels": strings.Join(r.models, ","), "Slots": r.slots, "Pods": pods, "Provider": f.addr(provider),
-				"Stalls": s.stallsPods(),
 			}))
 		}
 	}

@@ -11,7 +11,8 @@ const viaConnect = "connect"
 
 // history is the record of one run. Its times count from the start of the fleet.
 type history struct {
-	Faults   int // how many were applied together
+	Faults   int  // how many were applied together
+	Stalls   bool // one of them stalls pods
 	Requests []request
 	Outages  []outage
 	Bills    []usage.Record // from all gateways

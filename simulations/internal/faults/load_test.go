@@ -31,8 +31,8 @@ const (
 	grpcProtocol         = "grpc"
 	minTokens, maxTokens = 6, 12
 	maxThinkTime         = 400 * time.Millisecond
-	// A client abandons a request that has had no text for giveUpAfter.
-	giveUpAfter = maxPause + 3*time.Second
+	// A client abandons a request whose pause exceeds the allowed one by giveUpMargin.
+	giveUpMargin = 3 * time.Second
 )
 
 var (
@@ -42,9 +42,10 @@ var (
 
 // clients sends requests and records them.
 type clients struct {
-	fleet   *fleet
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	giveUpAfter time.Duration
+	fleet       *fleet
+	stop        context.CancelFunc
+	running     sync.WaitGroup
 
 	mu        sync.Mutex
 	requests  []request
@@ -52,9 +53,9 @@ type clients struct {
 }
 
 // startClients starts clients, of which half use rhumb connect and half a fixed gateway in Paris.
-func startClients(f *fleet, l load) *clients {
+func startClients(f *fleet, l load, giveUpAfter time.Duration) *clients {
 	sending, stop := context.WithCancel(f.Context())
-	c := &clients{fleet: f, stop: stop, lastEnded: map[string]time.Duration{}}
+	c := &clients{giveUpAfter: giveUpAfter, fleet: f, stop: stop, lastEnded: map[string]time.Duration{}}
 	f.Cleanup(c.finish)
 	entries := []string{viaConnect, paris.gateways[0], viaConnect, paris.gateways[1]}
 	c.mu.Lock()
@@ -108,14 +109,14 @@ func (c *clients) send(r *request, key string) {
 
 	ctx, cancel := context.WithCancel(f.Context())
 	defer cancel()
-	watchdog := time.AfterFunc(giveUpAfter, cancel)
+	watchdog := time.AfterFunc(c.giveUpAfter, cancel)
 	defer watchdog.Stop()
 	r.Began = f.now()
 	r.Ended = r.Began
 	endPause := func() {
 		now := f.now()
 		r.Pause, r.Ended = max(r.Pause, now-r.Ended), now
-		watchdog.Reset(giveUpAfter)
+		watchdog.Reset(c.giveUpAfter)
 	}
 	response, err := c.generate(ctx, r, requester.Request{
 		Model: r.Model, Prompt: prompt, Tokens: int(r.OutputTokens), OnText: endPause,

@@ -58,7 +58,7 @@ func TestFaults(t *testing.T) {
 // run applies a scenario's faults under load. They last until the requests that met them in the first seconds have
 // ended or been abandoned, so that a repair never rescues one of those.
 func (f *fleet) run(s scenario) *history {
-	c := startClients(f, s.load)
+	c := startClients(f, s.load, allowedPause(s.stallsPods())+giveUpMargin)
 	c.awaitRunning()
 	random := newRandom(*seed, s.name())
 	var injecting sync.WaitGroup
@@ -81,7 +81,7 @@ func (f *fleet) run(s scenario) *history {
 	f.must(f.cluster.PollExit())
 
 	h := &history{
-		Faults: len(s.faults), Clients: s.load.clients, Requests: c.requests, Bills: f.collectBills(),
+		Faults: len(s.faults), Stalls: s.stallsPods(), Clients: s.load.clients, Requests: c.requests, Bills: f.collectBills(),
 		Outages: f.damage.outages, Capacity: f.damage.capacity(), Geographies: map[string]string{}, BoundPrompts: map[string]int64{},
 	}
 	for _, r := range append([]regionSpec{providerSpec}, regionSpecs...) {
