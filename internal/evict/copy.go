@@ -22,10 +22,12 @@ func isOverdue(d Destination, r Request) bool {
 	return d.Silence >= least && r.Usual > 0 && r.Silence >= max(streamSilence, due)
 }
 
-// copyHangs reports whether the request is a copy that should make way for another. Only the first does, because the
-// request itself may be what hangs the pods.
-func copyHangs(r Request, doubt Reason) bool {
-	return r.Role == Second && r.Copies == 1 && doubt != "" && r.Silence >= copyPatience
+// copyHangs reports whether the request is a copy that should make way for another. Only the first does, and only if its
+// wait is unusual, because the request itself may be what stops the pods. A peer that fails it has judged the wait.
+func copyHangs(d Destination, r Request, doubt Reason) bool {
+	unusual := r.Usual > 0 && r.Silence >= OverdueFactor*r.Usual/2
+	suspect := unusual || d.Kind == Peer
+	return r.Role == Second && r.Copies == 1 && doubt != "" && suspect && r.Silence >= copyPatience
 }
 
 // mayRunAgain reports whether a doubt justifies the work of another attempt now.

@@ -199,7 +199,7 @@ func Decide(d Destination, r Request) (Action, Reason) {
 		return Fail, Timeout
 	case r.Stage == Orphaned && doubt == ProbesFail:
 		return Fail, doubt
-	case copyHangs(r, doubt):
+	case copyHangs(d, r, doubt):
 		return Fail, CopyHangs
 	case proven && r.Elsewhere && movable:
 		return Move, CounterStill

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -58,7 +59,21 @@ func drawFleet(seed uint64) healthyFleet {
 	return f
 }
 
-// mayStartTwice reports whether anything can put a request in doubt.
+// maxStarts returns how often a request may start. Once others have shown what is usual, one that waits far longer on a
+// pod without any progress looks like a hang, and so may its first copy.
+func (f healthyFleet) maxStarts() int {
+	looksHung := func(r scriptedRequest) bool { return r.Prefill+r.Pause+int(f.Engine.Loading.Seconds()) >= 25 }
+	switch {
+	case len(f.Requests) > 1 && slices.ContainsFunc(f.Requests, looksHung):
+		return 3
+	case f.mayStartTwice():
+		return 2
+	default:
+		return 1
+	}
+}
+
+// mayStartTwice reports whether failed probes or a stopped stream can put a request in doubt.
 func (f healthyFleet) mayStartTwice() bool {
 	for _, r := range f.Requests {
 		stops := r.Streamed && r.Pause > 0 || r.Prefill > 0 && f.Engine.PrefillStops && len(f.Requests) > 1
@@ -118,7 +133,7 @@ func (f healthyFleet) check(m *members) {
 		for _, e := range engines {
 			e.locked(func() { starts += e.starts[i] })
 		}
-		if starts > 2 || starts == 2 && !f.mayStartTwice() {
+		if starts > f.maxStarts() {
 			t.Errorf("request %d started %d times", i, starts)
 		}
 	}

@@ -66,7 +66,7 @@ type attempt struct {
 	awake    sync.Mutex
 	copy     *copyRun                    // the latest, which may have ended
 	copies   atomic.Pointer[copyHistory] // nil if none was sent during this silence
-	demanded bool                        // the region that the request came from was asked for a copy
+	demanded bool                        // the region that the request came from was asked for a copy; guarded by Proxy.evicting
 	relaying bool                        // the retry loop has returned the response
 
 	offer atomic.Pointer[offer.Offer] // of a region that has made one

@@ -55,14 +55,10 @@ type copyHistory struct {
 }
 
 func (a *attempt) pastCopies() copyHistory {
-	switch past := a.copies.Load(); {
-	case past != nil:
+	if past := a.copies.Load(); past != nil {
 		return *past
-	case a.isPeersCopy():
-		return copyHistory{count: 1, latest: a.begun}
-	default:
-		return copyHistory{}
 	}
+	return copyHistory{}
 }
 
 func (a *attempt) countCopy(sent time.Time, ran time.Duration) {

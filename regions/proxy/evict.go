@@ -98,13 +98,24 @@ func (a *attempt) review(now time.Time) {
 	case do == evict.Move:
 		a.moveInDoubt(now, at, r, why)
 	case why == evict.CopyHangs:
-		if a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
-			a.x.copyOf.giveUp()
-		}
+		a.replaceCopy(now)
 	case do == evict.Fail && a.x.outputSent(a):
 		a.stop(errStalled)
 	case do == evict.Fail:
 		a.stop(errFirstByteTimeout)
+	}
+}
+
+// replaceCopy cancels a copy that hangs, if another could do better. That of another region is reported to it.
+func (a *attempt) replaceCopy(now time.Time) {
+	if a.x.copyOf == nil {
+		a.demandCopy(now)
+		return
+	}
+	judge, judges := a.x.proxy.opts.Spill.(peerJudge)
+	peerHasOtherPods := judges && a.kind == retry.Peer && judge.HealthOf(a.dest.Region.Region(), a.x.req.Model) == evict.Working
+	if peerHasOtherPods || a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
+		a.x.copyOf.giveUp()
 	}
 }
 
@@ -180,6 +191,8 @@ func (a *attempt) describe(now time.Time) evict.Request {
 	switch {
 	case x.copyOf != nil:
 		r.Role, r.Copies = evict.Second, x.copyOf.number
+	case a.isPeersCopy(): // its region knows whether it is the first
+		r.Role, r.Copies = evict.Second, 1
 	case x.copied.Load(), a.peerMakesCopies():
 		r.Role = evict.First
 	}

@@ -10,7 +10,7 @@ import (
 
 // A spilled request gets one copy, although two regions look after it. The peer, which sees the pod, makes it. If
 // the peer has no other pod that works, it hands that right back to the region that the request came from. Only if that
-// copy stays silent can each region have one.
+// copy stays silent can each region have one. A demand about a request that is itself a copy says that it hangs.
 
 const (
 	// copyHeader says in a request to a peer that the sender makes a copy on demand. In a 103 response it is that demand.

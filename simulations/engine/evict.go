@@ -86,8 +86,8 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 		r.Role, r.Copies = evict.Second, s.agent.copies.past[s.caller.(copyCaller).origin].count+1
 	case s.copy != nil:
 		r.Role = evict.First
-	case spilled && !s.started && from.origin.isCopy() && past.count == 0:
-		r.Copies, r.SinceCopy = 1, silence
+	case spilled && !s.started && from.origin.isCopy():
+		r.Role, r.Copies = evict.Second, 1
 	}
 	if s.streaming || s.remote != nil && s.remote.started {
 		r.Stage, r.Hold = evict.Flowing, 0
@@ -113,6 +113,8 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 	switch do, why := evict.Decide(at, r); {
 	case do == evict.Copy:
 		s.startCopy(why)
+	case why == evict.CopyHangs && !s.isCopy():
+		s.demandsCopy = true
 	case why == evict.CopyHangs:
 		if s.agent.pool.Working(s.now(), s.req.Model) || s.search.CanSpill(s.now()) || s.req.From != "" {
 			s.caller.(copyCaller).origin.detachCopy(false)
