@@ -80,9 +80,10 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	if w != nil && w.Slots > 0 {
 		slots, source = w.scale(w.Slots), w.Source
 	}
-	overridden := source != regions.SlotsReported && w == nil || slots > g.Configured
+	isStated := source == regions.SlotsReported || w != nil
+	isLower := isStated && slots > 0 && slots <= g.Configured
 	switch {
-	case g.Configured > 0 && (slots <= 0 || overridden):
+	case g.Configured > 0 && !isLower:
 		return g, regions.SlotsConfigured
 	case slots > 0 && source == regions.SlotsReported:
 		g.Reported = slots
@@ -139,13 +140,15 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 	e.Room = e.Room.Memory(f.Active, f.KV, now)
 	if f.Waiting >= 0 {
 		// The gauges can miss short requests that start and end between two updates, so count at
-		// least the requests that the agents know to be on the pod. A small excess is only the delay
+		// least the requests that the agents know to be on the pod. A small or brief excess is only the delay
 		// of the reports, and would hide that the pod always stops at the same count.
 		load := s.streamLoad(now)
 		load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
-		if counted := known - f.Waiting; counted > f.Active+f.Active/gaugeTolerance {
-			load.Running = counted
+		excess := known - f.Waiting - f.Active
+		if lasting := min(excess, s.ungauged); lasting > max(1, f.Active/gaugeTolerance) {
+			load.Running += lasting
 		}
+		s.ungauged = excess
 		if f.KV < regions.Whole/2 {
 			load.Service = 0 // memory is not what limits the pod, so a higher limit shows its effect at once
 		}
@@ -217,6 +220,15 @@ func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 	return max(1, regions.Micros(float64(ttft)*float64(l.uncached)/float64(l.work)))
 }
 
+// mayBeQueued reports whether the request met a queue in its pod, or more requests than the pod is known to run.
+func (l *Lease) mayBeQueued() bool {
+	s := l.backend
+	isUntuned := l.pool.options.Infer && s.configured <= 0
+	known := min(s.slots, s.workers.scale(max(1, s.model.guess/2)))
+	isBeyond := isUntuned && l.inFlight >= known
+	return l.ahead > 0 || isBeyond
+}
+
 // awaitFirstToken counts a stream's uncached prompt bytes as work that the pod has yet to do.
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	s := l.backend
@@ -237,8 +249,8 @@ func (l *Lease) endPrefill() bool {
 	return true
 }
 
-// recordFirstToken adds a stream's time to first token to the model's mean. If the token was on
-// time, it also records that the pod can run its current number of streams without queueing.
+// recordFirstToken adds a stream's time to first token to the model's mean. It also records
+// that the pod can run its current number of streams.
 func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	s, m, o := l.backend, l.backend.model, &l.pool.options
 	if !l.endPrefill() {
@@ -255,7 +267,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		// The token was overdue, so cap the sample at twice the mean. Time spent queueing then
 		// barely raises the mean, while a lasting slowdown still raises it gradually.
 		own = min(own, 2*m.promptTTFT.Value())
-	} else if o.Infer {
+	}
+	if o.Infer {
 		s.estimator.Queue = s.estimator.Queue.Started(min(l.inFlight+1, s.started(now)))
 		s.updateSlots(now, o)
 	}

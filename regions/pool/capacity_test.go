@@ -171,3 +171,27 @@ func TestCacheAware(t *testing.T) {
 		}
 	})
 }
+
+// An engine updates its gauges once per step, so a report can miss a burst that has just arrived.
+func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
+	p := inferring("a=llama")
+	for range 40 {
+		claim(t, p, "llama")
+	}
+	for i, waiting := range []int{0, 32, 32, 32, 0} {
+		now := at(time.Duration(1+i) * time.Second)
+		p.Learn(now, "a", "llama", regions.Facts{Active: 8, Waiting: waiting, At: now})
+	}
+	wantShow(t, p, "a/llama ready 40/8")
+}
+
+func TestQueueInAnUntunedPodIsNoSlowdown(t *testing.T) {
+	for _, tells := range []disclosure{tellsNothing, tellsGauges} {
+		s := newLoadSim(1, engineSpec{Slots: 8, Prefill: 50 * time.Millisecond, Tells: tells})
+		s.run(phase{Clients: 2, Requests: 30, Length: time.Second, Streamed: true},
+			phase{Clients: 40, Requests: 40, Length: 10 * time.Second, Sigma: 0.5, Streamed: true})
+		if status := s.pool.Models(at(s.now), nil)[0]; status.UsualTTFT != 0 || status.Curve.Mean() == 0 {
+			t.Errorf("%v: the curve is %v, and was %v before", tells, status.Curve, status.UsualTTFT)
+		}
+	}
+}

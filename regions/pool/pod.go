@@ -65,6 +65,7 @@ type backend struct {
 	fullUntil   time.Time // until when it has no room, having refused a request as full
 	gauged      time.Time // when the engine last reported its queue
 	gauges      [3]int    // active, waiting and KV in the last report
+	ungauged    int       // requests of the agents that it did not include
 	gaugesMoved time.Time // when gauges last changed, or an agent last had requests on the pod
 	starting    []*Lease  // streams that await their first token
 	lastStarted uint64    // Lease.order of the newest stream that has had its first token

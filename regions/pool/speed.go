@@ -70,7 +70,7 @@ type speed struct {
 // in their pod are left out.
 func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	s := &l.backend.model.speed
-	if l.sampled || l.unseen == 0 || l.ahead > 0 {
+	if l.sampled || l.unseen == 0 || l.mayBeQueued() {
 		return
 	}
 	sample := regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: waited}
