@@ -11,13 +11,14 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 from fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
 from parity.loads import Target
-from parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, shortfalls, table
-from parity.rows import ROWS, Row
+from parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
+from parity.rows import ROWS, Load, Row
 from proxies import H2_PORT, Site, start_nginx
 
 
@@ -53,10 +54,13 @@ def start_agent(site: Site, row: Row, name: str, binary: Path) -> Target:
         {"name": host} | {api: f"{host}:{port}" for api, port in pod.ports.items()}
         for pod, host in zip(row.pods, site.pods, strict=True)
     ]
+    settings = dict(row.new_settings) if name == CANDIDATE else {}
+    if row.profile:
+        settings["profile"] = row.profile
     agent = {
         "listen": [address],
         "discovery": [{"type": "static", "pods": pods}],
-        "models": [{"name": row.model, "profile": row.profile}] if row.profile else [],
+        "models": [{"name": row.model, **settings}] if settings else [],
     }
     config = site.fleet.folder / f"{name}.yaml"
     config.write_text(json.dumps({"admin": {"listen": f"{site.host}:{ADMIN_PORT}"}, "agent": agent}))
@@ -71,18 +75,18 @@ def start_agent(site: Site, row: Row, name: str, binary: Path) -> Target:
     return Target(model=row.model, http=address, grpc=address, health_url=health_url, sticky=[address])
 
 
-def run_client(folder: Path, row: Row, target: Target) -> list[Request]:
+def run_client(folder: Path, load: Load, target: Target) -> list[Request]:
     die_with_parent()
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     os.chdir(folder)
-    return asyncio.run(row.load(target))
+    return asyncio.run(load(target))
 
 
 def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target]) -> Runs:
     """Sends a row's load to all targets from the same moment, each from a process of its own."""
     with multiprocessing.get_context("fork").Pool(len(targets)) as pool:
         start = time.monotonic() + 0.5
-        clients = [(fleet.folder, row, replace(target, start=start)) for target in targets.values()]
+        clients = [(fleet.folder, row.load, replace(target, start=start)) for target in targets.values()]
         return dict(zip(targets, pool.starmap(run_client, clients, chunksize=1), strict=True))
 
 
@@ -102,6 +106,17 @@ def print_progress(name: str, runs: Runs) -> None:
         errors = Counter(request.error for request in requests if request.error)
         cause = f", most often: {errors.most_common(1)[0][0]}" if errors else ""
         print(f"{name}, {proxy}: {len(requests)} requests, {errors.total()} failed{cause}", file=sys.stderr)
+
+
+def check_goals(names: Sequence[str], proxies: Sequence[str], binaries: Mapping[str, Path]) -> list[str]:
+    """Runs rows with goals side by side, prints their table, and returns the goals that this build misses."""
+    with ProcessPoolExecutor(len(names), multiprocessing.get_context("fork"), die_with_parent) as pool:
+        running = {name: pool.submit(measure, name, proxies, binaries) for name in names}
+    for name in names:
+        print_progress(name, running[name].result())
+    results = [(name, goal, running[name].result()) for name in names for goal in ROWS[name].goals]
+    print("\n" + goal_table(results, proxies), flush=True)
+    return [f"FAIL: {name}, {goal.name}" for name, goal, runs in results if CANDIDATE in runs and not goal.is_met(runs)]
 
 
 def main() -> None:
@@ -124,8 +139,10 @@ def main() -> None:
     proxies = [REFERENCE, *binaries]
     results: dict[str, Runs] = {}
     problems: list[str] = []
+    names = args.row or list(ROWS)
+    with_goals = [name for name in names if ROWS[name].goals]
     try:
-        for name in args.row or ROWS:
+        for name in (name for name in names if name not in with_goals):
             groups = [[proxy] for proxy in proxies] if ROWS[name].proxy_bound else [proxies]
             results[name] = {proxy: run for group in groups for proxy, run in measure(name, group, binaries).items()}
             print_progress(name, results[name])
@@ -133,6 +150,8 @@ def main() -> None:
                 problems += [f"FAIL: {name}, {shortfall}" for shortfall in shortfalls(results[name])]
     finally:
         print(table(results, list(binaries)), flush=True)
+    if with_goals:
+        problems += check_goals(with_goals, proxies, binaries)
     if problems:
         sys.exit("\n".join([*problems, f"Logs are in {TOOLS / 'logs/parity'}"]))
 

@@ -1,7 +1,7 @@
 """Turns the requests of a run into figures, a table and a verdict."""
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -22,6 +22,8 @@ class Request(NamedTuple):
     began: float
     ended: float
     error: str = ""
+    first: float = math.inf  # its first token, if the load records that
+    priority: str = "normal"
 
     def share_within(self, start: float, end: float) -> float:
         since = max(self.began, self.ended - SPREAD_SECONDS)
@@ -95,4 +97,25 @@ def table(results: Mapping[str, Runs], compared: Sequence[str]) -> str:
                 cell([ratio(other.p99, reference.p99) for other in others]),
             ]
             lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
+@dataclass(frozen=True)
+class Goal:
+    """A figure by which a row is judged in place of its throughput."""
+
+    name: str
+    measure: Callable[[Sequence[Request]], float]
+    target: str
+    holds: Callable[[float, float], bool]  # given this build's figure and NGINX's
+
+    def is_met(self, runs: Runs) -> bool:
+        return self.holds(self.measure(runs[CANDIDATE]), self.measure(runs[REFERENCE]))
+
+
+def goal_table(results: Sequence[tuple[str, Goal, Runs]], proxies: Sequence[str]) -> str:
+    lines = [f"| Row | Figure | Target | {' | '.join(proxies)} |", "|---|---|---|" + "---:|" * len(proxies)]
+    for row, goal, runs in results:
+        figures = " | ".join(f"{goal.measure(runs[proxy]):.0f}" for proxy in proxies)
+        lines.append(f"| `{row}` | {goal.name} | {goal.target} | {figures} |")
     return "\n".join(lines)

@@ -1,24 +1,40 @@
 """The rows of the benchmark. To add one, combine pods from pods.py with a load from loads.py, and describe it in
 docs/benchmarks.md."""
 
-from collections.abc import Callable, Coroutine, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 
-from parity import loads
+from parity import loads, overload
 from parity.pods import Llama, Pod, Triton, VLLMStandIn
-from parity.report import Request
+from parity.report import Goal, Request
 from parity.vllm_standin import MODEL as CHAT
+
+Load = Callable[[loads.Target], Coroutine[None, None, list[Request]]]
 
 
 @dataclass(frozen=True)
 class Row:
     model: str
     pods: Sequence[Pod]
-    load: Callable[[loads.Target], Coroutine[None, None, list[Request]]]
+    load: Load
     profile: str = ""
     # Where the proxy's own CPU time decides, the proxies run one after another and the result is only reported.
     proxy_bound: bool = False
+    # Rows with goals need little CPU time, and all run at once.
+    goals: Sequence[Goal] = ()
+    new_settings: Mapping[str, object] = field(default_factory=dict)  # of the model; the previous release lacks them
+
+
+FULL_PODS = [VLLMStandIn(slots=overload.POD_SLOTS)] * overload.PODS
+JOB_GOALS = [
+    Goal("Failures", overload.failures, "At most NGINX's", lambda ours, theirs: ours <= theirs),
+    Goal("Seconds", overload.duration, "At most 1.05 of NGINX's", lambda ours, theirs: ours <= 1.05 * theirs),
+]
+
+
+def at_least(percent: int, name: str, measure: Callable[[Sequence[Request]], float]) -> Goal:
+    return Goal(name, measure, f"At least {percent}", lambda ours, _: ours >= percent)
 
 
 ROWS = {
@@ -89,5 +105,33 @@ ROWS = {
         model="single",
         pods=[Triton(["single"]), Triton(["single"], error="CUDA error: an illegal memory access was encountered")],
         load=partial(loads.infer, clients=8),
+    ),
+    "job": Row(
+        model=CHAT,
+        pods=FULL_PODS,
+        load=partial(overload.job, calls=2000, workers=2000, tokens=range(40, 121), timeout=600),
+        goals=JOB_GOALS,
+    ),
+    "workers": Row(
+        model=CHAT,
+        pods=FULL_PODS,
+        load=partial(overload.job, calls=400, workers=200, tokens=range(300, 551), timeout=60),
+        goals=JOB_GOALS,
+    ),
+    "users-beside-job": Row(
+        model=CHAT,
+        pods=FULL_PODS,
+        load=partial(overload.users, share=0.5, low_workers=150),
+        goals=[
+            at_least(95, "First tokens within 2 s, % of users", overload.prompt_percent_of_users),
+            at_least(70, "Busy slots, %", overload.busy_percent),
+        ],
+    ),
+    "newest-first": Row(
+        model=CHAT,
+        pods=FULL_PODS,
+        load=partial(overload.users, share=2),
+        goals=[at_least(85, "First tokens within 2 s, % of capacity", overload.prompt_percent_of_capacity)],
+        new_settings={"queue_order": "newest-first"},
     ),
 }
