@@ -344,5 +344,6 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 		l.low.recordServed(now, l)
 	}
 	m.residence.Add(now, residence, o.HalfLife)
+	m.service.add(now, residence, m.residence.Value(), m.residence.Samples(now, o.HalfLife))
 	l.backend.record.Residence.Add(now, pace, o.HalfLife)
 }

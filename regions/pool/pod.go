@@ -104,6 +104,7 @@ type model struct {
 	arrivals    uint64
 	completions uint64
 	residence   balance.Mean[regions.Micros]
+	service     steadyService
 	ttft        balance.Mean[regions.Micros] // streamed responses only
 	first       balance.Mean[regions.Micros] // time to first byte of all responses
 	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod

@@ -39,7 +39,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 func (m *model) status(now time.Time, queued int) regions.ModelStatus {
 	out := regions.ModelStatus{
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
-		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.residence.Value(), Arrivals: m.arrivals, Completions: m.completions,
+		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.service.value, Arrivals: m.arrivals, Completions: m.completions,
 	}
 	for _, s := range m.backends {
 		switch v := s.judge(false); {

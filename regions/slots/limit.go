@@ -170,6 +170,9 @@ func (l Limit) Started(running int) Limit {
 // count, which is also the most that the pod has run. Otherwise it returns 0.
 func (l Limit) Plateau() int { return l.plateau }
 
+// Batch returns the engine's maximum batch size, or 0 if it is unknown. [Limit.Slots] exceeds it while it is tested.
+func (l Limit) Batch() int { return l.batch }
+
 // Guess returns a maximum slot count for pods that have no configured or reported one: twice the
 // most sequences that this pod has run.
 func (l Limit) Guess() int { return min(2*l.proven, maxSlots) }

@@ -14,16 +14,26 @@ import (
 
 func TestAnswersHoldStillInABusyRegion(t *testing.T) {
 	t.Parallel()
+	checkAnswersHoldStill(t, "slots: 8", "fill: 0.6, answer: {median: 200, sigma: 0.4}")
+}
+
+func TestAnswersHoldStillInAnUntunedRegion(t *testing.T) {
+	t.Parallel()
+	checkAnswersHoldStill(t, "slots: 8, learn_slots: true", "fill: 0.6, streams: 0.7, answer: {median: 100, sigma: 1.3}")
+}
+
+func checkAnswersHoldStill(t *testing.T, model, load string) {
+	t.Helper()
 	d, err := simulations.Parse("busy.yaml", []byte(`
 for: 9m
 warm: 1m
 world:
   regions:
-    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 3, slots: 8}]}
-    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 3, slots: 8}]}
+    - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 3, `+model+`}]}
+    - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 3, `+model+`}]}
   directors: [{name: ns1, at: eu}]
 clients: {places: [{at: GB, weight: 3}, {at: US, weight: 1}], prefixes: 200, resolvers: [{kind: public-ecs, share: 1}]}
-load: [{fill: 0.6, prompt: {median: 200, sigma: 0.3}, answer: {median: 200, sigma: 0.4}}]
+load: [{prompt: {median: 200, sigma: 0.3}, `+load+`}]
 `))
 	if err != nil {
 		t.Fatal(err)

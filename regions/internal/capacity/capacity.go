@@ -68,7 +68,7 @@ type Size struct {
 func (e *Estimator) Size(now time.Time, g Given) Size {
 	size := e.ceiling(g)
 	room, queue := e.Room.Slots(Unlimited), e.Queue.Slots(Unlimited)
-	fits := min(room, queue)
+	fits := min(room, queue, cmp.Or(e.Queue.Batch(), Unlimited))
 	size.Found = size.Found || fits < size.Slots
 	size.Shared = size.Shared && fits >= size.Admits
 	size.Slots = min(size.Slots, fits)
