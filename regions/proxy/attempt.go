@@ -113,7 +113,7 @@ func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a.repeatable = a.replayable && x.policy.Tries.Repeatable()
 	x.series().inFlight.Inc()
 	if x.req.From != "" && to.Pod != nil {
-		x.proxy.spilledIn.Add(a.begun, x.req.Model, x.req.From, 1)
+		x.proxy.spilledIn.Count(a.begun, &x.req, 1)
 	}
 	a.load = newStreamLoad(a)
 	a.watchdog = a.newWatchdog()
