@@ -82,6 +82,7 @@ agent:
       # balance: hash                  (for example)
       # affinity: header:X-Session     (for example; or cookie:NAME, key, uri, client, prompt)
       # queue_wait: 5s                 (for example; wait for a free slot in any region; 1ms rejects at once)
+      # queue_order: newest            (for example; keeps most users fast in an overload, but starves the rest)
     - name: Mistral-7B-Instruct-v0.3
       host: mistral
     # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
@@ -200,8 +201,8 @@ agent:
     # connect_timeout: 2s        # to a pod or another region
     # first_byte_timeout: 600s   # from assigning a pod to the first response byte
     # total_timeout: 0s          # for a whole request; 0s is unlimited
-    # queue: 1024                # requests per model that may wait for a free slot
-    # queue_wait: 30s            # maximum wait, unless the request sets Rhumb-Max-Wait
+    # queue: 10000               # requests per model that may wait for a free slot
+    # queue_wait: 0s             # maximum wait; 0s is 10 min while pods are working, and otherwise 30 s
     # body: 100MiB
     # header: 32KiB
     # header_timeout: 5s
@@ -213,7 +214,7 @@ agent:
     # pod_grace: 0s        # the pods' termination grace period; streams move just before it ends
     # stream_keep_alive: 15s   # silence after which a stream gets a keep-alive; 0s for none
     # connections: 50000   # concurrent client connections
-    # connections_per_client: 2000   # per IPv4 address or IPv6 /64; trusted proxies are exempt
+    # connections_per_client: 12000  # per IPv4 address or IPv6 /64; trusted proxies are exempt
     # connection_age: 5m   # ask the client to reconnect after this long, ±20%
     # http2_streams: 1000  # concurrent requests on one HTTP/2 connection or gRPC channel
     # http2_window: 16MiB  # the most that one of them can upload per round trip

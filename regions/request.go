@@ -34,6 +34,10 @@ type Request struct {
 	Overtakes bool
 	// MaxWait is how long the request may wait for a slot; 0 is the gateway's default.
 	MaxWait time.Duration
+	// Patience, if not nil, lets the request wait beyond that while its pods are working.
+	Patience Patience
+	// BodyMemory is the bytes of memory that the request's body takes while it waits.
+	BodyMemory int64
 	// Until is the client's deadline, or zero for none. The remaining time is
 	// passed on to the pod.
 	Until time.Time
@@ -70,6 +74,13 @@ type Request struct {
 	Tried []PodID
 	// LastResort, if not nil, may take the request when neither a pod nor another region can.
 	LastResort LastResort
+}
+
+// Patience postpones the end of a request's wait for a slot.
+type Patience interface {
+	// Extend returns the current deadline, and whether it is still receding. It must be quick, and may be called from
+	// any goroutine, but not concurrently.
+	Extend(now time.Time) (due time.Time, recedes bool)
 }
 
 // LastResort is a destination outside the fleet. The proxy claims it and then refuses the request, which leaves the

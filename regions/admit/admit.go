@@ -1,7 +1,7 @@
 // Package admit queues requests while no slot is free. Each model has one queue, bounded in
-// length and waiting time. Higher priority classes are served first. Within a class, API keys take
-// turns, and each key's requests are served in order of arrival. A rejected request gets a retry
-// delay based on how fast the queue drains.
+// length, memory and waiting time. Higher priority classes are served first. Within a class, API keys take
+// turns, and each key's requests are served in order of arrival (see [Options.NewestFirst]).
+// A rejected request gets a retry delay based on how fast the queue drains.
 //
 // The caller supplies a function that tries to claim a slot, and signals when one may be free.
 // [Lines] makes all decisions; [Admission] adds the clock, the lock and blocking.
@@ -41,20 +41,39 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 		a.metrics.countResult(req.Model, err)
 		return err
 	}
-	timer := time.NewTimer(t.Due().Sub(now))
-	defer timer.Stop()
-	select {
-	case err = <-done:
-	case <-timer.C:
-		err = a.withdraw(t)
-	case <-ctx.Done():
-		if err = a.withdraw(t); err != nil {
-			err = context.Cause(ctx)
-		}
-	}
+	err = a.await(ctx, t, done)
 	a.metrics.countResult(req.Model, err)
 	a.metrics.waited.WithLabelValues(string(req.Model)).Observe(a.opts.Now().Sub(now).Seconds())
 	return err
+}
+
+// await blocks until a ticket's wait has ended, and returns the result.
+func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) error {
+	for left := a.timeLeft(t); left > 0; left = a.timeLeft(t) {
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			if a.withdraw(t) != nil {
+				return context.Cause(ctx)
+			}
+			return nil
+		case <-time.After(left):
+			if t.patience == nil {
+				return a.withdraw(t)
+			}
+		}
+	}
+	return a.withdraw(t)
+}
+
+// timeLeft returns the time until a ticket's deadline, after extending that if possible.
+func (a *Admission) timeLeft(t *Ticket) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := a.opts.Now()
+	t.Extend(now)
+	return t.Due().Sub(now)
 }
 
 // offer returns a request's ticket, if it must wait, and the channel that then receives the result.

@@ -12,7 +12,7 @@ const (
 	// minSamples is the number of served requests below which the rate is noise.
 	minSamples = 4
 	// resetAfter is how long the queue must be empty before its rate is discarded. It equals the
-	// default queue timeout, which is long enough for pods to fail and recover. A stale rate would
+	// default StalledWait, which is long enough for pods to fail and recover. A stale rate would
 	// reject a later burst needlessly.
 	resetAfter = 30 * time.Second
 )

@@ -8,19 +8,42 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// lane holds the queued requests of one API key in one class, in order of arrival. It is never empty
+// lane holds the queued requests of one API key in one class, in order of rank. It is never empty
 // while it is part of a queue.
 type lane struct {
 	class   regions.Class
 	key     string
 	tickets []*Ticket
-	skipped int // leading tickets that fit no free slot; valid only in the scan numbered scan
-	scan    uint64
+	kinds   map[needs]int // number of tickets by their needs
+	memory  int64         // of all tickets
+	formed  time.Time
+
+	// These are valid only in the scan numbered scan.
+	skipped    int // leading tickets that fit no free slot
+	triedAlone int // how many of them were tried and stand only for themselves; see needs.tried
+	scan       uint64
 }
 
-// position returns how many of the lane's requests arrived no later than since.
-func (n *lane) position(since time.Time) int {
-	return sort.Search(len(n.tickets), func(i int) bool { return n.tickets[i].since.After(since) })
+// position returns how many of the lane's requests are served before a new one of the given rank.
+func (n *lane) position(r rank) int {
+	return sort.Search(len(n.tickets), func(i int) bool { return n.tickets[i].rank.compare(r) > 0 })
+}
+
+// remove removes a queued ticket. For the first, that takes constant time.
+func (n *lane) remove(t *Ticket) {
+	if n.tickets[0] == t {
+		n.tickets[0] = nil
+		n.tickets = n.tickets[1:]
+	} else {
+		i := sort.Search(len(n.tickets), func(i int) bool { return n.tickets[i].rank.compare(t.rank) >= 0 })
+		i += slices.Index(n.tickets[i:], t)
+		n.tickets = slices.Delete(n.tickets, i, i+1)
+	}
+	n.memory -= t.memory
+	n.kinds[t.needs]--
+	if n.kinds[t.needs] == 0 {
+		delete(n.kinds, t.needs)
+	}
 }
 
 // lanes orders the requests of a queue. Higher classes come first. The lanes of one class take turns:
@@ -37,12 +60,12 @@ func (ls lanes) find(class regions.Class, key string) (int, bool) {
 	return len(ls), false
 }
 
-// position returns how many queued requests will be served before a new one that arrived at since.
-func (ls lanes) position(class regions.Class, key string, since time.Time) int {
+// position returns how many queued requests will be served before a new one of the given rank.
+func (ls lanes) position(class regions.Class, key string, r rank) int {
 	own, found := ls.find(class, key)
 	turns := 0 // the turns that the request's own key takes first
 	if found {
-		turns = ls[own].position(since)
+		turns = ls[own].position(r)
 	}
 	ahead := 0
 	for i, n := range ls {
@@ -63,27 +86,22 @@ func (ls lanes) position(class regions.Class, key string, since time.Time) int {
 func (ls *lanes) insert(t *Ticket) {
 	i, found := ls.find(t.class, t.key)
 	if !found {
-		*ls = slices.Insert(*ls, i, &lane{class: t.class, key: t.key})
+		*ls = slices.Insert(*ls, i, &lane{class: t.class, key: t.key, kinds: map[needs]int{}, formed: t.enqueued})
 	}
 	n := (*ls)[i]
-	n.tickets = slices.Insert(n.tickets, n.position(t.since), t)
+	n.tickets = slices.Insert(n.tickets, n.position(t.rank), t)
+	n.kinds[t.needs]++
+	n.memory += t.memory
 }
 
-// remove removes a ticket and reports whether it was queued.
-func (ls *lanes) remove(t *Ticket) bool {
-	i, found := ls.find(t.class, t.key)
-	if !found {
-		return false
-	}
+// remove removes a queued ticket.
+func (ls *lanes) remove(t *Ticket) {
+	i, _ := ls.find(t.class, t.key)
 	n := (*ls)[i]
-	j := slices.Index(n.tickets, t)
-	if j < 0 {
-		return false
-	}
-	if n.tickets = slices.Delete(n.tickets, j, j+1); len(n.tickets) == 0 {
+	n.remove(t)
+	if len(n.tickets) == 0 {
 		*ls = slices.Delete(*ls, i, i+1)
 	}
-	return true
 }
 
 // endTurn moves the lane at index i behind the other lanes of its class.
@@ -93,27 +111,33 @@ func (ls lanes) endTurn(i int) {
 	}
 }
 
-// victim returns the ticket to evict from a full queue for a new request, or nil if the new request
-// must be rejected. It is the newest ticket of the key with the most requests in the lowest class. Within
-// the request's own class, that key must keep at least as many requests as the new request's key gets.
-func (ls lanes) victim(class regions.Class, key string) *Ticket {
-	if len(ls) == 0 {
+// victim returns the ticket to evict from a full queue for t, or nil if t must be rejected. held returns a lane's part
+// of the limit that was reached, and t needs size of it.
+//
+// The victim is the last ticket of the key that holds the most in the lowest class. Within t's own class, that key must
+// hold more than t's would. Otherwise t can displace only a ticket of its own key that would be served after it.
+func (ls lanes) victim(t *Ticket, size int64, held func(*lane) int64) *Ticket {
+	if len(ls) == 0 || ls[len(ls)-1].class > t.class {
 		return nil
 	}
-	longest, own := ls[len(ls)-1], 0
+	largest, own := ls[len(ls)-1], new(lane)
 	for _, n := range slices.Backward(ls) {
-		if n.class != longest.class {
+		if n.class != largest.class {
 			break
 		}
-		if len(n.tickets) > len(longest.tickets) {
-			longest = n
+		if held(n) > held(largest) {
+			largest = n
 		}
-		if n.key == key {
-			own = len(n.tickets)
+		if n.key == t.key {
+			own = n
 		}
 	}
-	if longest.class > class || longest.class == class && len(longest.tickets) <= own+1 {
+	switch {
+	case largest.class < t.class, held(largest) > held(own)+size:
+		return largest.tickets[len(largest.tickets)-1]
+	case own.position(t.rank) < len(own.tickets):
+		return own.tickets[len(own.tickets)-1]
+	default:
 		return nil
 	}
-	return longest.tickets[len(longest.tickets)-1]
 }

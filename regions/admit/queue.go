@@ -1,8 +1,9 @@
 package admit
 
 import (
-	"slices"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // queue holds the waiting requests of one model. It has no clock or lock.
@@ -11,18 +12,31 @@ type queue struct {
 	length   int    // number of tickets in all lanes
 	resorts  int    // how many of them have a last resort, and so may leave while no slot is free
 	scans    uint64 // number of calls to serve
-	drained  drainRate
-	overflow bool // long enough to spill over, with hysteresis
-	polled   bool // a poll is scheduled
-	passing  bool // Try returned Pass for the queued requests, so new ones may overtake them
+	memory   int64  // of all tickets
+	all      backlog
+	urgent   backlog // omits low priority, which delays no other class
+	polled   bool    // a poll is scheduled
+	passing  bool    // Try returned Pass for the queued requests, so new ones may overtake them
 	rejected rejections
+}
+
+// backlogFor returns the tickets that can delay a request of a class.
+func (l *queue) backlogFor(class regions.Class) *backlog {
+	if class == regions.ClassLow {
+		return &l.all
+	}
+	return &l.urgent
 }
 
 // insert adds a ticket.
 func (l *queue) insert(now time.Time, t *Ticket) {
-	l.drained.step(now, l.length > 0)
+	t.inAll = l.all.add(now, t)
+	if t.class != regions.ClassLow {
+		t.inUrgent = l.urgent.add(now, t)
+	}
 	l.lanes.insert(t)
 	l.length++
+	l.memory += t.memory
 	if t.needs.resorts {
 		l.resorts++
 	}
@@ -30,106 +44,91 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 
 // remove removes a ticket and reports whether it was queued.
 func (l *queue) remove(now time.Time, t *Ticket) bool {
-	if !l.lanes.remove(t) {
+	if t.inAll == nil {
 		return false
 	}
-	l.drained.step(now, true)
+	l.all.remove(now, t.inAll)
+	if t.inUrgent != nil {
+		l.urgent.remove(now, t.inUrgent)
+	}
+	t.inAll, t.inUrgent = nil, nil
+	l.lanes.remove(t)
 	l.length--
+	l.memory -= t.memory
 	if t.needs.resorts {
 		l.resorts--
 	}
 	return true
 }
 
+// admit removes a ticket that has been served.
+func (l *queue) admit(now time.Time, t *Ticket) {
+	l.remove(now, t)
+	l.all.drained.serve()
+	if t.class != regions.ClassLow {
+		l.urgent.drained.serve()
+	}
+	t.finish(now, nil)
+}
+
+// roomFor reports whether t fits. If not, it returns the ticket to evict, or nil if t must be rejected.
+func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
+	switch {
+	case l.length >= o.Bound:
+		return l.lanes.victim(t, 1, func(n *lane) int64 { return int64(len(n.tickets)) }), false
+	case o.Memory > 0 && l.memory+t.memory > o.Memory:
+		return l.lanes.victim(t, t.memory, func(n *lane) int64 { return n.memory }), false
+	default:
+		return nil, true
+	}
+}
+
 // view returns the queue state to pass to the Try of a request with the given queue timeout. A
 // request that would time out before the queue overflows is always told that the queue overflows,
 // since spillover is its only chance to be served.
-func (l *queue) view(timeout time.Duration, o *Options) Line {
-	return Line{Waiting: l.length, Overflow: l.overflow || timeout < o.OverflowAbove}
+func (l *queue) view(now time.Time, class regions.Class, timeout time.Duration, o *Options) Line {
+	b := l.backlogFor(class)
+	b.updateOverflow(now, o)
+	return Line{Waiting: b.entries.Len(), Overflow: b.overflow || timeout < o.OverflowAbove}
 }
-
-// expectedWait estimates the delay of a request behind n others. Without a drain rate, it uses the age
-// of the oldest ticket.
-func (l *queue) expectedWait(now time.Time, n int) time.Duration {
-	if n == 0 {
-		return 0
-	}
-	if expected := l.drained.timeToServe(n); expected > 0 {
-		return expected
-	}
-	oldest := now
-	for _, lane := range l.lanes {
-		for _, t := range lane.tickets {
-			if t.enqueued.Before(oldest) {
-				oldest = t.enqueued
-			}
-		}
-	}
-	return now.Sub(oldest)
-}
-
-// updateOverflow updates the overflow flag from the expected wait and the queue's length. Length matters
-// because a large pool drains even a full queue quickly, and would otherwise reject requests
-// that other regions could serve.
-func (l *queue) updateOverflow(now time.Time, o *Options) {
-	switch wait := l.expectedWait(now, l.length); {
-	case wait > o.OverflowAbove, l.length > o.Bound/2:
-		l.overflow = true
-	case wait < o.OverflowBelow:
-		l.overflow = false
-	}
-}
-
-// maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
-// releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
-const maxSkipped = 16
 
 // serve admits the requests for which a slot is free. A request that fits no free slot does not
 // block those behind it.
 func (l *queue) serve(now time.Time, o *Options) {
-	var kinds [maxSkipped]needs
-	passed, tried, full := kinds[:0], 0, false
+	if l.length == 0 {
+		l.passing = false
+		return
+	}
 	l.scans++
+	s := scan{number: l.scans}
 	for i := 0; i < len(l.lanes); {
 		lane := l.lanes[i]
-		if lane.scan != l.scans {
-			lane.scan, lane.skipped = l.scans, 0
-		}
-		if lane.skipped == len(lane.tickets) {
+		t := s.next(lane)
+		if t == nil {
 			i++
 			continue
 		}
-		t := lane.tickets[lane.skipped]
-		if full && !t.needs.resorts || t.needs.tried && tried == maxSkipped || len(passed) == maxSkipped || slices.Contains(passed, t.needs) {
-			lane.skipped++
-			continue
-		}
-		l.updateOverflow(now, o)
-		line := l.view(t.due.Sub(t.enqueued), o)
+		t.Extend(now)
+		line := l.view(now, t.class, t.due.Sub(t.enqueued), o)
 		if now.Sub(t.enqueued) > o.OverflowAbove {
 			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
 		}
 		switch t.try(now, line) {
 		case Done:
-			l.remove(now, t)
+			l.admit(now, t)
 			if len(lane.tickets) > 0 {
 				l.lanes.endTurn(i)
 			}
-			l.drained.serve()
-			t.finish(now, nil)
 		case Wait:
-			if full = true; l.resorts == 0 {
+			s.full = true
+			if l.resorts == 0 {
 				l.passing = false
 				return
 			}
 			fallthrough
 		default:
-			if lane.skipped++; t.needs.tried {
-				tried++
-			} else {
-				passed = append(passed, t.needs)
-			}
+			s.pass(lane, t)
 		}
 	}
-	l.passing = l.length > 0 && !full
+	l.passing = l.length > 0 && !s.full
 }

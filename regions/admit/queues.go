@@ -20,7 +20,7 @@ const (
 
 // Line is the state of a model's queue, as passed to a [Try].
 type Line struct {
-	Waiting  int  // queue length
+	Waiting  int  // queue length; low priority counts only for its own class
 	Ahead    int  // queued requests that a new one would overtake
 	Overflow bool // the request should spill over; see Options
 }
@@ -37,7 +37,7 @@ type Reason uint8
 const (
 	Full    Reason = iota + 1 // the queue is full
 	Late                      // the wait exceeded its limit, or was expected to
-	Crowded                   // evicted by a request of a higher class, or of a key with fewer queued
+	Crowded                   // evicted by a request of a higher class, of a key with fewer queued, or ahead of it in its own key
 )
 
 // String returns the name used in logs and metrics.
@@ -92,8 +92,8 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	l, due := ls.byModel[req.Model], now.Add(ls.opts.WaitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
 	if l != nil {
-		l.updateOverflow(now, &ls.opts)
-		n, line, passing = l.lanes.position(req.Class, req.Key, since), l.view(due.Sub(now), &ls.opts), l.passing
+		n = l.lanes.position(req.Class, req.Key, l.lanes.rankOf(now, &req, since, &ls.opts))
+		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
 	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
 		line.Ahead = n
@@ -107,33 +107,50 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		l = new(queue)
 	}
 	l.passing = passing
+	wait := l.backlogFor(req.Class).expectedWait(now, n)
 	if req.From != "" {
 		// The source region has its own queue and other peers to try, which is quicker than waiting
 		// here.
-		return nil, ls.refuse(Full, l.expectedWait(now, n))
+		return nil, ls.refuse(Full, wait)
 	}
 	// The try callback has already rejected unknown models, so clients cannot grow the map.
 	ls.byModel[req.Model] = l
-	if wait := l.expectedWait(now, n); wait > due.Sub(now) {
+	recedes := false
+	if req.Patience != nil {
+		due, recedes = req.Patience.Extend(now)
+	}
+	if !recedes && wait > max(0, due.Sub(now)) {
 		*l.rejected.step(now)++
 		return nil, ls.refuse(Late, wait)
 	}
-	if l.length >= ls.opts.Bound {
-		victim := l.lanes.victim(req.Class, req.Key)
-		*l.rejected.step(now)++
-		if victim == nil {
-			return nil, ls.refuse(Full, l.expectedWait(now, n))
-		}
-		l.remove(now, victim)
-		victim.finish(now, ls.refuse(Crowded, l.expectedWait(now, l.length)))
-	}
 	t := &Ticket{
-		queue: l, class: req.Class, key: req.Key, needs: needsOf(&req), since: since, enqueued: now, due: due,
+		queue: l, class: req.Class, key: req.Key, needs: needsOf(&req), rank: l.lanes.rankOf(now, &req, since, &ls.opts),
+		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
 		try: try, end: end, polls: !l.polled,
+	}
+	if !ls.makeRoom(now, t) {
+		return nil, ls.refuse(Full, wait)
 	}
 	l.polled = true
 	l.insert(now, t)
 	return t, nil
+}
+
+// makeRoom evicts tickets until t fits in its queue, and reports whether it does.
+func (ls *Lines) makeRoom(now time.Time, t *Ticket) bool {
+	l := t.queue
+	for {
+		victim, fits := l.roomFor(t, &ls.opts)
+		if fits {
+			return true
+		}
+		*l.rejected.step(now)++
+		if victim == nil {
+			return false
+		}
+		l.remove(now, victim)
+		victim.finish(now, ls.refuse(Crowded, l.backlogFor(victim.class).timeToDrain(now)))
+	}
 }
 
 // refuse builds a rejection whose retry delay is the expected wait, limited to between one second
@@ -150,7 +167,7 @@ func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 	if !t.queue.remove(now, t) {
 		return t.err
 	}
-	t.err = ls.refuse(why, t.queue.expectedWait(now, t.queue.length))
+	t.err = ls.refuse(why, t.queue.backlogFor(t.class).timeToDrain(now))
 	return t.err
 }
 

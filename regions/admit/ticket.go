@@ -1,10 +1,14 @@
 package admit
 
 import (
+	"container/list"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
+
+// requestMemory is about what a waiting request holds apart from its body: its connection, stack and state.
+const requestMemory = 48 << 10
 
 // Ticket represents a queued request.
 type Ticket struct {
@@ -12,17 +16,33 @@ type Ticket struct {
 	class    regions.Class
 	key      string // ID of the API key, or empty
 	needs    needs
-	since    time.Time // arrival at the proxy
+	rank     rank
+	memory   int64 // bytes that the request holds
+	patience regions.Patience
 	enqueued time.Time // entry into the queue
 	due      time.Time // deadline
 	try      Try
 	end      func(now time.Time, err error)
 	err      error // result of the wait
 	polls    bool
+
+	// inAll and inUrgent are the entries in the queue's backlogs. inAll is nil once the ticket has left.
+	inAll, inUrgent *list.Element
 }
 
-// Due returns the deadline at which the caller must withdraw the ticket if it is still queued.
+// Due returns the deadline at which the caller must withdraw the ticket if it is still queued, unless
+// [Ticket.Extend] postpones it.
 func (t *Ticket) Due() time.Time { return t.due }
+
+// Extend postpones the deadline of a queued ticket as far as the request's [regions.Patience] allows, and reports whether
+// the ticket may go on waiting.
+func (t *Ticket) Extend(now time.Time) bool {
+	if t.patience == nil || t.inAll == nil {
+		return false
+	}
+	t.due, _ = t.patience.Extend(now)
+	return t.due.After(now)
+}
 
 // Polls reports whether the holder must start calling [Lines.Poll] for the model.
 func (t *Ticket) Polls() bool { return t.polls }

@@ -143,6 +143,8 @@ type Model struct {
 	Affinity regions.Affinity
 	// Route controls how requests recover when a pod is lost.
 	Route proxy.Route
+	// NewestFirst changes the order of a standing queue; see [admit.Options.NewestFirst].
+	NewestFirst bool
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
 	Base regions.ModelName

@@ -168,6 +168,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Limits = o.Limits
 	to.Admit = o.Admit
 	to.Now = o.Now
+	to.Admit.NewestFirst = func(m regions.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
 	to.Admit.CurrentWaits = func() map[regions.ModelName]time.Duration { return *a.queueWaits.Load() }
 	to.Logger = parts
 	to.Registry = o.Registry

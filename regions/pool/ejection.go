@@ -59,6 +59,7 @@ func (p *Pool) tickLocked(now time.Time) {
 		changed = m.divideWorkers(now, &p.options) || changed
 		changed = p.checkSaturationLocked(now, m) || changed
 		p.tickHealthLocked(now, m, passed)
+		m.noteBusy(now)
 		if compare {
 			p.compareLocked(now, m)
 			m.sampleLateStreams(now)

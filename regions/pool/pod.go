@@ -100,7 +100,8 @@ type model struct {
 	hasRouters  bool           // a backend has had workers
 	connected   connected
 	senders     sender.Recent
-	parallel    int // the most requests that a pod has been seen to run at once
+	parallel    int       // the most requests that a pod has been seen to run at once
+	lastBusy    time.Time // when a tick last found a pod at work; see Pool.LastBusy
 	arrivals    uint64
 	completions uint64
 	residence   balance.Mean[regions.Micros]

@@ -179,7 +179,7 @@ func (o Options) withDefaults() Options {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Admit.MaxWait == 0 {
+	if o.Admit.MaxWait == 0 && o.Admit.StalledWait == 0 {
 		o.Admit = admit.DefaultOptions()
 	}
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry

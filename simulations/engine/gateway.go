@@ -243,6 +243,7 @@ func (s *exchange) acquire() {
 	s.dropCopy()
 	now, a := s.now(), s.agent
 	s.search.Begin(now)
+	s.search.BusyWait = a.admit.BusyWaitLimit(s.req)
 	ticket, err := a.queues.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun, s.search.Try, func(_ time.Time, err error) {
 		s.ticket = nil
 		s.after(0, func() { s.dispatch(err) }) // do not re-enter the queue from its callback
@@ -257,10 +258,19 @@ func (s *exchange) acquire() {
 			return !a.ended && a.queues.Poll(a.w.clock.Time(), s.req.Model)
 		})
 	}
-	a.w.clock.At(ticket.Due().Sub(clockEpoch), func() {
-		if s.ticket == ticket {
+	s.withdrawWhenDue(ticket)
+}
+
+// withdrawWhenDue ends the wait at the ticket's deadline, unless that has been extended.
+func (s *exchange) withdrawWhenDue(ticket *admit.Ticket) {
+	s.agent.w.clock.After(max(0, ticket.Due().Sub(s.now())), func() {
+		switch {
+		case s.ticket != ticket:
+		case ticket.Extend(s.now()):
+			s.withdrawWhenDue(ticket)
+		default:
 			s.ticket = nil
-			s.dispatch(a.queues.Withdraw(s.now(), ticket, admit.Late))
+			s.dispatch(s.agent.queues.Withdraw(s.now(), ticket, admit.Late))
 		}
 	})
 }

@@ -104,7 +104,11 @@ func (f *facts) add(path string, v any) {
 }
 
 // changedDefaults maps a released default to the one that replaces it. CHANGELOG.md announces each.
-var changedDefaults = map[string]string{"agent.zone.ttl = 20s": "agent.zone.ttl = 5s"}
+var changedDefaults = map[string]string{
+	"agent.zone.ttl = 20s":                             "agent.zone.ttl = 5s",
+	"agent.agent.limits.queue_wait = 30s":              "agent.agent.limits.queue_wait = 0s",
+	"agent.agent.limits.connections_per_client = 2000": "agent.agent.limits.connections_per_client = 12000",
+}
 
 // baseline runs a subtest that requires observe to produce every line of the release's name.txt.
 func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *facts)) {

@@ -152,6 +152,7 @@ func (c *checker) generation(at string, m *Model) {
 	c.emptyOrOneOf(at+".replay", m.Replay, "on", "off")
 	c.emptyOrOneOf(at+".resume", m.Resume, "on", "off")
 	c.emptyOrOneOf(at+".tool_calls", m.ToolCalls, "stream", "whole")
+	c.emptyOrOneOf(at+".queue_order", m.QueueOrder, "oldest", "newest")
 	if m.QueueWait != 0 {
 		between(c, at+".queue_wait", m.QueueWait, time.Millisecond, time.Hour)
 	}
@@ -229,7 +230,9 @@ func (c *checker) limits(l Limits) {
 	between(c, "agent.limits.connect_timeout", l.ConnectTimeout, 10*time.Millisecond, time.Minute)
 	between(c, "agent.limits.first_byte_timeout", l.FirstByteTimeout, time.Second, 24*time.Hour)
 	between(c, "agent.limits.queue", l.Queue, 0, 1<<20)
-	between(c, "agent.limits.queue_wait", l.QueueWait, time.Millisecond, time.Hour)
+	if l.QueueWait != 0 {
+		between(c, "agent.limits.queue_wait", l.QueueWait, time.Millisecond, time.Hour)
+	}
 	between(c, "agent.limits.total_timeout", l.TotalTimeout, 0, 24*time.Hour)
 	between(c, "agent.limits.read_timeout", l.ReadTimeout, time.Second, 24*time.Hour)
 	between(c, "agent.limits.write_timeout", l.WriteTimeout, time.Second, 24*time.Hour)

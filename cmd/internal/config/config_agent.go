@@ -117,6 +117,9 @@ type Model struct {
 	ToolCalls string `mapstructure:"tool_calls" case:"lower"`
 	// Overrides `agent.limits.queue_wait`.
 	QueueWait time.Duration `mapstructure:"queue_wait"`
+	// Which of a key's requests a standing queue serves first: oldest (the default) or newest. With newest, most
+	// users of an overloaded model stay fast and the rest starve. It never applies to low priority.
+	QueueOrder string `mapstructure:"queue_order" case:"lower"`
 }
 
 // Discovery is a source of pods. Types static and file list each pod; dns and kubernetes discover
@@ -202,9 +205,10 @@ type Limits struct {
 	// Maximum time between two tokens from a pod.
 	ReadTimeout time.Duration `mapstructure:"read_timeout" default:"600s" reload:"live"`
 	// Requests per model that may wait for a slot.
-	Queue int `mapstructure:"queue" default:"1024"`
-	// Time to wait for a slot, unless the request sets Rhumb-Max-Wait.
-	QueueWait time.Duration `mapstructure:"queue_wait" default:"30s"`
+	Queue int `mapstructure:"queue" default:"10000"`
+	// Time to wait for a slot, unless the request sets Rhumb-Max-Wait. 0s means 10 min while the model's pods are
+	// working, and 30 s while they are not.
+	QueueWait time.Duration `mapstructure:"queue_wait" default:"0s"`
 	// Time for a whole request; 0s for no limit.
 	TotalTimeout time.Duration `mapstructure:"total_timeout" default:"0s" reload:"live"`
 	// Time that a client may take to read the next KiB of a response.
@@ -224,7 +228,7 @@ type Limits struct {
 	// Maximum open connections.
 	Connections int `mapstructure:"connections" default:"50000" reload:"live"`
 	// Maximum connections per IPv4 address or IPv6 /64. Trusted proxies are exempt.
-	ConnectionsPerClient int `mapstructure:"connections_per_client" default:"2000" reload:"live"`
+	ConnectionsPerClient int `mapstructure:"connections_per_client" default:"12000" reload:"live"`
 	// Connection age, with 20% jitter, at which a client is asked to reconnect.
 	ConnectionAge time.Duration `mapstructure:"connection_age" default:"5m" reload:"live"`
 	// Maximum concurrent requests on an HTTP/2 connection or gRPC channel.

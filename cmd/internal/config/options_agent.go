@@ -54,6 +54,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
 			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", WorkerSlots: m.WorkerSlots,
+			NewestFirst: m.QueueOrder == "newest",
 		})
 	}
 	if o.Sources, err = a.sources(); err != nil {
@@ -143,6 +144,9 @@ func (l Limits) apply(o *agent.Options) {
 	o.Connections.Unread = int64(l.HTTP2Buffer)
 	if l.Memory == 0 {
 		o.Connections.Memory = guard.MemoryLimit()
+	}
+	if o.Connections.Memory > 0 { // at that limit, all keys are refused alike
+		o.Admit.Memory = o.Connections.Memory / 2
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 	// longWait is the shortest expected queue time, in milliseconds, that is reported. Shorter waits occur in every
 	// burst.
 	longWait = 1000
+	// standingWait is the one from which a queue is no burst, and another order is suggested.
+	standingWait = 5000
 
 	// A model's errors in a region are reported from errorRatio of its requests, but not below minErrorRate per
 	// second. One failure raises the moving average to 0.2 per second, so a single one is never reported.
@@ -161,7 +163,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		add(poolFailing, adminapi.Warning, "is failing", "Its pods pass their health checks, but fail or stall requests. Check its last rollout.")
 		return
 	case m.Wait >= longWait:
-		add(poolOverloaded, adminapi.Warning, "is overloaded", fmt.Sprintf("Its queue holds %s, and a new one waits about %.1f s.", plural(int(m.Queued), "request"), m.Wait/1000))
+		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m))
 	case m.Failing >= float64(evict.SilentShare)/float64(regions.Whole):
 		add(poolSlow, adminapi.Info, "is silent", "Its pods hold requests and send nothing. They are busy, or have stalled.")
 	case m.Failing > 0:
@@ -177,6 +179,15 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		}
 		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", region, down, all, m.Name))
 	}
+}
+
+func describeQueue(m *adminapi.Model) string {
+	holds := "Its queue holds " + plural(int(m.Queued), "request")
+	if m.Wait < standingWait {
+		return fmt.Sprintf("%s, and a new one waits about %.1f s.", holds, m.Wait/1000)
+	}
+	return fmt.Sprintf("%s, or about %.0f s of work.\n", holds, m.Wait/1000) +
+		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast."
 }
 
 func (f *findings) addErrors(region string, m *adminapi.Model) {

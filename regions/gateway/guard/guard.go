@@ -48,14 +48,14 @@ type Limits struct {
 //
 //   - 50,000 connections. An idle one holds about 20 KiB, so all of them take 1 GiB, and they use
 //     a small part of a container's million file descriptors.
-//   - 2,000 per client, enough for an office of a thousand users behind one address. It then
-//     takes 25 addresses to use up all 50,000 connections.
+//   - 12,000 per client, enough for a job that fills a model's queue and 2,000 slots. It then
+//     takes five addresses to use up all 50,000 connections.
 //   - An age of 5 minutes: long compared to a handshake or a generation, but it keeps clients
 //     from following an old DNS answer for hours.
 //   - Memory from [MemoryLimit].
 //   - 256 MiB of unread bodies, which only gRPC streams that wait for a pod have for long.
 func DefaultLimits() Limits {
-	return Limits{Connections: 50_000, PerClient: 2_000, Age: 5 * time.Minute, Memory: MemoryLimit(), Unread: 256 << 20}
+	return Limits{Connections: 50_000, PerClient: 12_000, Age: 5 * time.Minute, Memory: MemoryLimit(), Unread: 256 << 20}
 }
 
 // Options configures a [Guard]. All fields are optional.

@@ -190,6 +190,14 @@ func (b *Body) Whole() bool { return b.stream == nil }
 // Length returns the size in bytes, or -1 if it is unknown.
 func (b *Body) Length() int64 { return b.length }
 
+// Memory returns the bytes of memory that hold the body. b may be nil.
+func (b *Body) Memory() int64 {
+	if b == nil {
+		return 0
+	}
+	return int64(cap(b.stored.Bytes()))
+}
+
 // Bytes returns a copy of a whole body. It loads a large body into memory; prefer Content or WriteTo.
 func (b *Body) Bytes() []byte {
 	if data := b.stored.Bytes(); data != nil {

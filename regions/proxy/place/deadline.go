@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // Queued returns the request to offer to the queue, with MaxWait reduced to what is left of limit.
@@ -12,11 +13,45 @@ import (
 func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	req := *s.Request
 	if s.deadline.IsZero() {
-		s.deadline = now.Add(limit)
+		s.deadline, s.limit, s.extended = now.Add(limit), limit, 0
 	} else {
 		req.MaxWait = max(s.deadline.Sub(now), time.Nanosecond) // at least 1 ns, since zero selects the default
 	}
+	if s.BusyWait > 0 {
+		req.Patience = (*patience)(s)
+	}
 	return req
+}
+
+// busyJudge is a Pool that knows whether its pods are working.
+type busyJudge interface {
+	LastBusy(now time.Time, req regions.Request) time.Time
+}
+
+var _ busyJudge = (*pool.Pool)(nil)
+
+// patience is a Search as a [regions.Patience].
+type patience Search
+
+// Extend makes the limit count from when the request's pods last worked, within BusyWait. A request that is leaving those
+// pods gains nothing from their work.
+func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
+	s := (*Search)(p)
+	judge, ok := s.Places.Pool.(busyJudge)
+	if !ok || s.leaves {
+		return s.deadline, false
+	}
+	busy := judge.LastBusy(now, s.local())
+	if more := min(busy.Add(s.limit).Sub(s.deadline), s.BusyWait-s.limit-s.extended); more > 0 {
+		s.deadline = s.deadline.Add(more)
+		s.extended += more
+	}
+	return s.deadline, !busy.Before(now)
+}
+
+// inOvertime reports whether the request still waits only because its deadline was extended.
+func (s *Search) inOvertime(now time.Time) bool {
+	return s.extended > 0 && s.Expired(now.Add(s.extended))
 }
 
 // Ran records that a pod worked on the request for some time, which does not count

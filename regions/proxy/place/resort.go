@@ -19,12 +19,17 @@ func (s *Search) resort(now time.Time) (done bool) {
 		if now.Sub(s.lastSpill) >= spillRetryInterval {
 			s.asked = nil // those regions may have room by the time that the wait is over
 		}
-		return false
+		return s.inOvertime(now) && s.claimResort(now) // a silent provider is not ready, but may have room
 	}
 	if s.Places.Spill != nil && s.askNextRegion(now) {
 		return true
 	}
-	if s.resorted = last.Claim(now); s.resorted {
+	return s.claimResort(now)
+}
+
+func (s *Search) claimResort(now time.Time) bool {
+	s.resorted = s.Request.LastResort.Claim(now)
+	if s.resorted {
 		s.refusal = pool.NoPod
 	}
 	return s.resorted

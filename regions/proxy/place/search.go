@@ -48,6 +48,8 @@ type Search struct {
 	// Rest is how long a resumed request waits while no pod is available that has the same model
 	// fingerprint (version and configuration) as the lost pod.
 	Rest time.Duration
+	// BusyWait, if not zero, is how long the request may wait in all while its pods are working.
+	BusyWait time.Duration
 
 	spills    int           // spillover attempts so far
 	lastSpill time.Time     // time of the latest one
@@ -60,7 +62,9 @@ type Search struct {
 	comparedCaches bool // followCache has run
 	leavesPeer     bool // the destination that was shunned last is another region
 
-	deadline time.Time // for all waiting; see Queued
+	deadline time.Time     // for all waiting; see Queued
+	limit    time.Duration // from which deadline was set
+	extended time.Duration // how far Extend has moved it
 	failover
 	resortState
 

@@ -190,7 +190,7 @@ func TestPartition(t *testing.T) {
 func flood(bound int, lightKey string) (heavy, light []time.Duration, refused int) {
 	w, free := newWorld(1, false), 32
 	o := admit.DefaultOptions()
-	o.Bound = bound
+	o.Bound, o.MaxWait = bound, 30*time.Second
 	lines := admit.NewLines(o)
 	offer := func(key string, waits *[]time.Duration, refused *int) {
 		since := w.Time()

@@ -1,0 +1,56 @@
+package admit
+
+import (
+	"container/list"
+	"time"
+)
+
+// overflowLength is the length above which a backlog overflows however quickly it drains.
+const overflowLength = 512
+
+// backlog estimates the wait behind a set of tickets.
+type backlog struct {
+	entries  list.List // *Ticket, in order of entry
+	drained  drainRate
+	overflow bool // long enough to spill over, with hysteresis
+}
+
+func (b *backlog) add(now time.Time, t *Ticket) *list.Element {
+	b.drained.step(now, b.entries.Len() > 0)
+	return b.entries.PushBack(t)
+}
+
+func (b *backlog) remove(now time.Time, entry *list.Element) {
+	b.drained.step(now, true)
+	b.entries.Remove(entry)
+}
+
+// expectedWait estimates the delay of a request behind n others. Without a drain rate, it takes the age of the oldest
+// ticket as the wait behind all.
+func (b *backlog) expectedWait(now time.Time, n int) time.Duration {
+	if n == 0 {
+		return 0
+	}
+	if expected := b.drained.timeToServe(n); expected > 0 || b.entries.Len() == 0 {
+		return expected
+	}
+	oldest := b.entries.Front().Value.(*Ticket)
+	return now.Sub(oldest.enqueued) * time.Duration(n) / time.Duration(b.entries.Len())
+}
+
+// timeToDrain estimates the delay of a request behind all tickets.
+func (b *backlog) timeToDrain(now time.Time) time.Duration {
+	return b.expectedWait(now, b.entries.Len())
+}
+
+// updateOverflow updates the overflow flag from the expected wait and the length. Length matters
+// because a large pool drains even a full queue quickly, and would otherwise reject requests
+// that other regions could serve.
+func (b *backlog) updateOverflow(now time.Time, o *Options) {
+	switch wait := b.timeToDrain(now); {
+	case wait > o.OverflowAbove, b.entries.Len() > min(o.Bound/2, overflowLength):
+		b.overflow = true
+	case wait < o.OverflowBelow:
+		b.overflow = false
+	}
+}

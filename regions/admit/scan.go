@@ -1,0 +1,70 @@
+package admit
+
+import "slices"
+
+// maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
+// releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
+const maxSkipped = 16
+
+// scan is the state of one walk through a queue.
+type scan struct {
+	number     uint64
+	passed     [maxSkipped]needs // those that no free slot meets
+	kinds      int               // used part of passed
+	triedAlone int               // see lane.triedAlone
+	full       bool              // no slot is free
+}
+
+// skips reports whether requests with the given needs are no longer tried.
+func (s *scan) skips(n needs) bool {
+	switch {
+	case s.full && !n.resorts, s.kinds == maxSkipped:
+		return true
+	case n.tried:
+		return s.triedAlone == maxSkipped
+	default:
+		return slices.Contains(s.passed[:s.kinds], n)
+	}
+}
+
+// next returns the lane's next ticket to try, or nil.
+func (s *scan) next(n *lane) *Ticket {
+	if n.scan != s.number {
+		n.scan, n.skipped, n.triedAlone = s.number, 0, 0
+	}
+	if len(n.kinds) <= maxSkipped && len(n.tickets) > maxSkipped && !s.mayFindIn(n) {
+		return nil
+	}
+	for ; n.skipped < len(n.tickets); n.skipped++ {
+		if t := n.tickets[n.skipped]; !s.skips(t.needs) {
+			return t
+		}
+	}
+	return nil
+}
+
+// mayFindIn reports whether a lane may have a ticket left to try. It saves the walk through a long lane of few kinds.
+func (s *scan) mayFindIn(n *lane) bool {
+	alone := 0
+	for kind, count := range n.kinds {
+		switch {
+		case !kind.tried && !s.skips(kind):
+			return true
+		case kind.tried && s.triedAlone < maxSkipped:
+			alone += count
+		}
+	}
+	return alone > n.triedAlone
+}
+
+// pass records that the ticket which next has returned fits no free slot.
+func (s *scan) pass(n *lane, t *Ticket) {
+	n.skipped++
+	if t.needs.tried {
+		s.triedAlone++
+		n.triedAlone++
+		return
+	}
+	s.passed[s.kinds] = t.needs
+	s.kinds++
+}

@@ -1,0 +1,54 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// LastBusy returns now if a pod that the request may use is working on others, and so will have a slot for it. If none of
+// the model's pods works, it returns when one last did. Otherwise it returns the zero time.
+func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return time.Time{}
+	}
+	for s := range p.eachAllowedLocked(m, req.Pods) {
+		if s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.isBusy(now) {
+			return now
+		}
+	}
+	if m.isBusy(now) {
+		return time.Time{}
+	}
+	return m.lastBusy
+}
+
+func (m *model) noteBusy(now time.Time) {
+	if m.isBusy(now) {
+		m.lastBusy = now
+	}
+}
+
+func (m *model) isBusy(now time.Time) bool {
+	return slices.ContainsFunc(m.backends, func(s *backend) bool { return s.isBusy(now) })
+}
+
+// isBusy reports whether the pod is in rotation and has work, for any model, on which it does not seem to have stalled.
+// Responses that are not streamed show no progress until they end, so silence counts only once it is overdue.
+func (s *backend) isBusy(now time.Time) bool {
+	if s.open() == 0 || s.stall.stalled || s.model.health.breaker.open {
+		return false
+	}
+	for _, other := range s.pod.backends {
+		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
+		holdsWork := other.load(now) > 0 && !other.overdue()
+		if justDelivered || holdsWork {
+			return true
+		}
+	}
+	return false
+}
