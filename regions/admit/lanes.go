@@ -14,8 +14,8 @@ type lane struct {
 	class   regions.Class
 	key     string
 	tickets []*Ticket
-	kinds   map[needs]int // number of tickets by their needs
-	memory  int64         // of all tickets
+	kinds   kindCounts
+	memory  int64 // of all tickets
 	formed  time.Time
 
 	// These are valid only in the scan numbered scan.
@@ -40,10 +40,7 @@ func (n *lane) remove(t *Ticket) {
 		n.tickets = slices.Delete(n.tickets, i, i+1)
 	}
 	n.memory -= t.memory
-	n.kinds[t.needs]--
-	if n.kinds[t.needs] == 0 {
-		delete(n.kinds, t.needs)
-	}
+	n.kinds.remove(t.needs)
 }
 
 // lanes orders the requests of a queue. Higher classes come first. The lanes of one class take turns:
@@ -86,7 +83,7 @@ func (ls lanes) position(class regions.Class, key string, r rank) int {
 func (ls *lanes) insert(t *Ticket) {
 	i, found := ls.find(t.class, t.key)
 	if !found {
-		*ls = slices.Insert(*ls, i, &lane{class: t.class, key: t.key, kinds: map[needs]int{}, formed: t.enqueued})
+		*ls = slices.Insert(*ls, i, &lane{class: t.class, key: t.key, kinds: kindCounts{}, formed: t.enqueued})
 	}
 	n := (*ls)[i]
 	n.tickets = slices.Insert(n.tickets, n.position(t.rank), t)

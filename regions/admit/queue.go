@@ -15,8 +15,9 @@ type queue struct {
 	memory   int64  // of all tickets
 	all      backlog
 	urgent   backlog // omits low priority, which delays no other class
-	polled   bool    // a poll is scheduled
-	passing  bool    // Try returned Pass for the queued requests, so new ones may overtake them
+	kinds    kindCounts
+	polled   bool // a poll is scheduled
+	passing  bool // Try returned Pass for the queued requests, so new ones may overtake them
 	rejected rejections
 }
 
@@ -36,6 +37,7 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 	}
 	l.lanes.insert(t)
 	l.length++
+	l.kinds[t.needs]++
 	l.memory += t.memory
 	if t.needs.resorts {
 		l.resorts++
@@ -54,6 +56,7 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 	t.inAll, t.inUrgent = nil, nil
 	l.lanes.remove(t)
 	l.length--
+	l.kinds.remove(t.needs)
 	l.memory -= t.memory
 	if t.needs.resorts {
 		l.resorts--
@@ -101,7 +104,7 @@ func (l *queue) serve(now time.Time, o *Options) {
 	}
 	l.scans++
 	s := scan{number: l.scans}
-	for i := 0; i < len(l.lanes); {
+	for i, more := 0, true; more && i < len(l.lanes); {
 		lane := l.lanes[i]
 		t := s.next(lane)
 		if t == nil {
@@ -128,6 +131,7 @@ func (l *queue) serve(now time.Time, o *Options) {
 			fallthrough
 		default:
 			s.pass(lane, t)
+			more = s.mayFindIn(l.kinds, s.triedAlone)
 		}
 	}
 	l.passing = l.length > 0 && !s.full

@@ -104,7 +104,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		passing = verdict == Pass
 	}
 	if l == nil {
-		l = new(queue)
+		l = &queue{kinds: kindCounts{}}
 	}
 	l.passing = passing
 	wait := l.backlogFor(req.Class).expectedWait(now, n)

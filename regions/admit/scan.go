@@ -6,6 +6,16 @@ import "slices"
 // releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
 const maxSkipped = 16
 
+// kindCounts holds the number of tickets by their needs.
+type kindCounts map[needs]int
+
+func (k kindCounts) remove(n needs) {
+	k[n]--
+	if k[n] == 0 {
+		delete(k, n)
+	}
+}
+
 // scan is the state of one walk through a queue.
 type scan struct {
 	number     uint64
@@ -32,7 +42,7 @@ func (s *scan) next(n *lane) *Ticket {
 	if n.scan != s.number {
 		n.scan, n.skipped, n.triedAlone = s.number, 0, 0
 	}
-	if len(n.kinds) <= maxSkipped && len(n.tickets) > maxSkipped && !s.mayFindIn(n) {
+	if len(n.tickets) > maxSkipped && !s.mayFindIn(n.kinds, n.triedAlone) {
 		return nil
 	}
 	for ; n.skipped < len(n.tickets); n.skipped++ {
@@ -43,10 +53,14 @@ func (s *scan) next(n *lane) *Ticket {
 	return nil
 }
 
-// mayFindIn reports whether a lane may have a ticket left to try. It saves the walk through a long lane of few kinds.
-func (s *scan) mayFindIn(n *lane) bool {
+// mayFindIn reports whether some tickets, of which triedAlone have been tried, may include another to try. It saves the
+// walk through many tickets of few kinds.
+func (s *scan) mayFindIn(kinds kindCounts, triedAlone int) bool {
+	if len(kinds) > maxSkipped {
+		return true
+	}
 	alone := 0
-	for kind, count := range n.kinds {
+	for kind, count := range kinds {
 		switch {
 		case !kind.tried && !s.skips(kind):
 			return true
@@ -54,7 +68,7 @@ func (s *scan) mayFindIn(n *lane) bool {
 			alone += count
 		}
 	}
-	return alone > n.triedAlone
+	return alone > triedAlone
 }
 
 // pass records that the ticket which next has returned fits no free slot.
