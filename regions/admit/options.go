@@ -48,7 +48,7 @@ type Options struct {
 //     tolerate.
 //   - OverflowAbove: 500 ms, over twice the longest RTT on Earth, so that spilling over is quicker
 //     than waiting. OverflowBelow: 100 ms, a wait that users do not notice. The gap between the two
-//     prevents flapping.
+//     prevents flapping. A Try may spill over sooner to a region that it knows to be near.
 //   - Poll: 50 ms. Polling is needed because a pod's slow start and a new spillover plan add
 //     capacity without a call to Free.
 func DefaultOptions() Options {

@@ -52,3 +52,18 @@ func (s *backend) isBusy(now time.Time) bool {
 	}
 	return false
 }
+
+// SlotInterval estimates the time from one freed slot to the next while a model is full. It is zero if unknown.
+func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil {
+		return 0
+	}
+	slots := 0
+	for _, s := range m.backends {
+		slots += s.open()
+	}
+	return m.residence.Value().Duration() / time.Duration(max(1, slots))
+}

@@ -77,6 +77,9 @@ func newAgent(r *region, i int) *agent {
 		a.places.Pool = struct{ place.Pool }{a.pool} // other products do not judge a region by its results
 	}
 	a.admit = admit.DefaultOptions()
+	if !r.w.native() {
+		a.admit.Bound, a.admit.MaxWait = otherQueueLength, otherQueueWait
+	}
 	switch f, own := r.w.policy.(Forwarder); {
 	case own:
 		a.places.Spill, a.admit = f.Forward(r.index, a.admit)

@@ -100,6 +100,12 @@ type work struct {
 // bytesPerToken converts tokens to the bytes that gateways count.
 const bytesPerToken = 4
 
+// The queue limits that are assumed for other products' gateways.
+const (
+	otherQueueLength = 1024
+	otherQueueWait   = 30 * time.Second
+)
+
 // overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller

@@ -119,6 +119,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case s.spillable(now, refusal, line) && s.spill(now, refusal != pool.Full):
 		return admit.Done
+	case refusal == pool.Full && !line.Overflow && s.spillIfSooner(now, line):
+		return admit.Done
 	case refusal == pool.UnknownModel && req.LastResort != nil:
 		return admit.Pass
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
@@ -211,6 +213,11 @@ func (s *Search) spillTo(now time.Time, must, back bool) bool {
 	if !back {
 		req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
 	}
+	return s.leaseRegion(now, req, must)
+}
+
+// leaseRegion tries to lease one of the regions that req allows.
+func (s *Search) leaseRegion(now time.Time, req regions.Request, must bool) bool {
 	lease, ok := s.Places.Spill.Spill(now, req, must)
 	if !ok {
 		return false

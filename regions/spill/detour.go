@@ -1,0 +1,34 @@
+package spill
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Beyond returns the request's targets in which it would not start within wait, given the round trip and their queues.
+// It also reports whether any target is left. None is unless a director has just named it, since trying a region that is
+// lost costs more than a short wait.
+func (s *Spiller) Beyond(now time.Time, req regions.Request, wait time.Duration) (far []regions.ID, anyNearer bool) {
+	if !s.Offered(now, now.Add(-lostPause), req) {
+		return nil, false
+	}
+	row, _ := s.Row(now, req.Model)
+	for _, t := range s.scopeOf(&req).targets(&row) {
+		if s.detour(t.Region, req.Model) < wait {
+			anyNearer = true
+		} else {
+			far = append(far, t.Region)
+		}
+	}
+	return far, anyNearer
+}
+
+// detour returns the delay that spilling over to a region adds to a request.
+func (s *Spiller) detour(to regions.ID, model regions.ModelName) time.Duration {
+	delay := s.rtt(to)
+	if r := s.opts.Snapshot().Region(to); r != nil && r.Model(model) != nil {
+		delay += r.Model(model).Wait.Duration()
+	}
+	return delay
+}
