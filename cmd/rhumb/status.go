@@ -113,7 +113,7 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n", f.Severity, f.Title)
-		if f.Kind == "config" { // the table cannot show why a reload failed
+		if f.Kind == "config" || f.Kind == "overloaded" { // the table shows neither why a reload failed nor a remedy
 			fmt.Fprintf(&b, "  %s\n", strings.ReplaceAll(f.Detail, "\n", "\n  "))
 		}
 		if !f.Since.IsZero() {
