@@ -191,6 +191,8 @@ type Load struct {
 	Model regions.ModelName `yaml:"model"`
 	// Geography, if not empty, makes the clients use a name that is bound to the regions with this label.
 	Geography string `yaml:"geography"`
+	// Priority is "high", "low", or "normal" if empty. A drill's measures of requests leave out those of low priority.
+	Priority string `yaml:"priority"`
 	// Rate is the total requests per second. Alternatively, Fill is the mean fraction of all
 	// slots in use, in thousandths. A trace with neither is replayed at its original speed.
 	Rate float64          `yaml:"rate"`

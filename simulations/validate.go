@@ -216,6 +216,9 @@ func (c *checker) load() {
 		c.require(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
 		recordedRate := l.Shape == "trace" && l.Rate == 0 && l.Fill == 0
 		c.require(recordedRate || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")
+		if l.Priority != "" {
+			c.oneOf(path+".priority", l.Priority, []string{"high", "normal", "low"})
+		}
 		c.oneOf(path+".shape", l.Shape, []string{"constant", "diurnal", "trace"})
 		c.require((l.Shape == "trace") == (l.Trace != ""), path+".trace", "must be used together with \"shape: trace\"", "set both or neither")
 		c.require(l.Peak >= 1 && l.Peak <= 24, path+".peak", fmt.Sprintf("is %g", l.Peak), "use a peak-to-mean ratio from 1 to 24")

@@ -198,6 +198,8 @@ func (a *agent) publish() {
 // region report.
 func (a *agent) status(now time.Time) *regions.Status {
 	models := a.pool.Models(now, a.queues.Waiting())
+	a.pool.AddLowQueued(models, a.queues.WaitingLow())
+	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
 	a.shareSuspicions(models)
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{

@@ -20,7 +20,7 @@ func (s *exchange) start(lease *pool.Lease) {
 	s.hold = 0
 	a.loadChanged()
 	if s.req.From != "" {
-		a.guests.Add(s.began, s.req.Model, s.req.From, 1)
+		a.guests.Count(s.began, &s.req, 1)
 	}
 	if !s.policy.Wary() {
 		s.write()

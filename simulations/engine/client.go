@@ -268,10 +268,16 @@ func (q *request) arrive() {
 	q.noteRegion(q.region)
 	who := q.w.population.identity(int(q.client.cell), q.client.prefix)
 	a := r.nextAgent()
-	a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
+	var class regions.Class
+	if q.w.native() { // the models of other products have no priorities
+		class = q.load.class
+	}
+	if !a.pool.Yields(class) {
+		a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
+	}
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
-		Residency: regions.Residency(q.load.spec.Geography),
+		Residency: regions.Residency(q.load.spec.Geography), Class: class,
 	}, q.remaining(), q)
 	if !s.over {
 		q.exchange = s
@@ -423,7 +429,9 @@ func (q *request) finish(failed bool) {
 	} else {
 		q.load.maybeContinue(q)
 	}
-	q.w.recorder.Request(out)
+	if q.load.class >= regions.ClassNormal {
+		q.w.recorder.Request(out)
+	}
 	if notify := q.w.observer.Ended; notify != nil {
 		notify(q.id, out)
 	}

@@ -18,6 +18,7 @@ import (
 type load struct {
 	w             *World
 	spec          *simulations.Load
+	class         regions.Class
 	name          int     // identifies the DNS name: the index of the first load that uses it
 	rate          float64 // mean requests per second
 	maxFactor     float64 // upper bound on the result of the factor method
@@ -39,6 +40,7 @@ type surge struct {
 func (w *World) newLoad(f *Files, i int) (*load, error) {
 	spec := &w.drill.Load[i]
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), maxFactor: workload.MaxFactor(w.drill, spec)}
+	l.class, _ = regions.ParseClass(spec.Priority) // normal if empty
 	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return nameOf(&x) == nameOf(spec) })
 	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
 	var err error

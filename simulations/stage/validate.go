@@ -68,6 +68,9 @@ func validate(d *simulations.Drill, o Options, net string) error {
 		if d.Load[i].Geography != "" {
 			refuse(fmt.Sprintf("load[%d].geography", i), "geographies are modeled only in virtual time")
 		}
+		if d.Load[i].Priority != "" {
+			refuse(fmt.Sprintf("load[%d].priority", i), "priorities are modeled only in virtual time")
+		}
 		if s := &d.Load[i].Shared; s.Prompts > 0 || s.Turns > 1 {
 			refuse(fmt.Sprintf("load[%d].shared", i), "simulated pods have no prompt cache")
 		}
