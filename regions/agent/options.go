@@ -63,6 +63,8 @@ type Options struct {
 	Limits         proxy.Limits
 	// Admit limits the queues in which requests wait for a slot.
 	Admit admit.Options
+	// LowShare is how full a pod may be for a request of low priority to start on it. Zero selects three quarters.
+	LowShare regions.Permille
 	// Head limits request headers and idle connections.
 	Head gateway.HeadLimits
 	// Connections limits the gateway's connections. TrustedProxies are added to

@@ -46,6 +46,7 @@ func (a *Agent) Reload(o Options) error {
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.queueWaits.Store(&o.Admit.Waits)
 	a.guard.SetLimits(o.connections())
+	a.pool.SetLowShare(o.LowShare)
 	a.proxy.SetLimits(o.Limits)
 	a.tls.Set(o.serverTLS())
 	a.admin.Set(o.Admin)

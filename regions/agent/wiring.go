@@ -79,6 +79,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(o.Balance) }
 	a.pool = pool.New(pools)
+	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
 	a.instrument(o.Sources)

@@ -139,6 +139,7 @@ func (l Limits) apply(o *agent.Options) {
 	o.Limits.Total, o.Limits.ClientStall, o.Limits.Idle = l.TotalTimeout, l.WriteTimeout, l.StreamIdleTimeout
 	o.Limits.Rest, o.Limits.KeepAlive, o.Limits.PodGrace = l.ResumeWait, l.StreamKeepAlive, l.PodGrace
 	o.Head = gateway.HeadLimits{Size: int(l.Header), Time: l.HeaderTimeout, Idle: l.IdleTimeout, Streams: l.HTTP2Streams, Window: int(l.HTTP2Window)}
+	o.LowShare = regions.Permille(math.Round(l.LowShare * float64(regions.Whole)))
 	o.Grace = l.DrainTimeout
 	o.Connections = guard.Limits{Connections: l.Connections, PerClient: l.ConnectionsPerClient, Age: l.ConnectionAge, Memory: int64(l.Memory)}
 	o.Connections.Unread = int64(l.HTTP2Buffer)
