@@ -132,6 +132,6 @@ ROWS = {
         pods=FULL_PODS,
         load=partial(overload.users, share=2),
         goals=[at_least(85, "First tokens within 2 s, % of capacity", overload.prompt_percent_of_capacity)],
-        new_settings={"queue_order": "newest-first"},
+        new_settings={"queue_order": "newest"},
     ),
 }
