@@ -38,7 +38,9 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
-		a.metrics.countResult(req.Model, err)
+		if isDeclined := req.From != "" && err != nil; !isDeclined { // its own region still serves it
+			a.metrics.countResult(req.Model, err)
+		}
 		return err
 	}
 	err = a.await(ctx, t, done)

@@ -12,6 +12,7 @@ import (
 
 // Optional has every method that packages proxy and place look for.
 type Optional interface {
+	Beyond(now time.Time, req regions.Request, wait time.Duration) (far []regions.ID, anyNearer bool)
 	HasTarget(now time.Time, req regions.Request) bool
 	HasWorkingTarget(now time.Time, req regions.Request) bool
 	HealthOf(region regions.ID, model regions.ModelName) evict.Health
