@@ -135,8 +135,9 @@ func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	case err == nil && changed:
 		v.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", at)
 	case known.warned && !last.warned:
-		v.log.Warn("a port of Triton is not used; to name it, replace the backend's URL with a static pod in agent.discovery: "+
-			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT}", "pod", pod.ID, "port", port.key, "error", err)
+		v.log.Warn("a port of Triton is not used; to name it, list the pod as "+
+			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT} in a joined machine's pods.yaml, or set "+
+			"agent.discovery to [{type: static, pods: [POD]}] in the --config file", "pod", pod.ID, "port", port.key, "error", err)
 	}
 }
 

@@ -55,6 +55,7 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 		}
 	}
 	p.TLS = scheme == "https"
+	p.FindPorts = key == "http" && scheme != "" && len(keys) == 1 // a lone URL, as rhumb join writes for --backend
 	return key, server
 }
 

@@ -42,3 +42,18 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALoneURLHasItsOtherPortsFound(t *testing.T) {
+	for addresses, want := range map[Addresses]bool{
+		{HTTP: "http://gpu:8000"}:                   true,
+		{HTTP: "gpu:8000"}:                          false,
+		{OpenAI: "http://gpu:8000"}:                 false,
+		{HTTP: "http://gpu:8000", GRPC: "gpu:9001"}: false,
+	} {
+		var p regions.Pod
+		addresses.Parse(&p, func(key, what, _ string) { t.Error(key, what) })
+		if p.FindPorts != want {
+			t.Errorf("%+v: FindPorts is %t", addresses, p.FindPorts)
+		}
+	}
+}
