@@ -195,3 +195,14 @@ func TestQueueInAnUntunedPodIsNoSlowdown(t *testing.T) {
 		}
 	}
 }
+
+func TestBacklogOfPromptsIsBoundedButKept(t *testing.T) {
+	p := inferring("a=llama")
+	for i, running := range []int{97, 96} {
+		now := at(time.Duration(1+i) * time.Second)
+		p.Learn(now, "a", "llama", regions.Facts{Active: running, Waiting: 2, At: now})
+	}
+	if got := room(p, at(2*time.Second)); got != 10 {
+		t.Errorf("room for %d more prompts behind 2, want 12 in all", got)
+	}
+}

@@ -73,12 +73,8 @@ func (e *Estimator) Size(now time.Time, g Given) Size {
 	size.Shared = size.Shared && fits >= size.Admits
 	size.Slots = min(size.Slots, fits)
 	size.Weight = min(size.Weight, fits)
-	margin := e.completions.margin(now)
-	if g.Batch > 0 {
-		// One batch is waiting already, and part of a batch would take as long as a whole one.
-		margin = max(0, margin/g.Batch-1) * g.Batch
-	}
-	keepsBusy := min(size.Admits, queue) + margin
+	limit := min(size.Admits, queue)
+	keepsBusy := limit + e.margin(now, g, limit)
 	size.Admits = min(keepsBusy, room, cmp.Or(g.Configured, Unlimited))
 	return size
 }

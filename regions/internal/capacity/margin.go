@@ -6,6 +6,24 @@ import "time"
 // engine. A full pod is given the work of this time in advance. A longer wait inside it would delay spillover.
 const refillTime = 100 * time.Millisecond
 
+// backlogPart is the ratio of a pod's running sequences to the prompts that may wait for it to read them.
+const backlogPart = 8
+
+// margin returns how many requests beyond its limit a pod needs to stay busy.
+func (e *Estimator) margin(now time.Time, g Given, limit int) int {
+	refill := e.completions.inRefillTime(now)
+	switch {
+	case g.Batch > 0:
+		// One batch is waiting already, and part of a batch would take as long as a whole one.
+		return max(0, refill/g.Batch-1) * g.Batch
+	case g.Gauged && e.Queue.Batch() == 0:
+		// The queue may be a backlog of prompts. Without one, fewer sequences would run after each report.
+		return max(refill, limit/backlogPart)
+	default:
+		return refill
+	}
+}
+
 // completions counts a pod's completed requests in the current and the previous second.
 type completions struct {
 	began             time.Time
@@ -28,8 +46,8 @@ func (c *completions) at(now time.Time) completions {
 	}
 }
 
-// margin returns the number of requests that the pod completes in refillTime.
-func (c *completions) margin(now time.Time) int {
+// inRefillTime returns the number of requests that the pod completes in refillTime.
+func (c *completions) inRefillTime(now time.Time) int {
 	recent := c.at(now)
 	return max(recent.current, recent.previous) / int(time.Second/refillTime)
 }
