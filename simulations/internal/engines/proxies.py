@@ -30,7 +30,7 @@ http {{
   server {{
     listen {host}:{port} {ssl} backlog=4096;
     location / {{
-      proxy_pass http://plain; proxy_http_version 1.1; proxy_buffering off;
+      proxy_pass http://plain; proxy_http_version 1.1; proxy_buffering off; proxy_read_timeout 600s;
       proxy_set_header Connection ""; proxy_set_header X-Forwarded-For $remote_addr;
     }}
   }}

@@ -57,14 +57,17 @@ async def job(target: Target, calls: int, workers: int, tokens: range, timeout: 
     """Has workers make a fixed number of calls. They start over 4 s, so that most meet pods known to be full."""
     lengths = iter(random.Random(1).choices(tokens, k=calls))
 
-    async def work(number: int) -> None:
-        await target.sleep_until(4 * number / workers)
+    async def work() -> None:
         for length in lengths:
             await caller.chat(length, stream=False, timeout=timeout)
 
-    async with http_session() as session:
+    await target.sleep_until(0)
+    async with http_session() as session, asyncio.TaskGroup() as group:
         caller = Caller(target, session)
-        await asyncio.gather(*map(work, range(workers)))
+        for number in range(workers):
+            group.create_task(work())
+            if number % 10 == 0:  # also on a busy machine, each connection sends its request before many more open
+                await asyncio.sleep(4 * 10 / workers)
     return caller.requests
 
 
