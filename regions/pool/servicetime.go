@@ -16,6 +16,10 @@ const (
 	// lengths of responses have a long tail, for which this is about three standard errors.
 	chanceDeviations = 6
 
+	// Directors ignore a difference of about one in harmlessPart. A recent mean that is as exact is published as it
+	// is, because shedding needs it in a surge.
+	harmlessPart = 3
+
 	// A change by less than one in ignoredPart is not published if it may be chance.
 	ignoredPart = 5
 )
@@ -34,6 +38,10 @@ func (s *steadyService) add(now time.Time, sample, recent regions.Micros, recent
 	usual := s.mean.Value()
 	s.deviation.Add(now, max(sample-usual, usual-sample), steadyHalfLife)
 	chance := regions.Micros(chanceDeviations * float64(s.deviation.Value()) / math.Sqrt(float64(max(1, recentSamples))))
+	if chance < recent/harmlessPart {
+		s.value = recent
+		return
+	}
 	next := min(max(usual, recent-chance), recent+chance)
 	if max(next-s.value, s.value-next) > min(chance, next/ignoredPart) {
 		s.value = next
