@@ -527,7 +527,8 @@ If only one region is affected, move its clients while you investigate: \`rhumb 
 \`rhumb requests --slowest\` lists them.
 
 1. If the region's dashboard shows queued requests, the region and its spillover targets are full. Add pods, and check
-   whether the autoscaler has reached its maximum.
+   whether the autoscaler has reached its maximum. Meanwhile, [\`queue_order: newest\`](../regions/gateway/README.md#newest-first)
+   keeps most users fast.
 2. If nothing is queued, look at \`rhumb_pod_waiting_requests\`. Requests that wait inside pods mean that the configured
    [slots](engines.md#capacity) are too high.
 3. Otherwise prompts are long or a pod is slow. Raise the threshold for a model that is expected to be this slow.
