@@ -140,7 +140,7 @@ func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
 		// An error is no recovery. If only errors follow, though, the model may just reject canaries.
 	case s.inFlight == 0:
 		// The canary cannot tell, so let requests try the pod again.
-		s.stall.silent, s.stall.stalled = 0, false
+		s.endSilence()
 	}
 	s.watchProgress(now, 0)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 const (
@@ -61,7 +62,8 @@ type stall struct {
 	readUpTo time.Time
 	// wasFull means that those requests took all slots, so that a canary must wait for one of them to end.
 	wasFull bool
-	slots   int // when the silence began
+	slots   int         // when the silence began
+	limit   slots.Limit // likewise
 }
 
 // Progress is a pod's flag for output since the pool last looked.
@@ -122,12 +124,16 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	}
 	switch {
 	case st.fresh, !s.responsive():
-		st.silent, st.stalled, st.lastOutput, st.fresh = 0, false, now, false
+		s.endSilence()
+		st.lastOutput, st.fresh = now, false
 	case s.inFlight > 0:
 		st.silent += passed
 	}
 	if st.silent <= passed { // a stall itself lowers the estimate of the slots
 		st.slots = s.slots
+		if !st.stalled {
+			st.limit = s.estimator.Queue
+		}
 		st.halted = s.streaming > 0
 	}
 	st.hung = st.hung && st.stalled
@@ -136,6 +142,14 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	if st.silent < suspectSilence {
 		st.wasFull = s.inFlight >= st.slots || s.inFlight > 0 && s.mayBeFull()
 	}
+}
+
+// endSilence clears the suspicion of a stall. The queue that a stall has caused says nothing about the pod's size.
+func (s *backend) endSilence() {
+	if s.stall.stalled {
+		s.estimator.Queue = s.stall.limit
+	}
+	s.stall.silent, s.stall.stalled = 0, false
 }
 
 // counterStandsStill reports whether the engine's progress counter has long stood still, although it has no prompt to
