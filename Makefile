@@ -398,14 +398,15 @@ FOR ?= 10m
 hunt: build ## fuzz drill scenarios in virtual time; FOR=1h ARGS="--seed 7 --workers 1"
 	bin/rhumb drill fuzz --for $(FOR) --keep found $(ARGS)
 
-# The linter includes all analyzers of go vet.
+# The linter includes all analyzers of go vet. Each checkout has its own cache, because cached findings hold absolute
+# paths: with a shared one, the linter looks for nolint comments in another checkout, which may be gone.
 .PHONY: lint
 lint: ## check format, modules, vet and style
 	@unformatted=$$(gofmt -l */ .tools/apicheck); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi
 	go mod tidy -diff
 	source $(ENGINES)/install.sh && install_linter 2.12.2
-	.tools/engines/golangci-lint/bin/golangci-lint run ./...
+	GOLANGCI_LINT_CACHE="$(CURDIR)/.tools/engines/golangci-lint/cache" .tools/engines/golangci-lint/bin/golangci-lint run ./...
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
