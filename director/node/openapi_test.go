@@ -144,7 +144,7 @@ func newSchemas(t *testing.T) *schemas {
 			switch t {
 			case reflect.TypeFor[netip.Addr](), reflect.TypeFor[netip.Prefix]():
 				return &jsonschema.Schema{Type: "string"}
-			case reflect.TypeFor[usage.Duration]():
+			case reflect.TypeFor[usage.Duration](), reflect.TypeFor[usage.Money]():
 				return &jsonschema.Schema{Type: "number"}
 			case reflect.TypeFor[override.Stamp]():
 				return &jsonschema.Schema{Type: "string", Format: "date-time"}

@@ -108,7 +108,7 @@ func (l *Ledger) touchLocked(row Row) *entry {
 	}
 	e := rows[g]
 	if e == nil {
-		e = &entry{Row: Row{Day: g.day, Key: g.key, Model: g.model, Region: g.region}}
+		e = &entry{Row: Row{Day: g.day, Team: g.team, Key: g.key, Model: g.model, Region: g.region}}
 		rows[g] = e
 		l.size++
 	}

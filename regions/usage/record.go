@@ -48,7 +48,8 @@ const (
 type Record struct {
 	Time   time.Time `json:"time"` // when the request ended
 	ID     string    `json:"request_id"`
-	Key    string    `json:"key"` // ID of the API key or subject of the token; empty without authentication
+	Key    string    `json:"key"`            // ID of the API key or subject of the token; empty without authentication
+	Team   string    `json:"team,omitempty"` // the key's team at that time
 	Client string    `json:"client"`
 	Route  string    `json:"route"`
 	// Model is the model that served the request. RequestedModel is the name that the client sent,
@@ -76,8 +77,9 @@ type Record struct {
 	Queue Duration `json:"queue_ms"` // time spent waiting for a slot
 	TTFT  Duration `json:"ttft_ms"`  // time from the end of the request body to the first output
 	Tokens
-	Retries int `json:"retries"`
-	Resumes int `json:"resumes"`
+	Cost    Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
+	Retries int   `json:"retries"`
+	Resumes int   `json:"resumes"`
 
 	TraceID string `json:"trace_id,omitempty"`
 	// Skipped is the number of refusals that were left out since the previous record of a refusal.

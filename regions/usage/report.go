@@ -14,6 +14,7 @@ import (
 // out the columns that it was not grouped by.
 type Row struct {
 	Day    string `json:"day,omitempty"` // in UTC, as 2006-01-02
+	Team   string `json:"team,omitempty"`
 	Key    string `json:"key,omitempty"`
 	Model  string `json:"model,omitempty"`
 	Region string `json:"region,omitempty"` // the region that counted it, normally the one that accepted the client
@@ -26,12 +27,13 @@ type Row struct {
 	Estimated int64 `json:"estimated_tokens"`
 	// Hosted is the part of Input plus Output that hosted providers served.
 	Hosted int64 `json:"provider_tokens,omitempty"`
+	Cost   Money `json:"cost,omitempty"`
 }
 
 // group holds the columns that identify a row.
-type group struct{ day, key, model, region string }
+type group struct{ day, team, key, model, region string }
 
-func (r *Row) group() group { return group{r.Day, r.Key, r.Model, r.Region} }
+func (r *Row) group() group { return group{r.Day, r.Team, r.Key, r.Model, r.Region} }
 
 func (r *Row) add(s Row) {
 	r.Requests += s.Requests
@@ -40,6 +42,7 @@ func (r *Row) add(s Row) {
 	r.Output += s.Output
 	r.Estimated += s.Estimated
 	r.Hosted += s.Hosted
+	r.Cost = r.Cost.Plus(s.Cost)
 }
 
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
@@ -51,7 +54,10 @@ func (r *Record) Row() (Row, bool) {
 	if !sent || r.Outcome == Refused || r.SpilledFrom != "" && r.Total() == 0 {
 		return Row{}, false
 	}
-	row := Row{Day: dayOf(r.Time), Key: r.Key, Model: r.Model, Region: r.Region, Input: r.Input, Cached: r.Cached, Output: r.Output}
+	row := Row{
+		Day: dayOf(r.Time), Team: r.Team, Key: r.Key, Model: r.Model, Region: r.Region,
+		Input: r.Input, Cached: r.Cached, Output: r.Output, Cost: r.Cost,
+	}
 	if r.Outcome != Open && r.SpilledFrom == "" {
 		row.Requests = 1
 	}
@@ -122,6 +128,7 @@ func (q Query) Sum(rows iter.Seq[Row]) Report {
 			continue
 		}
 		r.Day, r.Key, r.Model, r.Region = keep("day", r.Day), keep("key", r.Key), keep("model", r.Model), keep("region", r.Region)
+		r.Team = keep("team", r.Team)
 		if at, ok := index[r.group()]; ok {
 			report.Rows[at].add(r)
 		} else {

@@ -37,9 +37,9 @@ func TestReport(t *testing.T) {
 		l.Add(r)
 	}
 	for query, want := range map[string][]Row{
-		"":                                     {{"", "a", "m", "", 1, 11, 4, 4, 2, 0}, {"", "b", "m", "", 1, 10, 4, 2, 0, 0}},
-		"until=2026-03-09&by=region":           {{"", "", "", "eu", 1, 10, 4, 1, 0, 0}},
-		"since=2025-01-01&by=key,day&key=a":    {{"2026-03-09", "a", "", "", 1, 10, 4, 1, 0, 0}, {"2026-03-10", "a", "", "", 1, 11, 4, 4, 2, 0}},
+		"":                                     {{"", "", "a", "m", "", 1, 11, 4, 4, 2, 0, 0}, {"", "", "b", "m", "", 1, 10, 4, 2, 0, 0, 0}},
+		"until=2026-03-09&by=region":           {{"", "", "", "", "eu", 1, 10, 4, 1, 0, 0, 0}},
+		"since=2025-01-01&by=key,day&key=a":    {{"2026-03-09", "", "a", "", "", 1, 10, 4, 1, 0, 0, 0}, {"2026-03-10", "", "a", "", "", 1, 11, 4, 4, 2, 0, 0}},
 		"since=2026-03-01&by=model&model=none": {},
 	} {
 		got := report(t, l, query)
@@ -86,7 +86,7 @@ func TestFullLedger(t *testing.T) {
 		l.Add(served(0, key, 1))
 	}
 	got := report(t, l, "since=2026-03-09&by=key")
-	if want := []Row{{"", otherKey, "", "", 2, 20, 8, 2, 0, 0}, {"", "b", "", "", 1, 10, 4, 1, 0, 0}}; !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) != 1 {
+	if want := []Row{{"", "", otherKey, "", "", 2, 20, 8, 2, 0, 0, 0}, {"", "", "b", "", "", 1, 10, 4, 1, 0, 0, 0}}; !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) != 1 {
 		t.Errorf("got %+v, want rows %+v and a warning", got, want)
 	}
 }

@@ -14,6 +14,7 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	b = append(r.Time.AppendFormat(append(b, recordStart...), time.RFC3339Nano), '"')
 	b = appendString(b, `,"request_id":`, r.ID)
 	b = appendString(b, `,"key":`, r.Key)
+	b = appendOptional(b, `,"team":`, r.Team)
 	b = appendString(b, `,"client":`, r.Client)
 	b = appendString(b, `,"route":`, r.Route)
 	b = appendString(b, `,"model":`, r.Model)
@@ -35,6 +36,9 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	b = appendInt(b, `,"cached_tokens":`, r.Cached)
 	b = appendInt(b, `,"output_tokens":`, r.Output)
 	b = strconv.AppendBool(append(b, `,"estimated":`...), r.Estimated)
+	if r.Cost != 0 {
+		b = append(append(b, `,"cost":`...), r.Cost.String()...)
+	}
 	b = appendInt(b, `,"retries":`, r.Retries)
 	b = appendInt(b, `,"resumes":`, r.Resumes)
 	if b = appendOptional(b, `,"trace_id":`, r.TraceID); r.Skipped != 0 {

@@ -33,6 +33,7 @@ func FuzzAppendRecord(f *testing.F) {
 				v.SetInt((int64(n) + int64(i)) * 500)
 			}
 		}
+		r.Cost = max(r.Cost, -r.Cost)
 		want, err := json.Marshal(r)
 		if got := appendRecord(nil, &r); err != nil || string(got) != string(want)+"\n" {
 			t.Fatalf("got\n%swant\n%s (%v)", got, want, err)
