@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -74,7 +75,7 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 	}
 	queueStreams(cmd)
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	adoptLog(cmd.ErrOrStderr(), log)
+	daemon.AdoptLog(cmd.ErrOrStderr(), log)
 	p := connect.New(connect.Options{URL: u, RegionTimeout: f.regionTimeout, Logger: log})
 	rule := f.pages.rule([]string{f.listen}, f.pages.origins)
 	server := gateway.NewServer(localonly.Guard(p, func() *localonly.Rule { return rule }), gateway.DefaultHeadLimits(), log)

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -123,4 +124,12 @@ func pastTime(f *pflag.Flag, now time.Time) (time.Time, error) {
 		return now.Add(-age).UTC(), nil
 	}
 	return time.Time{}, badInput{fmt.Errorf("--%s %s: write %s", f.Name, f.Value, pastSyntax)}
+}
+
+// absolute returns a path that is valid in any working directory. It leaves an empty one as it is.
+func absolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil && path != "" {
+		return full
+	}
+	return path
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
@@ -59,7 +60,7 @@ func newVirtualNetwork(t *testing.T) *virtualNetwork {
 	replaceDuring(t, &hostnet.ListenPacket, listenSilently)
 	replaceDuring(t, &hostnet.Dialer, func(*net.Dialer) hostnet.DialFunc { return dial })
 	replaceDuring[http.RoundTripper](t, &http.DefaultTransport, &http.Transport{DialContext: dial, DisableKeepAlives: true})
-	replaceDuring(t, &adaptOptions, n.adapt)
+	replaceDuring(t, &daemon.AdaptOptions, n.adapt)
 	return n
 }
 

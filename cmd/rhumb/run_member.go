@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,8 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/director/node"
-	"github.com/rhumb-lb/rhumb/regions/agent"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 )
 
 func newRun() *cobra.Command {
@@ -56,10 +54,10 @@ both.`,
 func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 	queueStreams(cmd)
 	var daemons []func(context.Context) error
-	prepareDirector, prepareAgent := sharedPortRoles(requireKeys)
+	prepareDirector, prepareAgent := daemon.SharedPort(requireKeys)
 	for _, d := range []struct {
 		name, otherPrefix string
-		prepare           prepareFunc
+		prepare           daemon.PrepareFunc
 	}{{"director", "RHUMB_AGENT_", prepareDirector}, {"agent", "RHUMB_DIRECTOR_", prepareAgent}} {
 		file := filepath.Join(dir, d.name+".yaml")
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
@@ -68,9 +66,9 @@ func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 		environ := slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, d.otherPrefix) })
 		serve, err := d.prepare(cmd.ErrOrStderr(), file, config.Source{Environ: environ})
 		if errors.Is(err, syscall.EACCES) {
-			return fmt.Errorf("%w; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE", err)
+			return badInput{fmt.Errorf("%w; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE", err)}
 		} else if err != nil {
-			return err
+			return badInput{err}
 		}
 		daemons = append(daemons, serve)
 	}
@@ -82,24 +80,4 @@ func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 		g.Go(func() error { return serve(ctx) })
 	}
 	return g.Wait()
-}
-
-// sharedPortRoles returns the functions that prepare a director and an agent. If the director is prepared first, the
-// agent's listeners serve its redirector too.
-func sharedPortRoles(requireKeys bool) (prepareDirector, prepareAgent prepareFunc) {
-	var intercept func(http.Handler) http.Handler
-	d, a := directorRole(), agentRole(&requireKeys)
-	d.start = func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) {
-		n, err := node.New(o)
-		if err == nil {
-			intercept = n.Intercept
-		}
-		return n, err
-	}
-	startAgent := a.start
-	a.start = func(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
-		o.Intercept = intercept
-		return startAgent(o, k)
-	}
-	return d.prepare, a.prepare
 }

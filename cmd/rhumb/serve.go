@@ -1,30 +1,18 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
-	"net/netip"
-	"net/url"
 	"os"
-	"slices"
-	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
-	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
@@ -32,7 +20,7 @@ import (
 // 8080, 9000 and 30000.
 const (
 	defaultServeAddr  = config.ServeAddress
-	defaultServeAdmin = "127.0.0.1:8488"
+	defaultServeAdmin = daemon.ServeAdmin
 )
 
 type serveFlags struct {
@@ -130,31 +118,6 @@ func (f *serveFlags) keyRule(cmd *cobra.Command) keyRule {
 	}
 }
 
-// serveRun is one run of rhumb serve.
-type serveRun struct {
-	*serveFlags
-	cmd     *cobra.Command
-	state   serveState
-	release func() // nil if another process has the state directory
-
-	adminListener net.Listener
-	gateway       standalone
-	banner        serving
-	keyless       atomic.Pointer[localonly.Rule] // nil if clients need a key, which a web page lacks
-}
-
-// hasKeys reports whether the gateway runs, and requires API keys.
-func (s *serveRun) hasKeys() bool { return s.gateway.Agent != nil && s.keyless.Load() == nil }
-
-// guard applies the rule for web pages that goes with o.
-func (s *serveRun) guard(o *agent.Options) {
-	if o.Keys != nil {
-		s.keyless.Store(nil)
-	} else {
-		s.keyless.Store(s.pages.rule(o.Listen, o.Origins))
-	}
-}
-
 func (f *serveFlags) run(cmd *cobra.Command) error {
 	src, err := f.source()
 	if err != nil {
@@ -164,184 +127,28 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
 	}
 	queueStreams(cmd)
-	s := &serveRun{serveFlags: f, cmd: cmd, state: openServeState(f.keysFile, f.keyRule(cmd))}
-	defer s.close()
-	if s.release, err = s.state.claim(); err != nil {
-		cmd.PrintErrf("Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
+	state := openServeState(f.keysFile, f.keyRule(cmd))
+	o := daemon.ServeOptions{
+		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,
+		Origins: f.pages.origins, PageRule: f.pages.rule,
+		State: state.Gateway, Claim: state.claim, LoadKeys: state.loadKeys,
+		Stderr: cmd.ErrOrStderr(), TextLogger: newServeLogger,
 	}
-	r := role[agent.Options]{name: "agent", options: s.options, start: s.start, certificates: agentCertificates, textLogger: newServeLogger}
-	r.watched = func(*config.Config, string) []string {
-		return []string{s.state.Keys, s.state.Pepper, s.state.Routes, f.keyFile, f.tls.CertFile, f.tls.KeyFile}
+	if cmd.Flags().Changed("listen") {
+		o.Listen = f.listen
 	}
-	serve, err := r.prepare(cmd.ErrOrStderr(), f.config, src)
+	if cmd.Flags().Changed("admin") {
+		o.Admin = f.admin
+	}
+	s, err := daemon.NewServer(cmd.Context(), o)
 	if err != nil {
-		return err
+		return badInput{err}
 	}
-	// The admin API stays up while requests finish.
-	running, stopped := context.WithCancel(context.WithoutCancel(cmd.Context()))
+	addr := s.Agent().Addrs()[0]
+	banner := newBanner(addr, s.AdminAddr(), &s.Initial, s.HasState())
+	cmd.PrintErr(listenNotice(addr, &s.Initial))
 	g, ctx := errgroup.WithContext(cmd.Context())
-	g.Go(func() error {
-		defer stopped()
-		return serve(ctx)
-	})
-	g.Go(func() error { return s.gateway.Admin().Serve(running, s.adminListener) })
-	g.Go(func() error { return announce(ctx, cmd, s.gateway.Agent, s.banner, s.hasKeys) })
-	g.Go(func() error {
-		<-ctx.Done()
-		reportDrain(running, cmd)
-		return nil
-	})
+	g.Go(func() error { return s.Run(ctx) })
+	g.Go(func() error { return announce(ctx, cmd, s.Agent(), banner, s.HasKeys) })
 	return g.Wait()
 }
-
-func (s *serveRun) close() {
-	if s.adminListener != nil {
-		_ = s.adminListener.Close()
-	}
-	if s.release != nil && s.gateway.Agent == nil { // otherwise the gateway has released it
-		s.release()
-	}
-}
-
-// options returns those of the configuration, with the flags and the state directory applied.
-func (s *serveRun) options(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
-	o, err := agentOptions(cfg, k)
-	switch {
-	case err != nil:
-		return o, err
-	case !o.Standalone:
-		return o, errors.New("it has settings of a fleet; use it with rhumb agent")
-	case o.Keys != nil && s.keysFile != "":
-		return o, errors.New("both --keys and agent.auth name the API keys; remove one")
-	}
-	if s.adminListener == nil {
-		if s.adminListener, err = s.listenAdmin(cfg.Admin.Listen); err != nil {
-			return o, err
-		}
-	}
-	o.Admin.Listen = ""
-	if err := s.applyFlags(&o); err != nil {
-		return o, err
-	}
-	if s.release != nil {
-		o.Usage.File = cmp.Or(o.Usage.File, s.state.Usage)
-		o.StateFile = cmp.Or(o.StateFile, s.state.Limits)
-	}
-	g := s.state.Gateway
-	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)
-	g.Admin, g.TokenFile = plainAdmin(cfg, s.adminListener.Addr().String()), absolute(cfg.Admin.TokenFile)
-	if o.Keys != nil {
-		g.Keys, g.Pepper = absolute(cfg.Agent.Auth.KeysFile), absolute(cfg.Agent.Auth.PepperFile)
-	} else if o.Keys, err = s.state.loadKeys(); err != nil {
-		return o, err
-	}
-	if o.Keys == nil && s.hasKeys() {
-		return o, errors.New("only a restart can open a gateway that requires API keys")
-	}
-	if s.gateway.Agent != nil {
-		if err := checkNoLoop(cfg.Agent.Backends, s.gateway.Addrs()[0]); err != nil {
-			return o, err
-		}
-	}
-	s.backends, k.gateway = cfg.Agent.Backends, g
-	o.Routes, err = routesfile.Apply(g.Routes, o.Routes)
-	return o, err
-}
-
-// applyFlags puts the flags that are not settings into o.
-func (s *serveRun) applyFlags(o *agent.Options) (err error) {
-	if s.cmd.Flags().Changed("listen") {
-		o.Listen = []string{s.listen}
-	}
-	o.Origins = slices.Concat(o.Origins, s.pages.origins)
-	if s.keyFile != "" {
-		if o.Upstream.Credential, err = config.ReadCredential(s.keyFile); err != nil {
-			return fmt.Errorf("--backend-key-file: %w", err)
-		}
-	}
-	if s.tls != (config.TLS{}) {
-		if o.TLS, err = s.tls.Load(); err != nil {
-			return fmt.Errorf("--tls-cert and --tls-key: %w", err)
-		}
-	}
-	return nil
-}
-
-// listenAdmin binds the admin API. If the default address is taken, as by another rhumb serve, it takes a free port.
-func (s *serveRun) listenAdmin(configured string) (net.Listener, error) {
-	address, named := configured, s.cmd.Flags().Changed("admin")
-	if named {
-		address = s.admin
-	}
-	l, err := hostnet.Listen(s.cmd.Context(), "tcp", address)
-	if err != nil && !named && address == defaultServeAdmin {
-		l, err = hostnet.Listen(s.cmd.Context(), "tcp", "127.0.0.1:0")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--admin: %w; choose a free address", err)
-	}
-	return l, nil
-}
-
-// start creates the agent and binds its gateway.
-func (s *serveRun) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
-	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load) }
-	a, err := agent.New(o)
-	if cause, ok := errors.AsType[*net.OpError](err); ok {
-		return nil, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", o.Listen[0], cause.Err)
-	} else if err != nil {
-		return nil, err
-	}
-	if err := checkNoLoop(s.backends, a.Addrs()[0]); err != nil {
-		a.Kill()
-		return nil, err
-	}
-	s.gateway = newStandalone(a, k, s.release)
-	s.guard(&o)
-	s.banner = newBanner(a.Addrs()[0], s.adminListener.Addr().String(), &o, s.release != nil)
-	s.cmd.PrintErr(listenNotice(a.Addrs()[0], &o))
-	return servedGateway{s.gateway, s}, nil
-}
-
-// servedGateway is the daemon of rhumb serve.
-type servedGateway struct {
-	standalone
-	server *serveRun
-}
-
-// Reload applies o, and reports when that closes the gateway.
-func (g servedGateway) Reload(o agent.Options) error {
-	if err := g.standalone.Reload(o); err != nil {
-		return err
-	}
-	if o.Keys != nil && !g.server.hasKeys() {
-		g.server.cmd.PrintErrln("Clients need an API key from now on.")
-	}
-	g.server.guard(&o)
-	return nil
-}
-
-func checkNoLoop(backends []string, own netip.AddrPort) error {
-	for _, backend := range backends {
-		if pointsAt(backend, own) {
-			return fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)
-		}
-	}
-	return nil
-}
-
-// pointsAt reports whether a backend URL obviously refers to the gateway's own listen address,
-// addr. The gateway would then forward requests to itself.
-func pointsAt(backend string, addr netip.AddrPort) bool {
-	u, err := url.Parse(backend)
-	if err != nil || u.Port() != strconv.Itoa(int(addr.Port())) {
-		return false
-	}
-	ip, _ := netip.ParseAddr(u.Hostname())
-	if ip.IsUnspecified() || strings.EqualFold(u.Hostname(), "localhost") {
-		ip = loopback
-	}
-	return ip == addr.Addr() || ip.IsLoopback() && addr.Addr().IsUnspecified()
-}
-
-var loopback = netip.MustParseAddr("127.0.0.1")

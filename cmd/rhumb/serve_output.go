@@ -28,7 +28,7 @@ import (
 // localURL returns the URL at which this machine reaches the listener at addr.
 func localURL(addr netip.AddrPort) string {
 	if addr.Addr().IsUnspecified() {
-		addr = netip.AddrPortFrom(loopback, addr.Port())
+		addr = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), addr.Port())
 	}
 	return "http://" + addr.String()
 }
@@ -102,13 +102,6 @@ func newBanner(addr netip.AddrPort, adminAddr string, o *agent.Options, found bo
 		s.status += " --admin " + strings.TrimPrefix(s.Dashboard, "http://")
 	}
 	return s
-}
-
-// reportDrain explains a shutdown that takes a while. running ends with the gateway.
-func reportDrain(running context.Context, cmd *cobra.Command) {
-	if wakeup.Sleep(running, time.Second) {
-		cmd.PrintErrln("Waiting for running requests to finish. Signal again to stop immediately.")
-	}
 }
 
 // String returns the text form.

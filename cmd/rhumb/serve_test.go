@@ -137,18 +137,18 @@ func TestServeRejectsBadInput(t *testing.T) {
 
 func TestServeAddresses(t *testing.T) {
 	for _, c := range []struct {
-		listen, url   string
-		exposed, loop bool
+		listen, url string
+		exposed     bool
 	}{
-		{defaultServeAddr, "http://127.0.0.1:8400", false, true},
-		{"[::1]:80", "http://[::1]:80", false, false},
-		{"[::]:8400", "http://127.0.0.1:8400", true, true},
-		{"192.0.2.1:8400", "http://192.0.2.1:8400", true, false},
+		{defaultServeAddr, "http://127.0.0.1:8400", false},
+		{"[::1]:80", "http://[::1]:80", false},
+		{"[::]:8400", "http://127.0.0.1:8400", true},
+		{"192.0.2.1:8400", "http://192.0.2.1:8400", true},
 	} {
 		addr := netip.MustParseAddrPort(c.listen)
-		url, exposed, loop := localURL(addr), strings.Contains(listenNotice(addr, &agent.Options{}), "Warning"), pointsAt("http://localhost:8400/v1", addr)
-		if url != c.url || exposed != c.exposed || loop != c.loop {
-			t.Errorf("%s: URL %s, exposed %v, loop %v", c.listen, url, exposed, loop)
+		url, exposed := localURL(addr), strings.Contains(listenNotice(addr, &agent.Options{}), "Warning")
+		if url != c.url || exposed != c.exposed {
+			t.Errorf("%s: URL %s, exposed %v", c.listen, url, exposed)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -21,15 +20,6 @@ func queueStreams(cmd *cobra.Command) {
 	}
 	if out, ok := cmd.ErrOrStderr().(*os.File); ok {
 		cmd.SetErr(telemetry.NewQueue(out))
-	}
-}
-
-// adoptLog makes log, which writes to stderr, the destination of the queue's warnings and of the standard
-// logger. net/http's client and the trace exporter use that logger, which would otherwise block.
-func adoptLog(stderr io.Writer, log *slog.Logger) {
-	if queue, ok := stderr.(*telemetry.Queue); ok {
-		queue.ReportTo(log)
-		slog.SetDefault(log) //nolint:forbidigo // only for libraries that accept no logger
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
@@ -196,9 +197,9 @@ func (t target) apply(cmd *cobra.Command) (applied bool, err error) {
 		return false, nil
 	}
 	c, err := t.client()
-	var result reloadResult
+	var result daemon.ReloadResult
 	if err == nil {
-		err = c.Post(cmd.Context(), reloadPath, struct{}{}, &result)
+		err = c.Post(cmd.Context(), daemon.ReloadPath, struct{}{}, &result)
 	}
 	cmd.PrintErr(formatWarnings(result.Warnings))
 	if errors.As(err, new(*adminclient.StatusError)) {

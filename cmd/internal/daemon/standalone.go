@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -18,11 +18,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// reloadPath makes a gateway outside any fleet read its files. It responds once they are in effect.
-const reloadPath = "/api/v1/reload"
+// ReloadPath makes a gateway outside any fleet read its files. It responds once they are in effect.
+const ReloadPath = "/api/v1/reload"
 
-// reloadResult is the response at reloadPath.
-type reloadResult struct {
+// ReloadResult is the response at ReloadPath.
+type ReloadResult struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -48,14 +48,14 @@ func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error
 }
 
 func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
-	a.Admin().Handle("POST "+reloadPath, func(r *http.Request) (any, error) {
+	a.Admin().Handle("POST "+ReloadPath, func(r *http.Request) (any, error) {
 		switch err := k.reload(r.Context()); {
 		case errors.Is(err, reload.ErrOnlyFiles):
-			return reloadResult{[]string{err.Error()}}, nil
+			return ReloadResult{[]string{err.Error()}}, nil
 		case err != nil:
 			return nil, &admin.Error{Status: http.StatusUnprocessableEntity, Err: err}
 		default:
-			return reloadResult{}, nil
+			return ReloadResult{}, nil
 		}
 	})
 	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
