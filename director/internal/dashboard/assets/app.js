@@ -527,7 +527,7 @@ If only one region is affected, move its clients while you investigate: \`rhumb 
 \`rhumb requests --slowest\` lists them.
 
 1. If the region's dashboard shows queued requests, the region and its spillover targets are full. Add pods, and check
-   whether the autoscaler has reached its maximum. Meanwhile, [\`queue_order: newest\`](../regions/gateway/README.md#newest-first)
+   whether the autoscaler has reached its maximum. Meanwhile, [\`queue_order: newest\`](limits.md#newest-first)
    keeps most users fast.
 2. If nothing is queued, look at \`rhumb_pod_waiting_requests\`. Requests that wait inside pods mean that the configured
    [slots](engines.md#capacity) are too high.
@@ -768,7 +768,7 @@ resumes when it recovers.
 ## Damaged files
 
 A daemon starts even if a file that it wrote is damaged. It logs a warning,
-[recovers what it can](../regions/userfile/README.md#recovery-from-damaged-files), and keeps the data as
+[recovers what it can](files.md#recovery-from-damaged-files), and keeps the data as
 \`FILE.damaged-N\` or \`FILE.refused*\`. Delete those copies when you no longer need them.
 `;var Bf="https://github.com/rhumb-lb/rhumb/blob/main/docs/",Gf=j0.split(/^#{2,3} /m).map(e=>{let[t="",...n]=e.trim().split(`
 
