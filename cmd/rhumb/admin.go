@@ -14,7 +14,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -52,7 +51,7 @@ func withClient(o *adminclient.Options, do func(cmd *cobra.Command, c *adminclie
 			return badInput{err}
 		}
 		err = do(cmd, c, args)
-		if hasStatus(err, http.StatusBadRequest) {
+		if adminclient.HasStatus(err, http.StatusBadRequest) {
 			return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 		}
 		if origin != "" && errors.As(err, new(*url.Error)) {
@@ -74,21 +73,6 @@ func showFrom[T fmt.Stringer](o *adminclient.Options, path string) func(*cobra.C
 		}
 		return show(cmd, out)
 	})
-}
-
-// retryConflicts calls try until it stops failing with a retryable error or wait elapses.
-func retryConflicts(ctx context.Context, wait time.Duration, try func() error) error {
-	const pause = 500 * time.Millisecond
-	end := time.Now().Add(wait)
-	for {
-		err := try()
-		if !adminclient.IsRetryable(err) || time.Now().Add(pause).After(end) {
-			return err
-		}
-		if !wakeup.Sleep(ctx, pause) {
-			return ctx.Err()
-		}
-	}
 }
 
 // maxStatusAge is the age beyond which a region's status no longer reflects its load.
@@ -127,10 +111,4 @@ func drainEstimate(r *adminapi.Region, now time.Time) string {
 		return ""
 	}
 	return "; expected to finish at about " + now.Add(time.Duration(*r.Empty*float64(time.Millisecond))).Format(time.TimeOnly)
-}
-
-// hasStatus reports whether err is a daemon's response with the given status.
-func hasStatus(err error, status int) bool {
-	e, ok := errors.AsType[*adminclient.StatusError](err)
-	return ok && e.Status == status
 }

@@ -140,7 +140,7 @@ func (c *changer) refreshCopy(keys string) error {
 	if err != nil {
 		return err
 	}
-	all, _, err := c.listAll()
+	all, _, err := c.All(c.cmd.Context())
 	if err != nil {
 		return err
 	}

@@ -9,20 +9,14 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 // restore merges the prevailing changes of a backup into the fleet's, and waits for the agents. It signs them again, so
 // their signers' certificates no longer matter. It also ends the member's wait for the fleet's changes.
-func (c *changer) restore(saved []gossip.Change) (*delivery, error) {
-	changes := mapSlice(saved, func(old gossip.Change) gossip.Change { return restorable(old, c.signer.Cert.NotBefore) })
-	if _, err := c.submitInParts(restorePath, changes); err != nil {
-		return nil, err
-	}
-	accepted, err := c.submit(restorePath + "?last=true")
-	if err != nil {
-		return nil, err
-	}
-	return c.await(accepted), nil
+func (c *changer) restore(saved []gossip.Change) (*access.Delivery, error) {
+	changes := mapSlice(saved, func(old gossip.Change) gossip.Change { return restorable(old, c.Signer.Cert.NotBefore) })
+	return c.Restore(c.cmd.Context(), changes)
 }
 
 // restorable returns a saved change as a certificate that is valid from the given time can sign it. The change keeps its

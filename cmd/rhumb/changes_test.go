@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -118,24 +117,6 @@ func TestKeysNeedAnOperatorOnAJoinedMachine(t *testing.T) {
 		code, stdout, stderr := rhumb(t, strings.Fields(command)...)
 		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !isAbsent(home.ServeIn(os.Getenv(home.Variable)).Keys) {
 			t.Errorf("rhumb %s: exit %d: %s%s", command, code, stdout, stderr)
-		}
-	}
-}
-
-func TestDelivery(t *testing.T) {
-	agent := func(name, changes string, live bool) operator.AgentCoverage {
-		region, _, _ := strings.Cut(name, "/")
-		return operator.AgentCoverage{Agent: name, Region: region, Changes: changes, Live: live}
-	}
-	away, old := agent("ap/a", "before", false), agent("sa/a", "", true)
-	d := newDelivery(operator.Coverage{Changes: "mine", Agents: []operator.AgentCoverage{away, agent("eu/a", "mine", true)}})
-	// Another operator's change follows before all agents have reported.
-	d.update(operator.Coverage{Changes: "later", Agents: []operator.AgentCoverage{
-		away, agent("eu/a", "latest", true), agent("eu/b", "later", true), old, agent("us/a", "mine", true), agent("us/b", "before", true),
-	}})
-	for _, want := range []string{"applied in eu, us/a\n", "pending in us/b\n", "on returning: ap\n", "not covered: sa;"} {
-		if !strings.Contains(d.String(), want) || d.Complete {
-			t.Errorf("want %q in an incomplete delivery:\n%s", want, d)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func fetchFleetLoad(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fl
 			g.Go(func() error {
 				var h adminapi.History
 				err := c.Get(ctx, "/api/v1/history?"+url.Values{"region": {r.ID}, "model": {m.Name}}.Encode(), &h)
-				if hasStatus(err, http.StatusBadRequest) {
+				if adminclient.HasStatus(err, http.StatusBadRequest) {
 					return nil // the model has been retired since the overview was made
 				}
 				mu.Lock()

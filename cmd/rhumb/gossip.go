@@ -116,7 +116,7 @@ func changeGossipKey(daemon *adminclient.Options, what, short string) *cobra.Com
 	cmd := &cobra.Command{Use: what + " KEY", Short: short, Args: cobra.ExactArgs(1)}
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		var out changedKey
-		err := retryConflicts(cmd.Context(), wait, func() error {
+		err := adminclient.RetryConflicts(cmd.Context(), wait, func() error {
 			return c.Post(cmd.Context(), keysPath+"/"+args[0]+"/"+what, operator.Change{Force: force}, &out)
 		})
 		if err != nil {

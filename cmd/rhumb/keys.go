@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -178,12 +179,12 @@ func formatExpiry(t time.Time) string {
 
 // keyChange is the output of rhumb keys revoke, expire and limit.
 type keyChange struct {
-	ID       string    `json:"id"`
-	File     string    `json:"keys_file,omitempty"` // set unless Delivery is
-	Revoked  bool      `json:"revoked"`
-	Expires  time.Time `json:"expires,omitzero"`
-	Delivery *delivery `json:"fleet,omitempty"`
-	Applied  bool      `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
+	ID       string           `json:"id"`
+	File     string           `json:"keys_file,omitempty"` // set unless Delivery is
+	Revoked  bool             `json:"revoked"`
+	Expires  time.Time        `json:"expires,omitzero"`
+	Delivery *access.Delivery `json:"fleet,omitempty"`
+	Applied  bool             `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
 
 	result string
 }
@@ -191,7 +192,7 @@ type keyChange struct {
 // String describes the result and the next step.
 func (c keyChange) String() string {
 	if c.Delivery != nil {
-		return c.result + "\n" + c.Delivery.keyNotes()
+		return c.result + "\n" + c.Delivery.KeyNotes()
 	}
 	return c.result
 }

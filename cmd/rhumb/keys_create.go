@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -158,7 +159,7 @@ type apiKey struct {
 	Entry string `json:"entry,omitempty"`     // for the keys file
 	File  string `json:"keys_file,omitempty"` // set if the entry was appended
 	// Delivery is set, in place of Entry, if the key was sent to a fleet.
-	Delivery *delivery `json:"fleet,omitempty"`
+	Delivery *access.Delivery `json:"fleet,omitempty"`
 	// Applied is set if a gateway outside any fleet has confirmed the key.
 	Applied bool `json:"applied,omitempty"`
 }

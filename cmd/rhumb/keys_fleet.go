@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -41,7 +40,7 @@ func createFleetKey(c *changer, k keyring.Key) error {
 	if err != nil {
 		return badInput{err}
 	}
-	d, err := c.change(gossip.KeyChange, k.ID, func(current *gossip.Change) (any, error) {
+	d, err := c.Change(c.cmd.Context(), gossip.KeyChange, k.ID, func(current *gossip.Change) (any, error) {
 		deployed, err := c.deployedKeys()
 		if _, inFile := deployed[k.ID]; current != nil && !current.Remove || current == nil && inFile {
 			return nil, fmt.Errorf("the fleet already has a key %q; choose another ID, or revoke that key first", k.ID)
@@ -56,13 +55,13 @@ func createFleetKey(c *changer, k keyring.Key) error {
 }
 
 func (c *changer) reportToken(key apiKey, result string) error {
-	return errors.Join(showToken(c.cmd, key, result+"; the new token cannot be shown again\n"+key.Delivery.keyNotes()), key.Delivery.err())
+	return errors.Join(showToken(c.cmd, key, result+"; the new token cannot be shown again\n"+key.Delivery.KeyNotes()), key.Delivery.Err())
 }
 
 // updateFleetKey changes some settings of a key. A key from the keys file still ends with its removal from that file.
 func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, result func(*keyring.Key) string) error {
 	var k keyring.Key
-	d, err := c.change(gossip.KeyChange, id, func(current *gossip.Change) (record any, err error) {
+	d, err := c.Change(c.cmd.Context(), gossip.KeyChange, id, func(current *gossip.Change) (record any, err error) {
 		if k, err = c.currentKey(id, current); err == nil {
 			err = update(&k)
 		}
@@ -72,7 +71,7 @@ func updateFleetKey(c *changer, id string, update func(*keyring.Key) error, resu
 		return err
 	}
 	warnOfUnmatched(c.cmd, c, &k)
-	return errors.Join(show(c.cmd, keyChange{ID: id, Expires: k.Expires, Delivery: d, result: result(&k)}), d.err())
+	return errors.Join(show(c.cmd, keyChange{ID: id, Expires: k.Expires, Delivery: d, result: result(&k)}), d.Err())
 }
 
 func (c *changer) currentKey(id string, current *gossip.Change) (k keyring.Key, err error) {
@@ -104,11 +103,11 @@ func hasLapsed(k *keyring.Key, deployed map[string]keyring.Key) bool {
 // revokeFleetKey accepts any ID, since only the agents know the keys in their files.
 func revokeFleetKey(c *changer, args []string) error {
 	id, isNew := args[0], false
-	var before operator.Coverage
-	if err := c.client.Get(c.cmd.Context(), coveragePath, &before); err != nil {
+	before, err := c.Coverage(c.cmd.Context())
+	if err != nil {
 		return err
 	}
-	d, err := c.change(gossip.KeyChange, id, func(current *gossip.Change) (any, error) {
+	d, err := c.Change(c.cmd.Context(), gossip.KeyChange, id, func(current *gossip.Change) (any, error) {
 		isNew = current == nil
 		_, err := (&keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}}).Validate()
 		return nil, err
@@ -116,14 +115,14 @@ func revokeFleetKey(c *changer, args []string) error {
 	if err != nil {
 		return err
 	}
-	if isNew && d.keysUnchanged(before) {
+	if isNew && d.KeysUnchanged(before) {
 		return badInput{fmt.Errorf("no agent had a key %q, so no client is affected, although that ID stays revoked; see rhumb keys list", id)}
 	}
-	return errors.Join(show(c.cmd, keyChange{ID: id, Revoked: true, Delivery: d, result: "revoked " + id}), d.err())
+	return errors.Join(show(c.cmd, keyChange{ID: id, Revoked: true, Delivery: d, result: "revoked " + id}), d.Err())
 }
 
 func listFleetKeys(c *changer, _ []string) error {
-	all, _, err := c.list(gossip.KeyChange)
+	all, _, err := c.List(c.cmd.Context(), gossip.KeyChange)
 	if err != nil {
 		return err
 	}
@@ -187,7 +186,7 @@ func importKeys(c *changer, args []string) error {
 	if err := c.checkPepper(args[0]); err != nil {
 		return badInput{err}
 	}
-	known, member, err := c.list(gossip.KeyChange)
+	known, member, err := c.List(c.cmd.Context(), gossip.KeyChange)
 	if err != nil {
 		return err
 	}
@@ -210,7 +209,7 @@ func importKeys(c *changer, args []string) error {
 		change.Follow(current, member, time.Now())
 		changes = append(changes, change)
 	}
-	d, err := c.submitAll(changes)
+	d, err := c.SubmitAll(c.cmd.Context(), changes)
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func rotateFileKey(f keysFile, id string, until time.Time) error {
 func rotateFleetKey(c *changer, id string, until time.Time) error {
 	var token string
 	var old, next keyring.Key
-	current, err := c.current(gossip.KeyChange, id)
+	current, err := c.Current(c.cmd.Context(), gossip.KeyChange, id)
 	if err != nil {
 		return err
 	}
@@ -84,11 +84,11 @@ func rotateFleetKey(c *changer, id string, until time.Time) error {
 	}
 	if !until.IsZero() {
 		grace := keyring.Grace{Successor: next.Hash, Secret: old.SecretUntil(until)}
-		if _, err := c.change(gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
+		if _, err := c.Change(c.cmd.Context(), gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
 			return fmt.Errorf("the key is unchanged: %w", err)
 		}
 	}
-	d, err := c.change(gossip.KeyChange, id, func(latest *gossip.Change) (any, error) {
+	d, err := c.Change(c.cmd.Context(), gossip.KeyChange, id, func(latest *gossip.Change) (any, error) {
 		if k, err := c.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
 			return nil, errors.Join(err, errors.New("another operator has just changed the key; try again"))
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -19,7 +20,7 @@ type cannedStore struct {
 	bodies map[string]string
 }
 
-func (cannedStore) routes() (records, error) { return records{}, nil }
+func (cannedStore) routes() (access.Records, error) { return access.Records{}, nil }
 
 func (s cannedStore) fetch(_ context.Context, path string, out any) error {
 	return json.Unmarshal([]byte(s.bodies[path]), out)

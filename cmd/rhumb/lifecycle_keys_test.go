@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 // This file has the steps of a lifecycle that change keys.
@@ -21,9 +22,9 @@ var lifecycleIDs = []string{"alice", "bob", "carol", "dave"}
 
 // changeReport holds the fields that the commands' JSON outputs have in common.
 type changeReport struct {
-	Token   string    `json:"token"`
-	Applied bool      `json:"applied"`
-	Fleet   *delivery `json:"fleet"`
+	Token   string           `json:"token"`
+	Applied bool             `json:"applied"`
+	Fleet   *access.Delivery `json:"fleet"`
 }
 
 // canChange reports whether the operator's commands have something to work on. rhumb serve needs only its files.
@@ -54,7 +55,7 @@ func (l *lifecycle) runChange(line string) (report changeReport) {
 	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil {
 		l.t.Fatalf("rhumb %s: %v", line, r)
 	}
-	isPending := report.Fleet != nil && len(report.Fleet.pending()) > 0
+	isPending := report.Fleet != nil && slices.ContainsFunc(report.Fleet.Agents, func(a access.AgentDelivery) bool { return a.State == access.Pending })
 	if isPending != (r.code != exitOK) {
 		l.t.Fatalf("rhumb %s: the exit code contradicts the report: %v", line, r)
 	}
@@ -71,8 +72,8 @@ func (l *lifecycle) believe(report changeReport) {
 		return
 	}
 	for _, m := range l.members {
-		applied := slices.ContainsFunc(report.Fleet.Agents, func(a agentDelivery) bool {
-			return a.Region == m.region && a.State == deliveryApplied
+		applied := slices.ContainsFunc(report.Fleet.Agents, func(a access.AgentDelivery) bool {
+			return a.Region == m.region && a.State == access.Applied
 		})
 		if applied || m == l.first() {
 			m.confirmed = l.latest()

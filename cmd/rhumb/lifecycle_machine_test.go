@@ -244,7 +244,7 @@ func (l *lifecycle) isReady(m *testMachine, admin string) bool {
 // changesDigest identifies the changes that a daemon holds.
 func (l *lifecycle) changesDigest(m *testMachine, admin string) string {
 	var coverage operator.Coverage
-	_, body := l.askAdmin(m, admin+coveragePath)
+	_, body := l.askAdmin(m, admin+"/api/v1/coverage")
 	l.must(json.Unmarshal(body, &coverage))
 	return coverage.Changes
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 func main() {
@@ -66,7 +67,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case !started:
 		fmt.Fprintf(stderr, "rhumb: %v\nsee %s --help\n", err, cmd.CommandPath())
 		return exitUsage
-	case errors.As(err, &bad):
+	case errors.As(err, &bad), errors.As(err, new(access.InputError)):
 		fmt.Fprintln(stderr, err)
 		return exitUsage
 	default:

@@ -92,7 +92,7 @@ func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params 
 
 // describeOldDaemon replaces the error for a missing route with errOldDaemon.
 func describeOldDaemon(err error) error {
-	if hasStatus(err, http.StatusNotFound) {
+	if adminclient.HasStatus(err, http.StatusNotFound) {
 		return errOldDaemon
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -213,7 +214,7 @@ func (r *retirement) retireModel(name string) error {
 	// A model that is only described has never reached a region. The director rejects any other unknown name.
 	if !described || slices.ContainsFunc(r.seen.Models, func(m adminapi.Traffic) bool { return m.Model == name }) {
 		var result *overrideResult
-		err := retryConflicts(r.cmd.Context(), r.wait, func() (err error) {
+		err := adminclient.RetryConflicts(r.cmd.Context(), r.wait, func() (err error) {
 			result, err = r.submit(r.cmd, r.client, override.Override{Do: override.Pin, Model: regions.ModelName(name), Region: override.Retired})
 			return err
 		})
@@ -239,7 +240,7 @@ func (r *retirement) checkRoutes(model regions.ModelName) error {
 	if r.force {
 		return nil
 	}
-	all, _, err := (&changer{cmd: r.cmd, client: r.client}).list(gossip.RouteChange)
+	all, _, err := (&fleetstore.Store{Client: r.client}).List(r.cmd.Context(), gossip.RouteChange)
 	if err != nil {
 		return err
 	}

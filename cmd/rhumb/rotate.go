@@ -83,7 +83,7 @@ func (r *rotation) members(match func(operator.Keyring) bool) (names []string, e
 
 // change asks the director to use or remove a key, and retries until that is safe for all members.
 func (r *rotation) change(id, what string) error {
-	return retryConflicts(r.cmd.Context(), r.wait, func() error {
+	return adminclient.RetryConflicts(r.cmd.Context(), r.wait, func() error {
 		return r.client.Post(r.cmd.Context(), keysPath+"/"+id+"/"+what, operator.Change{}, &changedKey{})
 	})
 }
@@ -110,7 +110,7 @@ func (r *rotation) removeOthers(keep string) error {
 func (r *rotation) throughGossip() (string, error) {
 	const remedy = "rotate with --key-file and --apply instead"
 	readOnly, err := r.members(func(k operator.Keyring) bool { return k.ReadOnly })
-	oldDirector := hasStatus(err, http.StatusNotFound) // it does not report key files
+	oldDirector := adminclient.HasStatus(err, http.StatusNotFound) // it does not report key files
 	if err != nil && !oldDirector {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -147,7 +148,7 @@ func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, fo
 	if errors.Is(err, errNoGateway) {
 		return nil
 	}
-	if hasStatus(err, http.StatusNotFound) {
+	if adminclient.HasStatus(err, http.StatusNotFound) {
 		return badInput{errors.New("only a director can check that the targets have pods; point --admin at one, or use --force")}
 	} else if err != nil {
 		return err

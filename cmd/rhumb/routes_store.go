@@ -12,11 +12,12 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 // routeStore is where rhumb routes keeps routes: in the fleet, or in a gateway's file.
 type routeStore interface {
-	routes() (records, error)
+	routes() (access.Records, error)
 	// fetch reads a path of the admin API, or returns errNoGateway.
 	fetch(ctx context.Context, path string, out any) error
 	// changeRoute is like changer.change, and prints the text that result returns.
@@ -42,17 +43,17 @@ func (f *changeFlags) withRoutes(do func(cmd *cobra.Command, store routeStore, a
 	}
 }
 
-func (c *changer) routes() (records, error) {
-	all, _, err := c.list(gossip.RouteChange)
+func (c *changer) routes() (access.Records, error) {
+	all, _, err := c.List(c.cmd.Context(), gossip.RouteChange)
 	return all, err
 }
 
 func (c *changer) fetch(ctx context.Context, path string, out any) error {
-	return c.client.Get(ctx, path, out)
+	return c.Client.Get(ctx, path, out)
 }
 
 func (c *changer) changeRoute(name string, decide func(*gossip.Change) (any, error), result func() string) error {
-	d, err := c.change(gossip.RouteChange, name, decide)
+	d, err := c.Change(c.cmd.Context(), gossip.RouteChange, name, decide)
 	if err != nil {
 		return err
 	}
@@ -65,9 +66,9 @@ type routesInFile struct {
 	cmd *cobra.Command
 }
 
-func (f routesInFile) routes() (records, error) {
+func (f routesInFile) routes() (access.Records, error) {
 	changes, err := routesfile.Load(f.Routes)
-	all := records{}
+	all := access.Records{}
 	for _, c := range changes {
 		all[c.Name] = []gossip.Change{c}
 	}
@@ -87,7 +88,7 @@ func (f routesInFile) fetch(ctx context.Context, path string, out any) error {
 
 func (f routesInFile) changeRoute(name string, decide func(*gossip.Change) (any, error), result func() string) error {
 	err := routesfile.Update(f.Routes, name, func(current *gossip.Change) (gossip.Change, error) {
-		next, err := decideChange(gossip.RouteChange, name, current, decide)
+		next, err := access.Decision(decide).Next(gossip.RouteChange, name, current)
 		next.By, next.At = "-", time.Now().UTC().Truncate(time.Second)
 		if u, err := user.Current(); err == nil {
 			next.By = u.Username

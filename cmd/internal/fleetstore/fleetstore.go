@@ -1,0 +1,210 @@
+// Package fleetstore reads and writes a fleet's signed changes through one member's admin API.
+package fleetstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/access"
+)
+
+const (
+	changesPath  = "/api/v1/changes"
+	restorePath  = "/api/v1/changes/restore"
+	coveragePath = "/api/v1/coverage"
+
+	// conflictWait is how long a command retries while a member is starting, or while other operators change the same record.
+	conflictWait = 10 * time.Second
+	// maxSubmission is the size in bytes of the changes in one request. With signatures and in base64, they stay below the
+	// admin API's limit.
+	maxSubmission = 32 << 10
+)
+
+// Store is a fleet as one member knows it.
+type Store struct {
+	Client *adminclient.Client
+	// Signer is the operator. Reading needs none.
+	Signer *fleet.Identity
+	// Wait is how long a change waits for the agents.
+	Wait time.Duration
+	// Keep, if set, gets the changes that the fleet has accepted, except restored ones.
+	Keep func([]gossip.Change)
+}
+
+// Fetch reads a path of the member's admin API.
+func (s *Store) Fetch(ctx context.Context, path string, out any) error {
+	return s.Client.Get(ctx, path, out)
+}
+
+// Coverage returns which changes each agent has applied.
+func (s *Store) Coverage(ctx context.Context) (now operator.Coverage, err error) {
+	err = s.Fetch(ctx, coveragePath, &now)
+	return now, err
+}
+
+func (s *Store) get(ctx context.Context, query url.Values) (list operator.Changes, err error) {
+	err = adminclient.RetryConflicts(ctx, conflictWait, func() error { return s.Fetch(ctx, changesPath+"?"+query.Encode(), &list) })
+	return list, err
+}
+
+// List returns all records of a kind, and the name of the member that holds them.
+func (s *Store) List(ctx context.Context, kind string) (all access.Records, member string, err error) {
+	all = access.Records{}
+	for page := 0; ; {
+		list, err := s.get(ctx, url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
+		if err != nil {
+			return nil, "", err
+		}
+		for _, change := range list.Changes {
+			all[change.Name] = append(all[change.Name], change)
+		}
+		if list.Next <= page {
+			return all, list.Member, nil
+		}
+		page = list.Next
+	}
+}
+
+// All returns the current changes of each record of any kind, and the name of the member that holds them.
+func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange} {
+		ofKind, from, err := s.List(ctx, kind)
+		if kind == gossip.GraceChange && adminclient.HasStatus(err, http.StatusBadRequest) {
+			break // a member of release 0.3.0
+		} else if err != nil {
+			return nil, "", err
+		}
+		all, member = slices.AppendSeq(all, maps.Values(ofKind)), from
+	}
+	return all, member, nil
+}
+
+// Change replaces one record and waits for the agents.
+func (s *Store) Change(ctx context.Context, kind, name string, decide access.Decision) (*access.Delivery, error) {
+	var accepted operator.Coverage
+	err := adminclient.RetryConflicts(ctx, conflictWait, func() error {
+		list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
+		if err != nil {
+			return err
+		}
+		var current *gossip.Change
+		if len(list.Changes) > 0 {
+			current = &list.Changes[0]
+		}
+		next, err := decide.Next(kind, name, current)
+		if err != nil {
+			return err
+		}
+		next.Follow(list.Changes, list.Member, time.Now())
+		accepted, err = s.submit(ctx, changesPath, next)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.await(ctx, accepted), nil
+}
+
+// Current returns the prevailing change of a record, or nil if there is none.
+func (s *Store) Current(ctx context.Context, kind, name string) (*gossip.Change, error) {
+	list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
+	if len(list.Changes) == 0 {
+		return nil, err
+	}
+	return &list.Changes[0], err
+}
+
+// Resign signs all current changes again, and returns their number.
+func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
+	all, member, err := s.All(ctx)
+	if err != nil {
+		return 0, nil, err
+	}
+	changes := make([]gossip.Change, len(all))
+	for i, current := range all {
+		changes[i] = current[0]
+		changes[i].Follow(current, member, time.Now())
+	}
+	d, err := s.SubmitAll(ctx, changes)
+	return len(changes), d, err
+}
+
+// Restore merges changes that keep their old versions into the fleet's, and waits for the agents. It also ends the
+// member's wait for the fleet's changes.
+func (s *Store) Restore(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+	if _, err := s.submitInParts(ctx, restorePath, changes); err != nil {
+		return nil, err
+	}
+	accepted, err := s.submit(ctx, restorePath+"?last=true")
+	if err != nil {
+		return nil, err
+	}
+	return s.await(ctx, accepted), nil
+}
+
+func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Change) (accepted operator.Coverage, err error) {
+	batch, err := gossip.SignChanges(s.Signer, changes...)
+	if err != nil {
+		return accepted, access.Invalid(err)
+	}
+	err = s.Client.Post(ctx, path, batch, &accepted)
+	if err == nil && path == changesPath && s.Keep != nil {
+		s.Keep(changes)
+	}
+	return accepted, err
+}
+
+// SubmitAll submits any number of changes, and waits for the agents.
+func (s *Store) SubmitAll(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+	accepted, err := s.submitInParts(ctx, changesPath, changes)
+	if err != nil {
+		return nil, err
+	}
+	return s.await(ctx, accepted), nil
+}
+
+func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip.Change) (operator.Coverage, error) {
+	accepted, err := s.Coverage(ctx)
+	if err != nil {
+		return accepted, err
+	}
+	for done := 0; done < len(changes); {
+		end := done + fitting(changes[done:])
+		accepted, err = s.submit(ctx, path, changes[done:end]...)
+		if err != nil {
+			return accepted, fmt.Errorf("after %d of %d changes: %w", done, len(changes), err)
+		}
+		done = end
+	}
+	return accepted, nil
+}
+
+// fitting returns how many of the first changes go into one request, which is at least one.
+func fitting(changes []gossip.Change) int {
+	const signature = 160 // with the operator's name
+	size := 0
+	for i := range changes {
+		text, _ := json.Marshal(&changes[i]) // signing reports an error
+		if size += len(text) + signature; size > maxSubmission && i > 0 {
+			return i
+		}
+	}
+	return len(changes)
+}
+
+func (s *Store) await(ctx context.Context, accepted operator.Coverage) *access.Delivery {
+	d := access.NewDelivery(accepted)
+	d.Await(ctx, s.Wait, s.Coverage)
+	return d
+}
