@@ -45,7 +45,7 @@ fleet:
 zone:
   name: inference.example.com
   serial: 1              # increase with every change to this section
-  # ttl: 5s              # maximum for routed answers, 5s to 60s; busy regions get less (director/node/README.md)
+  # ttl: 5s              # maximum for routed answers, 5s to 60s; busy regions get less (docs/dns-answers.md)
   ns:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}
@@ -59,7 +59,7 @@ zone:
     # policy applies while there is capacity.
     - {name: eu, model: llama, geographies: [eu], policy: europe}
     # Returns addresses of two regions for client-side failover. Some clients will start with the
-    # second (director/node/README.md).
+    # second (docs/dns-answers.md).
     - {name: batch, model: llama, answers: 2}
   # Policies override the default routing by distance and load (docs/policies.md).
   policies:
@@ -135,7 +135,7 @@ director:
   # everywhere at once.
   # rollout: 30s
   # Shadow mode compares this director with an existing DNS service without serving clients
-  # (director/today/README.md). Omit dns.listen and redirect.listen when using it.
+  # (docs/dns.md). Omit dns.listen and redirect.listen when using it.
   # shadow:                        (for example)
   #   name: chat.example.com       (for example) the name that clients currently use
   #   servers: [192.0.2.53:53]     (for example) its name servers, or a resolver that forwards client subnets
@@ -146,7 +146,7 @@ director:
   geo:
     # file: GeoLite2-City.mmdb     (for example; the built-in country table locates what it lacks)
     # files: [v4.mmdb, v6.mmdb]    (for example; several databases in place of file)
-    correct: true        # correct GeoIP locations with RTTs measured by the regions; see director/geo/README.md
+    correct: true        # correct GeoIP locations with RTTs measured by the regions; see docs/locations.md
     # Manual locations. Networks must not overlap or be smaller than a /24 or /48.
     overrides:
       - {cidr: 203.0.113.0/24, country: JP}

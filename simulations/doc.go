@@ -1,7 +1,7 @@
 // Package simulations defines drills. A drill is a failure scenario: a fleet, its
 // clients and load, a timeline of faults, and expectations. The same [Drill] runs
 // in virtual time, on local processes or against a real fleet, and every runner
-// produces a [Result]. The file format is described in simulations/drills/README.md.
+// produces a [Result]. The file format is described in docs/drill-format.md.
 //
 // Suggested reading order:
 //

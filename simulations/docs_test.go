@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// paths lists the keys of a type as drills/README.md writes them.
+// paths lists the keys of a type as docs/drill-format.md writes them.
 func paths(t reflect.Type, prefix string) []string {
 	var all []string
 	for i := range t.NumField() {
@@ -52,7 +52,7 @@ func defaultAt(v reflect.Value, path string) (reflect.Value, bool) {
 }
 
 func TestDocs(t *testing.T) {
-	text, err := os.ReadFile("drills/README.md")
+	text, err := os.ReadFile("../docs/drill-format.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestDocs(t *testing.T) {
 	for _, path := range want {
 		documented, ok := rows[path]
 		if !ok {
-			t.Errorf("drills/README.md has no row for %s", path)
+			t.Errorf("docs/drill-format.md has no row for %s", path)
 			continue
 		}
 		v, ok := defaultAt(drill, path)
@@ -81,12 +81,12 @@ func TestDocs(t *testing.T) {
 			documented = d.String()
 		}
 		if is != documented {
-			t.Errorf("drills/README.md has the default %q of %s, which is %s", documented, path, is)
+			t.Errorf("docs/drill-format.md has the default %q of %s, which is %s", documented, path, is)
 		}
 	}
 	for path := range rows {
 		if strings.Contains(path, ".") && !slices.Contains(want, path) {
-			t.Errorf("drills/README.md has %s, which no drill has", path)
+			t.Errorf("docs/drill-format.md has %s, which no drill has", path)
 		}
 	}
 	for _, f := range Faults {
@@ -95,12 +95,12 @@ func TestDocs(t *testing.T) {
 			needs = []string{"loss|delay"}
 		}
 		if line := fmt.Sprintf("| `%s` | %s |%s | ", f.Do, code(needs), strings.TrimRight(" "+code(f.May), " ")); !strings.Contains(string(text), line) {
-			t.Errorf("drills/README.md lacks %q", line)
+			t.Errorf("docs/drill-format.md lacks %q", line)
 		}
 	}
 	for _, name := range slices.Concat(Kinds(), GPUs) {
 		if !strings.Contains(string(text), "`"+name+"`") {
-			t.Errorf("drills/README.md lacks %s", name)
+			t.Errorf("docs/drill-format.md lacks %s", name)
 		}
 	}
 }

@@ -27,7 +27,7 @@ var shape = yamlfile.Shape{
 }
 
 // Parse decodes and validates a drill. Omitted keys get the defaults of [DefaultDrill] and
-// simulations/drills/README.md. The error is a [yamlfile.Problems] that gives the file, line and remedy of
+// docs/drill-format.md. The error is a [yamlfile.Problems] that gives the file, line and remedy of
 // each problem. Validation runs only if decoding succeeds.
 func Parse(name string, data []byte) (*Drill, error) {
 	d := DefaultDrill()

@@ -50,7 +50,7 @@ other names a built-in drill (rhumb drill list). Exits with 1 if a check fails.
 affect the exit code.
 
 --live runs each drill in real time on local processes and compares it with the
-simulation or, with --compare, with third-party servers (simulations/baseline/README.md).
+simulation or, with --compare, with third-party servers (docs/drills.md).
 
 --target runs a drill of only drains and weights against a real fleet, while
 probe requests measure the effect on clients. Without --yes it is a dry run. It removes

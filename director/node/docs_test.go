@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
-// TestDigExamples runs the dig examples in docs/dns.md and README.md, and compares the output by line. A star matches
+// TestDigExamples runs the dig examples in the manual, and compares the output by line. A star matches
 // variable text.
 func TestDigExamples(t *testing.T) {
 	dig, err := exec.LookPath("dig")
@@ -21,7 +21,7 @@ func TestDigExamples(t *testing.T) {
 		t.Skip("dig is not installed (Debian: bind9-dnsutils)")
 	}
 	var pages []byte
-	for _, name := range []string{"../../docs/dns.md", "README.md"} {
+	for _, name := range []string{"../../docs/dns.md", "../../docs/dns-answers.md"} {
 		page, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

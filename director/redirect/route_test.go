@@ -100,16 +100,16 @@ func TestRanking(t *testing.T) {
 	}
 }
 
-// The README example must have exactly the fields of a real response.
-func TestRankingInTheReadme(t *testing.T) {
-	readme, err := os.ReadFile("../README.md")
+// The manual's example must have exactly the fields of a real response.
+func TestRankingInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../docs/redirector.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(readme), "```json\n")
+	_, rest, _ := strings.Cut(string(page), "```json\n")
 	example, _, ok := strings.Cut(rest, "```")
 	if !ok {
-		t.Fatal("the README has no example of an answer")
+		t.Fatal("the manual has no example of an answer")
 	}
 	var shown ranking
 	dec := json.NewDecoder(strings.NewReader(example))
@@ -123,7 +123,7 @@ func TestRankingInTheReadme(t *testing.T) {
 	}
 	var want bytes.Buffer
 	if err := json.Compact(&want, []byte(example)); err != nil || want.String() != string(answer) {
-		t.Errorf("an answer is\n%s\nthe README shows\n%s", answer, want.String())
+		t.Errorf("an answer is\n%s\nthe manual shows\n%s", answer, want.String())
 	}
 }
 

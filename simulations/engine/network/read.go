@@ -16,7 +16,7 @@ import (
 
 // ReadMatrix reads a file of "from,to,rtt_ms" rows, or a grid of RTTs, of at most 16 MiB. Regions are
 // named like "azure/westeurope", or like "westeurope" or "West Europe" if that is unambiguous. An
-// empty path gives an empty matrix. simulations/drills/README.md describes the accepted forms.
+// empty path gives an empty matrix. docs/drill-format.md describes the accepted forms.
 func ReadMatrix(path string) (*Matrix, error) {
 	m := &Matrix{measured: map[[2]string]time.Duration{}}
 	if path == "" {

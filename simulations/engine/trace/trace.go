@@ -1,6 +1,6 @@
 // Package trace reads request traces: an arrival time and input and output token counts per request,
 // and optionally the IDs of the prompt's blocks. It accepts delimited text and JSON, including the
-// Azure and Mooncake LLM inference traces as published. simulations/drills/README.md describes the formats.
+// Azure and Mooncake LLM inference traces as published. docs/drill-format.md describes the formats.
 package trace
 
 import (
