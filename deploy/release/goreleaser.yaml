@@ -47,9 +47,8 @@ nfpms:
       - {src: deploy/release/debian/sysusers.conf, dst: /usr/lib/sysusers.d/rhumb.conf}
       - {src: deploy/alerts/*.yaml, dst: /usr/share/rhumb/alerts/}
       - {src: deploy/dashboards/*.json, dst: /usr/share/rhumb/dashboards/}
-      - {src: dist/stage/archive/docs, dst: /usr/share/doc/rhumb/docs, type: tree}
+      - {src: dist/stage/archive, dst: /usr/share/doc/rhumb, type: tree}
       - {src: LICENSE, dst: /usr/share/doc/rhumb/copyright}
-      - {src: dist/stage/archive/THIRD-PARTY-NOTICES, dst: /usr/share/doc/rhumb/THIRD-PARTY-NOTICES}
     scripts:
       postinstall: deploy/release/debian/postinst
       preremove: deploy/release/debian/prerm

@@ -1,6 +1,7 @@
 package repocheck
 
 import (
+	"flag"
 	"io/fs"
 	"os"
 	"path"
@@ -10,6 +11,8 @@ import (
 	"testing"
 	"testing/fstest"
 )
+
+var installedManual = flag.String("manual", "", "`directory` of an installed release's manual, for TestReleasedLinks")
 
 var (
 	codeBlock    = regexp.MustCompile("(?ms)^```.*?^```")
@@ -71,6 +74,35 @@ func TestLinks(t *testing.T) {
 		for _, target := range brokenLinks(os.DirFS(root), name, string(data)) {
 			t.Errorf("%s links to %s, which does not exist", name, target)
 		}
+	}
+}
+
+// TestReleasedLinks checks the links among the files of a release, which has no source packages.
+func TestReleasedLinks(t *testing.T) {
+	dir := *installedManual
+	if dir == "" {
+		ourFiles(t) // makes go test's cache depend on the files that the script copies
+		dir = t.TempDir()
+		if _, err := run(t.Context(), root, "deploy/release/manual", dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+	release := os.DirFS(dir)
+	if !targetExists(release, "README.md#manual") {
+		t.Fatalf("%s lacks the manual's index", dir)
+	}
+	err := fs.WalkDir(release, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || name == "rhumb" {
+			return err
+		}
+		data, err := fs.ReadFile(release, name)
+		for _, target := range brokenLinks(release, name, string(data)) {
+			t.Errorf("%s links to %s, which a release lacks; put what users need in docs/, and git add new files", name, target)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
