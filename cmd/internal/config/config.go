@@ -59,7 +59,7 @@ type loadedFiles struct {
 
 // Log configures logging, which always goes to standard error.
 type Log struct {
-	// One of debug, info, warn or error.
+	// One of debug, info, warn or error. For `rhumb serve` the default is warn, which omits requests and successful reloads.
 	Level string `mapstructure:"level" default:"info" reload:"live" case:"lower"`
 	// Either text or json.
 	Format string `mapstructure:"format" default:"text" case:"lower"`
