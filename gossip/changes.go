@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -30,6 +31,8 @@ const (
 	KeyChange   = changeset.Key
 	GraceChange = changeset.Grace
 	RouteChange = changeset.Route
+	TeamChange  = budget.TeamKind
+	PriceChange = budget.PriceKind
 )
 
 // saveRetry is the time between attempts to save the changes while the disk fails.

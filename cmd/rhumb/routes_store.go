@@ -87,7 +87,7 @@ func (f routesInFile) fetch(ctx context.Context, path string, out any) error {
 }
 
 func (f routesInFile) changeRoute(name string, decide func(*gossip.Change) (any, error), result func() string) error {
-	err := routesfile.Update(f.Routes, name, func(current *gossip.Change) (gossip.Change, error) {
+	err := routesfile.Update(f.Routes, gossip.RouteChange, name, func(current *gossip.Change) (gossip.Change, error) {
 		next, err := access.Decision(decide).Next(gossip.RouteChange, name, current)
 		next.By, next.At = "-", time.Now().UTC().Truncate(time.Second)
 		if u, err := user.Current(); err == nil {

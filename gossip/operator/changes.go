@@ -103,8 +103,8 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange}, kind) {
-		return out, admin.Invalid("kind %q: want key, grace or route", kind)
+	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange}, kind) {
+		return out, admin.Invalid("kind %q: want key, grace, route, team or price", kind)
 	}
 	if query.Has("name") {
 		current := set.Current(kind, query.Get("name"))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -25,6 +26,7 @@ type List struct {
 type Key struct {
 	ID          string              `json:"id"`
 	State       string              `json:"state"` // active or expired; in a fleet also revoked or unreadable
+	Team        string              `json:"team,omitempty"`
 	Expires     time.Time           `json:"expires,omitzero"`
 	Models      []regions.ModelName `json:"models,omitempty"`
 	Regions     []regions.ID        `json:"regions,omitempty"`
@@ -38,7 +40,7 @@ type Key struct {
 
 // Describe returns what operators may see of k.
 func Describe(k *keyring.Key, now time.Time) Key {
-	info := Key{ID: k.ID, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
+	info := Key{ID: k.ID, Team: k.Team, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
 	if k.Expired(now) {
 		info.State = "expired"
 	}
@@ -46,6 +48,7 @@ func Describe(k *keyring.Key, now time.Time) Key {
 		"rate": k.Rate, "burst": float64(k.Burst),
 		"requests_per_minute": float64(k.Limits.RequestsPerMinute), "concurrent_streams": float64(k.Limits.ConcurrentStreams),
 		"tokens_per_minute": float64(k.Limits.TokensPerMinute), "tokens_per_day": float64(k.Limits.TokensPerDay),
+		"tokens_per_month": float64(k.Limits.TokensPerMonth), "budget": float64(k.Limits.Budget) / float64(budget.Unit),
 	}
 	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
 	return info

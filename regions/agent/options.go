@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/admit"
@@ -77,7 +78,7 @@ type Options struct {
 	Keys *keyring.Ring
 	// DefaultKey is [gateway.Options.DefaultKey].
 	DefaultKey string
-	// StateFile, if set, preserves the keys' daily token counts across restarts.
+	// StateFile, if set, preserves the daily and monthly counts across restarts.
 	StateFile string
 	// Issuers are the providers whose JSON Web Tokens are accepted like API keys. They need Keys to be set.
 	Issuers []issuer.Issuer
@@ -91,6 +92,8 @@ type Options struct {
 	Origins []string
 	// Routes are the aliases, splits and fallbacks of model names.
 	Routes []modelroute.Route
+	// Book holds the teams and prices of a standalone agent. In a fleet, they come from the operators' changes.
+	Book budget.Book
 	// Providers are the hosted providers that keys may list.
 	Providers []Provider
 	// Balance is the default balancing algorithm, one of [balance.Names].

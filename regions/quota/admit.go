@@ -66,7 +66,7 @@ func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) 
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	var used usage
+	var used load
 	var d Decision
 	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
 		used = l.sum(a)
@@ -94,7 +94,7 @@ func (l *Ledger) Used(now time.Time, id string) Limits {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	var u usage
+	var u load
 	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
 		u = l.sum(a)
 	}
@@ -129,7 +129,7 @@ func overcommitted(limit, committed, maximum int64) bool {
 }
 
 // check returns the limit that a key has reached, if any, and how long the key must wait.
-func (l *Ledger) check(now time.Time, a *account, limits Limits, used usage, maximum int64) Decision {
+func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, maximum int64) Decision {
 	var d Decision
 	refuse := func(why Reason, wait time.Duration) {
 		if wait > d.RetryAfter {
@@ -180,7 +180,7 @@ func (l *Ledger) timeToExpire(a *account, amount int64, of func(Slot) int64) tim
 }
 
 // begin counts an admitted request, and adds it to used.
-func (g *Grant) begin(used *usage) {
+func (g *Grant) begin(used *load) {
 	l, c, limits := g.ledger, g.counter, g.limits
 	c.open++
 	if limits.RequestsPerMinute > 0 || limits.TokensPerMinute > 0 {

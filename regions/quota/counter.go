@@ -93,8 +93,8 @@ func (c *counter) daily() Entry {
 	return Entry{Key: c.account.key, Source: c.source, Day: c.day, DayTokens: c.dayTokens}
 }
 
-// usage is the sum of a key's counters.
-type usage struct {
+// load is the sum of a key's counters.
+type load struct {
 	requests, tokens int64 // in the last minute
 	today            int64
 	open, reserved   int64
@@ -104,8 +104,8 @@ type usage struct {
 
 // sum adds up a key's counters. Requests in progress at a peer count only while that peer is heard
 // from, because they end when it dies.
-func (l *Ledger) sum(a *account) usage {
-	var u usage
+func (l *Ledger) sum(a *account) load {
+	var u load
 	for _, c := range a.counters {
 		if c.day >= l.today {
 			u.today += c.dayTokens

@@ -13,13 +13,23 @@
 // report.go and repair.go for the exchange between processes.
 package quota
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
 
 // MaxCount is the highest value of a limit or of a count in a [Message]. It is low enough that
 // the sum of all counts for a key cannot overflow.
 const MaxCount = 10_000_000_000_000
 
-// Limits are the fleet-wide limits of one key. A zero field means no limit.
+// partsPerCount is the number of parts into which a monthly ledger divides a count. A part of a budget is the
+// smallest [usage.Money].
+const partsPerCount = 1000
+
+const maxBudget usage.Money = MaxCount * partsPerCount
+
+// Limits are the fleet-wide limits of one key or team. A zero field means no limit.
 type Limits struct {
 	// RequestsPerMinute limits the requests admitted in any 60 seconds.
 	RequestsPerMinute int64
@@ -29,6 +39,10 @@ type Limits struct {
 	TokensPerMinute int64
 	// TokensPerDay limits the input and output tokens used since midnight UTC.
 	TokensPerDay int64
+	// TokensPerMonth and Budget limit the tokens and their cost in a calendar month, in UTC. A gateway enforces them;
+	// [Ledger.Admit] does not. JSON omits them if they are zero, so that a key's digest equals that of earlier releases.
+	TokensPerMonth int64       `json:",omitzero"`
+	Budget         usage.Money `json:",omitzero"`
 }
 
 // Validate returns the name of the first invalid setting, as it is spelled in a keys file, and an
@@ -42,10 +56,14 @@ func (l Limits) Validate() (setting string, err error) {
 		{"concurrent_streams", l.ConcurrentStreams},
 		{"tokens_per_minute", l.TokensPerMinute},
 		{"tokens_per_day", l.TokensPerDay},
+		{"tokens_per_month", l.TokensPerMonth},
 	} {
 		if s.value < 0 || s.value > MaxCount {
 			return s.name, fmt.Errorf("%s %d is out of range; write 0 (no limit) to %d", s.name, s.value, int64(MaxCount))
 		}
+	}
+	if l.Budget < 0 || l.Budget > maxBudget {
+		return "budget", fmt.Errorf("the budget is out of range; write at most %v, or use a larger unit for prices and budgets", maxBudget)
 	}
 	return "", nil
 }

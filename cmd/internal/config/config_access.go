@@ -47,6 +47,8 @@ type Grant struct {
 	Priority string `mapstructure:"priority" case:"lower"`
 	// Limits for each caller across the fleet.
 	Limits keysfile.Limits `mapstructure:"limits"`
+	// The team of `rhumb teams` whose limits the callers share, and to which their usage is billed.
+	Team string `mapstructure:"team"`
 }
 
 // Route maps a model name that clients send to the models that serve it.

@@ -38,7 +38,7 @@ func (c *Config) applyAccess(o *agent.Options) {
 func (i *Issuer) options() issuer.Issuer {
 	o := issuer.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, Audiences: i.Audiences, KeysURL: i.JWKSURL, SubjectClaim: i.SubjectClaim}
 	for _, g := range i.Grants {
-		key := keyring.Key{Geographies: g.Geographies, Providers: g.Providers, Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
+		key := keyring.Key{Team: g.Team, Geographies: g.Geographies, Providers: g.Providers, Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
 		key.Class, _ = regions.ParseClass(g.Priority) // normal if empty; the checker rejects other values
 		key.Models = strict.Names[regions.ModelName](g.Models)
 		key.Regions = strict.Names[regions.ID](g.Regions)

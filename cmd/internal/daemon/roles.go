@@ -28,7 +28,7 @@ func agentRole(requireKeys bool) role[agent.Options] {
 				err = errors.New("agent.auth.mode is none, but --require-keys is given; set it to keys, or pass --require-keys=false")
 			case o.Standalone:
 				k.gateway = describeAgent(cfg, k.file)
-				o.Routes, err = routesfile.Apply(k.gateway.Routes, o.Routes)
+				err = routesfile.Apply(k.gateway.Routes, &o)
 			}
 			return o, err
 		},

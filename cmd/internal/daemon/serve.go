@@ -190,7 +190,7 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		}
 	}
 	s.backends, k.gateway = cfg.Agent.Backends, g
-	o.Routes, err = routesfile.Apply(g.Routes, o.Routes)
+	err = routesfile.Apply(g.Routes, &o)
 	return o, err
 }
 

@@ -1,5 +1,5 @@
-// Package routesfile stores what rhumb routes has set for a gateway outside any fleet. The file is a JSON list of changes
-// like a fleet's, without signatures.
+// Package routesfile stores what rhumb routes, teams and prices have set for a gateway outside any fleet. The file is a
+// JSON list of changes like a fleet's, without signatures.
 package routesfile
 
 import (
@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -29,28 +30,38 @@ func Load(path string) (all []gossip.Change, err error) {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the routes in %s: %w; restore or delete the file", path, err)
+		return nil, fmt.Errorf("read the routes, teams and prices in %s: %w; restore or delete the file", path, err)
 	}
 	return all, nil
 }
 
-// Apply returns the configured routes with those of the file in their place or after them.
-func Apply(path string, configured []modelroute.Route) ([]modelroute.Route, error) {
+// Apply adds the file's teams and prices to o, and puts its routes in the place of the configured ones or after them.
+func Apply(path string, o *agent.Options) error {
 	all, err := Load(path)
-	routes := slices.Clone(configured)
+	o.Routes = slices.Clone(o.Routes)
 	for _, c := range all {
-		var r modelroute.Route
-		if err := c.ReadRecord(&r); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+		if err := apply(&c, o); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
 		}
-		routes = modelroute.Override(routes, r)
 	}
-	return routes, err
+	return err
 }
 
-// Update atomically replaces the change of the given name, or nil, by the one that next returns. Concurrent calls are
+func apply(c *gossip.Change, o *agent.Options) error {
+	if c.Kind == gossip.TeamChange || c.Kind == gossip.PriceChange {
+		return o.Book.Set(c.Kind, c.Name, c.ReadRecord)
+	}
+	var r modelroute.Route
+	if err := c.ReadRecord(&r); err != nil {
+		return err
+	}
+	o.Routes = modelroute.Override(o.Routes, r)
+	return nil
+}
+
+// Update atomically replaces the change of the given kind and name, or nil, by the one that next returns. Concurrent calls are
 // serialized.
-func Update(path, name string, next func(current *gossip.Change) (gossip.Change, error)) error {
+func Update(path, kind, name string, next func(current *gossip.Change) (gossip.Change, error)) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -64,7 +75,7 @@ func Update(path, name string, next func(current *gossip.Change) (gossip.Change,
 		return err
 	}
 	var current *gossip.Change
-	named := func(c gossip.Change) bool { return c.Name == name }
+	named := func(c gossip.Change) bool { return c.Kind == kind && c.Name == name }
 	if i := slices.IndexFunc(all, named); i >= 0 {
 		current = &all[i]
 	}

@@ -31,9 +31,9 @@ const maxName = 255
 
 // Change is one version of the record of a key or route.
 type Change struct {
-	// Kind is key or route.
+	// Kind is key, grace, route, team or price.
 	Kind string `json:"kind"`
-	// Name is the key's ID or the route's name.
+	// Name is the key's ID or the name of the route, team or priced model.
 	Name string `json:"name"`
 	// Remove revokes a key or removes a route.
 	Remove bool `json:"remove,omitempty"`

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -84,6 +85,8 @@ type Key struct {
 	Burst int
 	// Limits apply to the key's requests across the whole fleet, whereas Rate applies at each agent.
 	Limits quota.Limits
+	// Team names the team whose limits also apply, if any. The key is refused while there is no such team.
+	Team string `json:",omitempty"`
 	// Class is the queue priority of the key's requests. A request may ask for a lower priority,
 	// but not for a higher one.
 	Class regions.Class
@@ -175,6 +178,11 @@ func (k *Key) Validate() (setting string, err error) {
 	}
 	if err := regions.CheckGeographies(k.Geographies); err != nil {
 		return "geographies", err
+	}
+	if k.Team != "" {
+		if err := budget.CheckTeamName(k.Team); err != nil {
+			return "team", err
+		}
 	}
 	if setting, err := k.Limits.Validate(); err != nil {
 		return "limits." + setting, err

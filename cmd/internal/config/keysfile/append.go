@@ -26,6 +26,9 @@ func Entry(k keyring.Key) string {
 	if previous := &k.Previous; !previous.Until.IsZero() {
 		fmt.Fprintf(&b, "  previous: {hash: %q, until: %q}\n", hex.EncodeToString(previous.Hash[:]), previous.Until.Format(time.RFC3339))
 	}
+	if k.Team != "" {
+		fmt.Fprintf(&b, "  team: %q\n", k.Team)
+	}
 	list(&b, "models", k.Models)
 	list(&b, "regions", k.Regions)
 	list(&b, "geographies", k.Geographies)

@@ -38,6 +38,8 @@ type entry struct {
 	Priority string `mapstructure:"priority"`
 	// Limits apply across the fleet, whereas Rate applies at each agent.
 	Limits Limits `mapstructure:"limits"`
+	// Team names the team whose limits also apply.
+	Team string `mapstructure:"team"`
 	// Expires is a date or an RFC 3339 time from which the key is refused.
 	Expires string `mapstructure:"expires"`
 	// Previous is the hash from before the last rotation, which is accepted until the given time.
@@ -96,7 +98,7 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 			continue
 		}
 		first[e.ID] = i
-		k := keyring.Key{ID: e.ID, Geographies: e.Geographies, Providers: e.Providers, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
+		k := keyring.Key{ID: e.ID, Team: e.Team, Geographies: e.Geographies, Providers: e.Providers, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
 		if !parseHash(e.Hash, &k.Hash) {
 			fail("hash", fmt.Sprintf("is not a hash of %d hexadecimal digits", 2*keyring.HashSize), "copy the entry that `rhumb keygen key` prints")
 			continue

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Limits holds the limits that apply to a key across the whole fleet. Zero means no limit.
@@ -17,10 +19,36 @@ type Limits struct {
 	TokensPerMinute int64 `mapstructure:"tokens_per_minute"`
 	// Input and output tokens since midnight UTC.
 	TokensPerDay int64 `mapstructure:"tokens_per_day"`
+	// Input and output tokens in a calendar month (UTC).
+	TokensPerMonth int64 `mapstructure:"tokens_per_month"`
+	// Cost in a calendar month (UTC), in the unit of `rhumb prices`.
+	Budget Amount `mapstructure:"budget"`
 }
 
+// Amount is an amount of money.
+type Amount usage.Money
+
+// UnmarshalText reads the amount without rounding.
+func (a *Amount) UnmarshalText(text []byte) error {
+	money, err := budget.ParseMoney(string(text))
+	*a = Amount(money)
+	return err
+}
+
+// Sample describes the syntax for error messages.
+func (Amount) Sample() string {
+	return "a plain amount, like 1500 or 0.20, with no comma, sign or currency"
+}
+
+func (a Amount) String() string { return usage.Money(a).String() }
+
 // Quota returns the limits in the form that the gateway enforces.
-func (l Limits) Quota() quota.Limits { return quota.Limits(l) }
+func (l Limits) Quota() quota.Limits {
+	return quota.Limits{
+		RequestsPerMinute: l.RequestsPerMinute, ConcurrentStreams: l.ConcurrentStreams, TokensPerMinute: l.TokensPerMinute,
+		TokensPerDay: l.TokensPerDay, TokensPerMonth: l.TokensPerMonth, Budget: usage.Money(l.Budget),
+	}
+}
 
 // writeLimits writes the limits that are set, if there are any.
 func writeLimits(b *strings.Builder, l quota.Limits) {
@@ -37,4 +65,8 @@ func writeLimits(b *strings.Builder, l quota.Limits) {
 	write("concurrent_streams", l.ConcurrentStreams)
 	write("tokens_per_minute", l.TokensPerMinute)
 	write("tokens_per_day", l.TokensPerDay)
+	write("tokens_per_month", l.TokensPerMonth)
+	if l.Budget != 0 {
+		fmt.Fprintf(b, "    budget: %v\n", l.Budget)
+	}
 }
