@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access"
 )
@@ -36,6 +38,9 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 	return withClient(f.daemon, func(cmd *cobra.Command, client *adminclient.Client, args []string) error {
 		c := &changer{changeFlags: f, cmd: cmd, Store: &fleetstore.Store{Client: client, Wait: f.wait}}
 		c.Keep = c.keepOrWarn
+		if f.as != "" {
+			c.KeysFile = filepath.Join(filepath.Dir(f.as), home.KeysName)
+		}
 		if signs := cmd.Flag("wait") != nil; signs {
 			if err := c.loadSigner(); err != nil {
 				return badInput{err}

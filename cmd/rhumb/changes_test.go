@@ -138,8 +138,13 @@ func TestLimitAppliesEveryKeyFlag(t *testing.T) {
 		if err := flags.Set(flag.Name, value); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.update(flags, &k); err != nil || k.Digest() == before {
-			t.Errorf("--%s has no effect: %v", flag.Name, err)
+		set, err := f.changes(flags)
+		if err != nil {
+			t.Fatalf("--%s: %v", flag.Name, err)
+		}
+		set(&k)
+		if k.Digest() == before {
+			t.Errorf("--%s has no effect", flag.Name)
 		}
 	})
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/filestore"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -243,7 +242,7 @@ func keygenSecret(file string, size int, describe func(file string) fmt.Stringer
 	cmd.Flags().StringVar(&file, "out", file, "`file` to write")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := saveSecret(file, size); err != nil {
+		if err := filestore.SaveSecret(file, size); err != nil {
 			return err
 		}
 		return show(cmd, describe(file))
@@ -259,19 +258,6 @@ type gossipKey struct {
 // String describes the result and the next step.
 func (k gossipKey) String() string {
 	return fmt.Sprintf("key  %s\nGive the same file to all members.", k.File)
-}
-
-// saveSecret writes random bytes to a new file, as one line of base64.
-func saveSecret(file string, size int) error {
-	if err := makeKeyDir(filepath.Dir(file)); err != nil {
-		return err
-	}
-	secret := make([]byte, size)
-	_, _ = rand.Read(secret) // never fails
-	if err := fleet.WriteNew(file, []byte(base64.StdEncoding.EncodeToString(secret)+"\n")); err != nil {
-		return badInput{err}
-	}
-	return nil
 }
 
 func keygenPepper() *cobra.Command {

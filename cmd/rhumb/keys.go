@@ -2,7 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strconv"
@@ -15,7 +18,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -44,16 +46,13 @@ func newKeysList(t *keyTarget) *cobra.Command {
 		Use: "list", Short: "List API keys", Args: cobra.NoArgs,
 		Long: `List API keys. For a fleet, these are the keys that operators have changed, and
 those in the keys.yaml beside the operator's certificate, if there is one.`,
-		RunE: t.either(listFleetKeys, func(f keysFile, _ []string) error {
-			if f.kind == targetGateway && isAbsent(f.Keys) {
-				return show(f.cmd, keyList{})
+		RunE: t.withKeys(func(ctx context.Context, s store, _ []string) error {
+			keys, err := s.Keys(ctx, time.Now())
+			hasNoneYet := s.target.kind == targetGateway && errors.Is(err, fs.ErrNotExist)
+			if err != nil && !hasNoneYet {
+				return err
 			}
-			keys, err := keysfile.Load(f.Keys)
-			if err != nil {
-				return badInput{err}
-			}
-			now := time.Now()
-			return show(f.cmd, keyList(mapSlice(keys, func(k keyring.Key) keylist.Key { return keylist.Describe(&k, now) })))
+			return show(s.cmd, keyList(keys))
 		}),
 	}
 }
@@ -65,11 +64,16 @@ func newKeysRevoke(t *keyTarget) *cobra.Command {
 fleet, this also applies to a key that the agents' keys file lists.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
-		RunE: t.either(revokeFleetKey, func(f keysFile, args []string) error {
-			if err := keysfile.Remove(f.Keys, args[0]); err != nil {
-				return badInput{err}
+		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
+			r, err := access.RevokeKey(ctx, s, args[0])
+			if err != nil {
+				return err
 			}
-			return f.report(keyChange{ID: args[0], Revoked: true, result: fmt.Sprintf("removed %s from %s", args[0], f.name())})
+			result := "revoked " + args[0]
+			if r.File != "" {
+				result = fmt.Sprintf("removed %s from %s", args[0], s.keysName())
+			}
+			return s.reportKey(keyChange{Revoked: true, result: result}, &r)
 		}),
 	}
 }
@@ -80,23 +84,20 @@ func newKeysExpire(t *keyTarget) *cobra.Command {
 		Long: `Set the time from which agents refuse an API key. WHEN is a duration like 90d or
 12h, a date like 2030-01-31 (the start of that day in UTC), a time like
 2030-01-31T18:00:00Z, or never.`,
-		RunE: t.either(func(c *changer, args []string) error {
-			return updateFleetKey(c, args[0], func(k *keyring.Key) (err error) {
-				k.Expires, err = parseExpiry(args[1], time.Now())
-				return err
-			}, func(k *keyring.Key) string {
-				return fmt.Sprintf("set the expiry of %s to %s", k.ID, formatExpiry(k.Expires))
-			})
-		}, func(f keysFile, args []string) error {
+		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
 			expires, err := parseExpiry(args[1], time.Now())
-			if err == nil {
-				err = keysfile.SetExpiry(f.Keys, args[0], expires)
-			}
 			if err != nil {
 				return badInput{err}
 			}
-			result := fmt.Sprintf("set the expiry of %s in %s to %s", args[0], f.name(), formatExpiry(expires))
-			return f.report(keyChange{ID: args[0], Expires: expires, result: result})
+			r, err := access.ExpireKey(ctx, s, args[0], expires)
+			if err != nil {
+				return err
+			}
+			key := args[0]
+			if r.File != "" {
+				key += " in " + s.keysName()
+			}
+			return s.reportKey(keyChange{result: fmt.Sprintf("set the expiry of %s to %s", key, formatExpiry(expires))}, &r)
 		}),
 	}
 }
@@ -175,24 +176,4 @@ func formatExpiry(t time.Time) string {
 		return "never"
 	}
 	return t.Format(time.RFC3339)
-}
-
-// keyChange is the output of rhumb keys revoke, expire and limit.
-type keyChange struct {
-	ID       string           `json:"id"`
-	File     string           `json:"keys_file,omitempty"` // set unless Delivery is
-	Revoked  bool             `json:"revoked"`
-	Expires  time.Time        `json:"expires,omitzero"`
-	Delivery *access.Delivery `json:"fleet,omitempty"`
-	Applied  bool             `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
-
-	result string
-}
-
-// String describes the result and the next step.
-func (c keyChange) String() string {
-	if c.Delivery != nil {
-		return c.result + "\n" + c.Delivery.KeyNotes()
-	}
-	return c.result
 }

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -66,58 +66,23 @@ never stored. ID identifies the key in usage reports, logs and metrics.
 
 A file's first key also creates the secret that hashes tokens, in the file "pepper"
 beside it.`,
-		RunE: t.either(func(c *changer, args []string) error {
+		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
 			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
-			return createFleetKey(c, k)
-		}, func(file keysFile, args []string) error {
-			k, err := f.parse(args[0], time.Now())
+			r, err := access.CreateKey(ctx, s, k)
 			if err != nil {
-				return badInput{err}
+				return err
 			}
-			return createFileKey(file, k)
+			if r.File != "" {
+				return s.reportToken(apiKey{Entry: keysfile.Entry(r.Key)}, fmt.Sprintf("added %s to %s", k.ID, s.keysName()), &r)
+			}
+			return s.reportToken(apiKey{}, "created "+k.ID, &r)
 		}),
 	}
 	f.add(cmd.Flags())
 	return cmd
-}
-
-func createFileKey(f keysFile, k keyring.Key) error {
-	if _, _, err := keyring.Make(nil, k); err != nil { // a pepper without keys would look as if they had been lost
-		return badInput{err}
-	}
-	// A new pepper would not match the keys that the file already has.
-	if isAbsent(f.Pepper) && isAbsent(f.Keys) {
-		if err := saveSecret(f.Pepper, keyring.HashSize); err != nil && isAbsent(f.Pepper) { // another process may have been first
-			return err
-		}
-	} else if isAbsent(f.Pepper) {
-		return badInput{fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", f.name(), k.ID)}
-	}
-	key, err := makeKey(k, f.Pepper, f.Keys)
-	if err != nil {
-		return badInput{err}
-	}
-	warnOfUnmatched(f.cmd, routesInFile(f), &k)
-	return f.reportToken(key, fmt.Sprintf("added %s to %s", key.ID, f.name()))
-}
-
-// reportToken applies a new token that has been saved, and prints it.
-func (f keysFile) reportToken(key apiKey, result string) (err error) {
-	key.File = f.name()
-	key.Applied, err = f.apply(f.cmd)
-	return errors.Join(showToken(f.cmd, key, result+"; the new token cannot be shown again"+f.note(key.Applied)), err)
-}
-
-// showToken prints a new token alone on standard output, and the notes on standard error.
-func showToken(cmd *cobra.Command, key apiKey, notes string) error {
-	if wantsJSON(cmd) {
-		return show(cmd, key)
-	}
-	cmd.PrintErrln(notes)
-	return show(cmd, lines{key.Token})
 }
 
 func keygenKey() *cobra.Command {

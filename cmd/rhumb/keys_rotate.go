@@ -1,16 +1,13 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 func newKeysRotate(t *keyTarget) *cobra.Command {
@@ -31,10 +28,12 @@ any earlier one ends at once.`,
 			}
 			return nil
 		},
-		RunE: t.either(func(c *changer, args []string) error {
-			return rotateFleetKey(c, args[0], until)
-		}, func(f keysFile, args []string) error {
-			return rotateFileKey(f, args[0], until)
+		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
+			r, err := access.RotateKey(ctx, s, args[0], until)
+			if err != nil {
+				return err
+			}
+			return s.reportToken(apiKey{}, describeRotation(args[0], until), &r)
 		}),
 	}
 	cmd.Flags().DurationVar(&grace, "grace", 0, "`duration` for which the previous token still works")
@@ -46,56 +45,4 @@ func describeRotation(id string, until time.Time) string {
 		return fmt.Sprintf("rotated %s, and ended its previous token", id)
 	}
 	return fmt.Sprintf("rotated %s; its previous token works until %s, and any earlier one has ended", id, formatExpiry(until))
-}
-
-func rotateFileKey(f keysFile, id string, until time.Time) error {
-	pepper, err := config.ReadPepper(f.Pepper)
-	if err != nil {
-		return badInput{fmt.Errorf("read the pepper of %s: %w", f.name(), err)}
-	}
-	out := apiKey{ID: id}
-	err = keysfile.Update(f.Keys, id, func(k *keyring.Key) (err error) {
-		k.Previous = k.SecretUntil(until)
-		out.Token, *k, err = keyring.Make(pepper, *k)
-		return err
-	})
-	if err != nil {
-		return badInput{err}
-	}
-	return f.reportToken(out, describeRotation(id, until))
-}
-
-// rotateFleetKey sends the previous secret first, as a record of its own. An agent of release 0.3.0 ignores that, whereas
-// it would refuse a key with a new setting.
-func rotateFleetKey(c *changer, id string, until time.Time) error {
-	var token string
-	var old, next keyring.Key
-	current, err := c.Current(c.cmd.Context(), gossip.KeyChange, id)
-	if err != nil {
-		return err
-	}
-	if old, err = c.currentKey(id, current); err == nil {
-		next = old
-		next.Previous, next.Unpeppered, next.FromFile = keyring.Secret{}, true, false
-		token, next, err = keyring.Make(nil, next)
-	}
-	if err != nil {
-		return badInput{fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)}
-	}
-	if !until.IsZero() {
-		grace := keyring.Grace{Successor: next.Hash, Secret: old.SecretUntil(until)}
-		if _, err := c.Change(c.cmd.Context(), gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
-			return fmt.Errorf("the key is unchanged: %w", err)
-		}
-	}
-	d, err := c.Change(c.cmd.Context(), gossip.KeyChange, id, func(latest *gossip.Change) (any, error) {
-		if k, err := c.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
-			return nil, errors.Join(err, errors.New("another operator has just changed the key; try again"))
-		}
-		return next, nil
-	})
-	if err != nil {
-		return err
-	}
-	return c.reportToken(apiKey{ID: id, Token: token, Delivery: d}, describeRotation(id, until))
 }

@@ -240,13 +240,13 @@ func (r *retirement) checkRoutes(model regions.ModelName) error {
 	if r.force {
 		return nil
 	}
-	all, _, err := (&fleetstore.Store{Client: r.client}).List(r.cmd.Context(), gossip.RouteChange)
+	all, err := (&fleetstore.Store{Client: r.client}).Records(r.cmd.Context(), gossip.RouteChange)
 	if err != nil {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		var route modelroute.Route
-		if all[name][0].Remove || all[name][0].ReadRecord(&route) != nil {
+		if change := all[name]; change.ReadRecord(&route) != nil {
 			continue
 		}
 		if slices.Contains(usedModels(&route), model) {

@@ -17,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
@@ -34,11 +35,11 @@ func newRoutes() *cobra.Command {
 		Use: "remove NAME", Short: "Remove a route", Args: cobra.ExactArgs(1),
 		Long:    "Remove a route that rhumb routes set has made. A route of the same name in\nagent.routes then applies again.",
 		Example: "  rhumb routes remove chat",
-		RunE:    f.withRoutes(removeRoute),
+		RunE:    f.withRecords(removeRoute),
 	}
 	f.addSigning(remove)
 	group.AddCommand(newRoutesSet(&f), remove, &cobra.Command{
-		Use: "list", Short: "List the routes that operators have set", Args: cobra.NoArgs, Example: "  rhumb routes list", RunE: f.withRoutes(listRoutes),
+		Use: "list", Short: "List the routes that operators have set", Args: cobra.NoArgs, Example: "  rhumb routes list", RunE: f.withRecords(listRoutes),
 	})
 	return group
 }
@@ -56,15 +57,15 @@ func newRoutesSet(f *changeFlags) *cobra.Command {
 		Long: `Make NAME an alias of one model, or split its requests between several by weight.
 This replaces the whole route, and overrides one of that name in agent.routes.`,
 		Example: "  rhumb routes set chat llama-8b=90 llama-8b-tuned=10\n  rhumb routes set gpt-4o llama-70b --fallback llama-8b",
-		RunE: f.withRoutes(func(cmd *cobra.Command, store routeStore, args []string) error {
+		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
 			r, err := settings.parse(args[0], args[1:])
 			if err != nil {
 				return badInput{fmt.Errorf("rhumb routes set: %w", err)}
 			}
-			if err := checkTargets(cmd.Context(), store, &r, f.force); err != nil {
+			if err := checkTargets(ctx, s, &r, f.force); err != nil {
 				return err
 			}
-			return setRoute(store, r)
+			return setRoute(ctx, s, r)
 		}),
 	}
 	f.addSigning(cmd)
@@ -117,26 +118,31 @@ func parseTarget(text string, needsWeight bool) (t modelroute.Target, err error)
 	return t, nil
 }
 
-func setRoute(store routeStore, r modelroute.Route) error {
+func setRoute(ctx context.Context, s store, r modelroute.Route) error {
 	var replaced string
-	return store.changeRoute(string(r.Name), func(current *gossip.Change) (any, error) {
-		if replaced = ""; current != nil && !current.Remove {
+	receipt, err := s.Change(ctx, gossip.RouteChange, string(r.Name), func(current *gossip.Change) (any, error) {
+		replaced = ""
+		if current != nil && !current.Remove {
 			old := describeRoute(current)
 			replaced = fmt.Sprintf("\nreplaces %s, set by %s at %s", old.summary(), old.By, old.At.Local().Format(timeLayout))
 		}
 		return r, nil
-	}, func() string { return fmt.Sprintf("%s goes to %s%s", r.Name, infoOf(&r).summary(), replaced) })
+	})
+	if err != nil {
+		return err
+	}
+	return s.report(fmt.Sprintf("%s goes to %s%s", r.Name, infoOf(&r).summary(), replaced), receipt)
 }
 
 // checkTargets refuses a route that would fail requests because a target is an alias or, unless forced, has no pods.
-func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, force bool) error {
-	others, err := store.routes()
+func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool) error {
+	others, err := s.Records(ctx, gossip.RouteChange)
 	if err != nil {
 		return err
 	}
 	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback}) {
 		var other modelroute.Route
-		if current := others[string(t.Model)]; current != nil && current[0].ReadRecord(&other) == nil && !other.Leads(t.Model) {
+		if current, isRoute := others[string(t.Model)]; isRoute && current.ReadRecord(&other) == nil && !other.Leads(t.Model) {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
 		}
 	}
@@ -144,8 +150,8 @@ func checkTargets(ctx context.Context, store routeStore, r *modelroute.Route, fo
 		return nil
 	}
 	var all []adminapi.Region
-	err = store.fetch(ctx, regionsPath, &all)
-	if errors.Is(err, errNoGateway) {
+	err = s.Fetch(ctx, regionsPath, &all)
+	if errors.Is(err, access.ErrNoGateway) {
 		return nil
 	}
 	if adminclient.HasStatus(err, http.StatusNotFound) {
@@ -187,27 +193,29 @@ func usedModels(r *modelroute.Route) (used []regions.ModelName) {
 	return used
 }
 
-func removeRoute(_ *cobra.Command, store routeStore, args []string) error {
-	return store.changeRoute(args[0], func(current *gossip.Change) (record any, err error) {
+func removeRoute(ctx context.Context, s store, args []string) error {
+	receipt, err := s.Change(ctx, gossip.RouteChange, args[0], func(current *gossip.Change) (record any, err error) {
 		if current == nil {
 			err = fmt.Errorf("no operator has set a route %q; see rhumb routes list, or edit agent.routes", args[0])
 		}
 		return nil, err
-	}, func() string { return "removed the route " + args[0] })
+	})
+	if err != nil {
+		return err
+	}
+	return s.report("removed the route "+args[0], receipt)
 }
 
-func listRoutes(cmd *cobra.Command, store routeStore, _ []string) error {
-	all, err := store.routes()
+func listRoutes(ctx context.Context, s store, _ []string) error {
+	all, err := s.Records(ctx, gossip.RouteChange)
 	if err != nil {
 		return err
 	}
 	list := routeList{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if current := &all[name][0]; !current.Remove {
-			list = append(list, describeRoute(current))
-		}
+		list = append(list, describeRoute(new(all[name])))
 	}
-	return show(cmd, list)
+	return show(s.cmd, list)
 }
 
 // routeInfo is one route in the output of rhumb routes list.

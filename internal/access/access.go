@@ -1,9 +1,52 @@
-// Package access holds the operations by which operators control access to gateways.
+// Package access holds the operations by which operators control access to gateways. Each is written once,
+// over a [Store], and returns its results and warnings as values.
 package access
 
 import (
+	"context"
+	"errors"
+	"time"
+
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
+
+// Store keeps keys and other records: in the files of one gateway, or as a fleet's signed changes. A method that returns
+// a [Receipt] without an error has saved its change.
+type Store interface {
+	// Keys describes all keys.
+	Keys(ctx context.Context, now time.Time) ([]keylist.Key, error)
+	// Mint returns a new token, and k with its hash in the form that this store keeps.
+	Mint(k keyring.Key) (token string, minted keyring.Key, err error)
+	// AddKey fails if the ID is in use.
+	AddKey(ctx context.Context, k keyring.Key) (Receipt, error)
+	// UpdateKey may call update again, with a newer version of the key.
+	UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (Receipt, error)
+	RemoveKey(ctx context.Context, id string) (Receipt, error)
+
+	// Records returns the prevailing change of each record of a kind other than keys, by name. It omits removed ones.
+	Records(ctx context.Context, kind string) (Records, error)
+	Change(ctx context.Context, kind, name string, decide Decision) (Receipt, error)
+
+	// Fetch reads a path of the admin API, or returns [ErrNoGateway].
+	Fetch(ctx context.Context, path string, out any) error
+}
+
+// ErrNoGateway means that no running gateway is known to read a store.
+var ErrNoGateway = errors.New("no gateway can be asked")
+
+// Receipt tells where a saved change is in effect.
+type Receipt struct {
+	// Delivery is set by a fleet, and File otherwise.
+	Delivery *Delivery
+	File     string
+	// Applied is true if a gateway outside any fleet has confirmed the change.
+	Applied bool
+	// Unconfirmed is set if a gateway should have applied the change by now, and has not.
+	Unconfirmed error
+	Warnings    []string
+}
 
 // InputError is a failure that the operator's input or files have caused. Nothing has changed.
 type InputError struct{ error }
@@ -19,8 +62,8 @@ func Invalid(err error) error {
 	return InputError{err}
 }
 
-// Records holds the current changes of each record of one kind by name, the prevailing one first.
-type Records map[string][]gossip.Change
+// Records holds changes of one kind by name.
+type Records map[string]gossip.Change
 
 // Decision gets the prevailing change of a record, or nil if there is none, and returns the new record, or nil to remove
 // it. It is called again if another operator was faster.

@@ -159,6 +159,9 @@ func (d *Delivery) KeyNotes() string {
 	return d.String()
 }
 
+// Receipt returns the receipt for the change.
+func (d *Delivery) Receipt() Receipt { return Receipt{Delivery: d, Unconfirmed: d.Err()} }
+
 // Err returns an error if a reachable agent has not applied the change in time.
 func (d *Delivery) Err() error {
 	if !d.overdue {

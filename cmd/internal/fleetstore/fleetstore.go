@@ -38,6 +38,8 @@ type Store struct {
 	Signer *fleet.Identity
 	// Wait is how long a change waits for the agents.
 	Wait time.Duration
+	// KeysFile is where this machine may have a copy of the agents' keys file. Agents do not publish the keys in theirs.
+	KeysFile string
 	// Keep, if set, gets the changes that the fleet has accepted, except restored ones.
 	Keep func([]gossip.Change)
 }
@@ -58,9 +60,22 @@ func (s *Store) get(ctx context.Context, query url.Values) (list operator.Change
 	return list, err
 }
 
-// List returns all records of a kind, and the name of the member that holds them.
-func (s *Store) List(ctx context.Context, kind string) (all access.Records, member string, err error) {
-	all = access.Records{}
+// Records implements [access.Store].
+func (s *Store) Records(ctx context.Context, kind string) (access.Records, error) {
+	all, _, err := s.list(ctx, kind)
+	records := access.Records{}
+	for name, current := range all {
+		if !current[0].Remove {
+			records[name] = current[0]
+		}
+	}
+	return records, err
+}
+
+// list returns the current changes of each record of a kind, the prevailing one first, and
+// the name of the member that holds them.
+func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.Change, member string, err error) {
+	all = map[string][]gossip.Change{}
 	for page := 0; ; {
 		list, err := s.get(ctx, url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
 		if err != nil {
@@ -79,7 +94,7 @@ func (s *Store) List(ctx context.Context, kind string) (all access.Records, memb
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
 	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange} {
-		ofKind, from, err := s.List(ctx, kind)
+		ofKind, from, err := s.list(ctx, kind)
 		if kind == gossip.GraceChange && adminclient.HasStatus(err, http.StatusBadRequest) {
 			break // a member of release 0.3.0
 		} else if err != nil {
@@ -91,7 +106,7 @@ func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, 
 }
 
 // Change replaces one record and waits for the agents.
-func (s *Store) Change(ctx context.Context, kind, name string, decide access.Decision) (*access.Delivery, error) {
+func (s *Store) Change(ctx context.Context, kind, name string, decide access.Decision) (access.Receipt, error) {
 	var accepted operator.Coverage
 	err := adminclient.RetryConflicts(ctx, conflictWait, func() error {
 		list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
@@ -111,18 +126,9 @@ func (s *Store) Change(ctx context.Context, kind, name string, decide access.Dec
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return access.Receipt{}, err
 	}
-	return s.await(ctx, accepted), nil
-}
-
-// Current returns the prevailing change of a record, or nil if there is none.
-func (s *Store) Current(ctx context.Context, kind, name string) (*gossip.Change, error) {
-	list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
-	if len(list.Changes) == 0 {
-		return nil, err
-	}
-	return &list.Changes[0], err
+	return s.await(ctx, accepted).Receipt(), nil
 }
 
 // Resign signs all current changes again, and returns their number.
@@ -136,7 +142,7 @@ func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
 		changes[i] = current[0]
 		changes[i].Follow(current, member, time.Now())
 	}
-	d, err := s.SubmitAll(ctx, changes)
+	d, err := s.submitAll(ctx, changes)
 	return len(changes), d, err
 }
 
@@ -165,8 +171,8 @@ func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Chang
 	return accepted, err
 }
 
-// SubmitAll submits any number of changes, and waits for the agents.
-func (s *Store) SubmitAll(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+// submitAll submits any number of changes, and waits for the agents.
+func (s *Store) submitAll(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
 	accepted, err := s.submitInParts(ctx, changesPath, changes)
 	if err != nil {
 		return nil, err

@@ -44,41 +44,65 @@ func Remove(path string, ids ...string) error {
 	})
 }
 
-// SetExpiry atomically changes the expiry time of a key in a keys file. The zero time removes it.
-func SetExpiry(path, id string, expires time.Time) error {
-	return edit(path, id, func(list *yaml.Node, keys []keyring.Key, i int) []keyring.Key {
-		entry := list.Content[i]
-		for n := 0; n+1 < len(entry.Content); n += 2 {
-			if entry.Content[n].Value == "expires" {
-				entry.Content = slices.Delete(entry.Content, n, n+2)
-				break
-			}
-		}
-		if !expires.IsZero() {
-			entry.Content = append(entry.Content,
-				&yaml.Node{Kind: yaml.ScalarNode, Value: "expires"},
-				&yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: expires.Format(time.RFC3339)})
-		}
-		keys[i].Expires = expires
-		return keys
-	})
-}
-
 // Update atomically changes the settings of a key in a keys file.
 func Update(path, id string, change func(*keyring.Key) error) error {
 	var invalid error
 	err := edit(path, id, func(list *yaml.Node, keys []keyring.Key, i int) []keyring.Key {
 		k := keys[i]
-		var doc yaml.Node
-		if invalid = change(&k); invalid == nil {
-			invalid = yaml.Unmarshal([]byte(Entry(k)), &doc)
+		invalid = change(&k)
+		if invalid == nil {
+			invalid = rewrite(list.Content[i], Entry(keys[i]), Entry(k))
 		}
 		if invalid == nil {
-			list.Content[i].Content, keys[i] = doc.Content[0].Content[0].Content, k
+			keys[i] = k
 		}
 		return keys
 	})
 	return cmp.Or(invalid, err)
+}
+
+// rewrite replaces the settings of an entry that differ between two results of [Entry]. The others keep their comments
+// and anchors.
+func rewrite(entry *yaml.Node, before, after string) error {
+	var old, next []map[string]any
+	var doc yaml.Node
+	if err := errors.Join(yaml.Unmarshal([]byte(before), &old), yaml.Unmarshal([]byte(after), &next), yaml.Unmarshal([]byte(after), &doc)); err != nil {
+		return err
+	}
+	written := doc.Content[0].Content[0]
+	for name := range old[0] {
+		if _, stays := next[0][name]; stays {
+			continue
+		}
+		at := settingIndex(entry, name)
+		if at < 0 || settingIndex(entry, "<<") >= 0 { // the entry may inherit the setting
+			entry.Content = written.Content
+			return nil
+		}
+		entry.Content = slices.Delete(entry.Content, at, at+2)
+	}
+	for pair := range slices.Chunk(written.Content, 2) {
+		name := pair[0].Value
+		if reflect.DeepEqual(old[0][name], next[0][name]) {
+			continue
+		}
+		if at := settingIndex(entry, name); at >= 0 {
+			entry.Content[at+1] = pair[1]
+		} else {
+			entry.Content = append(entry.Content, pair...)
+		}
+	}
+	return nil
+}
+
+// settingIndex returns the position of a name in a mapping's content, or -1.
+func settingIndex(mapping *yaml.Node, name string) int {
+	for n := 0; n+1 < len(mapping.Content); n += 2 {
+		if mapping.Content[n].Value == name {
+			return n
+		}
+	}
+	return -1
 }
 
 // edit changes one entry of a keys file and keeps its comments. change edits the YAML list, and returns the
@@ -128,10 +152,8 @@ func edit(path, id string, change func(list *yaml.Node, keys []keyring.Key, i in
 // keysNode returns the value of "keys" in a document that has one, and otherwise nil.
 func keysNode(doc *yaml.Node) *yaml.Node {
 	root := doc.Content[0]
-	for n := 0; n+1 < len(root.Content); n += 2 {
-		if root.Content[n].Value == "keys" {
-			return root.Content[n+1]
-		}
+	if at := settingIndex(root, "keys"); at >= 0 {
+		return root.Content[at+1]
 	}
 	return nil
 }

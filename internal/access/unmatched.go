@@ -1,4 +1,4 @@
-package main
+package access
 
 import (
 	"context"
@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/backends"
@@ -16,23 +14,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
-// warnOfUnmatched warns of each name in a key that the fleet or gateway does not have. That is no error, because the key
+const regionsPath = "/api/v1/regions"
+
+// unmatchedNames warns of each name in a key that the fleet or gateway does not have. That is no error, because the key
 // may be made first. It is silent if the names are unknown, as for a stopped gateway or one agent of a fleet.
-func warnOfUnmatched(cmd *cobra.Command, store routeStore, k *keyring.Key) {
+func unmatchedNames(ctx context.Context, s Store, k *keyring.Key) []string {
 	if len(k.Models)+len(k.Regions)+len(k.Geographies)+len(k.Providers) == 0 {
-		return
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var all []adminapi.Region
-	if store.fetch(ctx, regionsPath, &all) != nil {
-		return
+	if s.Fetch(ctx, regionsPath, &all) != nil {
+		return nil
 	}
-	routes, err := store.routes()
+	routes, err := s.Records(ctx, gossip.RouteChange)
 	if err != nil {
-		return
+		return nil
 	}
-	maps.DeleteFunc(routes, func(_ string, current []gossip.Change) bool { return current[0].Remove })
 	var ids, geographies, providers []string
 	models := slices.Sorted(maps.Keys(routes)) // statuses may not have a new alias yet
 	for _, r := range all {
@@ -43,7 +42,7 @@ func warnOfUnmatched(cmd *cobra.Command, store routeStore, k *keyring.Key) {
 		}
 	}
 	var list backends.List
-	isIncomplete := len(k.Providers) > 0 && (store.fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0)
+	isIncomplete := len(k.Providers) > 0 && (s.Fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0)
 	if isIncomplete { // an agent that did not answer may have the providers, and they the models
 		providers = slices.Clone(k.Providers)
 		for _, m := range k.Models {
@@ -54,12 +53,12 @@ func warnOfUnmatched(cmd *cobra.Command, store routeStore, k *keyring.Key) {
 		providers = append(providers, b.Provider)
 		models = append(models, b.Model)
 	}
-	cmd.PrintErr(terminalWarnings(slices.Concat(
+	return slices.Concat(
 		unmatched("no region has the model", k.Models, models),
 		unmatched("there is no region", k.Regions, ids),
 		unmatched("no region has the geography", k.Geographies, geographies),
 		unmatched("no region has the provider", k.Providers, providers),
-	)))
+	)
 }
 
 // unmatched returns a warning for each name that is not known.

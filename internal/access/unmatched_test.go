@@ -1,14 +1,10 @@
-package main
+package access
 
 import (
 	"context"
 	"encoding/json"
-	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
-
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -16,26 +12,22 @@ import (
 
 // cannedStore has no routes, and responds to each path with fixed JSON.
 type cannedStore struct {
-	routeStore
+	Store
 	bodies map[string]string
 }
 
-func (cannedStore) routes() (access.Records, error) { return access.Records{}, nil }
+func (cannedStore) Records(context.Context, string) (Records, error) { return Records{}, nil }
 
-func (s cannedStore) fetch(_ context.Context, path string, out any) error {
+func (s cannedStore) Fetch(_ context.Context, path string, out any) error {
 	return json.Unmarshal([]byte(s.bodies[path]), out)
 }
 
 func TestOnlyACompleteListOfProvidersCausesWarnings(t *testing.T) {
 	key := keyring.Key{Models: []regions.ModelName{"large"}, Providers: []string{"hosted"}}
 	for list, want := range map[string]int{`{}`: 2, `{"warnings":["eu/a did not respond"]}`: 0, "unreadable": 0} {
-		var cmd cobra.Command
-		var out strings.Builder
-		cmd.SetContext(t.Context())
-		cmd.SetErr(&out)
-		warnOfUnmatched(&cmd, cannedStore{bodies: map[string]string{regionsPath: "[]", backends.Path: list}}, &key)
-		if strings.Count(out.String(), "warning:") != want {
-			t.Errorf("%s: got %q, want %d warnings", list, &out, want)
+		got := unmatchedNames(t.Context(), cannedStore{bodies: map[string]string{regionsPath: "[]", backends.Path: list}}, &key)
+		if len(got) != want {
+			t.Errorf("%s: got %q, want %d warnings", list, got, want)
 		}
 	}
 }

@@ -1,0 +1,204 @@
+package fleetstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// deployedKeys returns the keys of KeysFile, or nil if there is no such file.
+func (s *Store) deployedKeys() (map[string]keyring.Key, error) {
+	keys, err := keysfile.Load(s.KeysFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil //nolint:nilnil // no file is no error
+	}
+	byID := map[string]keyring.Key{}
+	for _, k := range keys {
+		byID[k.ID] = k
+	}
+	return byID, access.Invalid(err)
+}
+
+// Keys describes the keys that operators have changed or revoked, and those of KeysFile.
+func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) {
+	all, _, err := s.list(ctx, gossip.KeyChange)
+	if err != nil {
+		return nil, err
+	}
+	deployed, err := s.deployedKeys()
+	if err != nil {
+		return nil, err
+	}
+	infos := map[string]keylist.Key{}
+	for id, k := range deployed {
+		info := keylist.Describe(&k, now)
+		info.Source = "file"
+		infos[id] = info
+	}
+	for id, current := range all {
+		var k keyring.Key
+		info := keylist.Key{ID: id}
+		switch {
+		case current[0].Remove:
+			info.State = "revoked"
+		case current[0].ReadRecord(&k) != nil:
+			info.State = "unreadable"
+		default:
+			k.ID = id // as agents do, whatever the record says
+			info = keylist.Describe(&k, now)
+		}
+		info.Source = "operator " + current[0].By
+		if !hasLapsed(&k, deployed) {
+			infos[id] = info
+		}
+	}
+	return slices.SortedFunc(maps.Values(infos), func(a, b keylist.Key) int { return cmp.Compare(a.ID, b.ID) }), nil
+}
+
+// Mint uses no pepper, since operators need not have the agents'. The key then no longer depends on their keys file.
+func (*Store) Mint(k keyring.Key) (string, keyring.Key, error) {
+	k.Unpeppered, k.FromFile = true, false
+	return keyring.Make(nil, k)
+}
+
+// AddKey implements [access.Store].
+func (s *Store) AddKey(ctx context.Context, k keyring.Key) (access.Receipt, error) {
+	return s.Change(ctx, gossip.KeyChange, k.ID, func(current *gossip.Change) (any, error) {
+		deployed, err := s.deployedKeys()
+		_, exists := deployed[k.ID]
+		if current != nil {
+			exists = !current.Remove
+		}
+		if exists {
+			return nil, fmt.Errorf("the fleet already has a key %q; choose another ID, or revoke that key first", k.ID)
+		}
+		return k, err
+	})
+}
+
+var errNeedsGrace = errors.New("the previous secret must be sent first")
+
+// UpdateKey implements [access.Store]. A key from the keys file still ends with its removal from that file, unless it
+// gets a new token.
+func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
+	var old, next keyring.Key
+	receipt, err := s.Change(ctx, gossip.KeyChange, id, func(current *gossip.Change) (record any, err error) {
+		old, err = s.currentKey(id, current)
+		if err != nil {
+			return nil, err
+		}
+		next = old
+		if err := update(&next); err != nil {
+			return nil, err
+		}
+		if next.Hash != old.Hash && !next.Previous.Until.IsZero() {
+			return nil, errNeedsGrace
+		}
+		return next, nil
+	})
+	if errors.Is(err, errNeedsGrace) {
+		return s.replaceWithGrace(ctx, id, &old, next)
+	}
+	return receipt, err
+}
+
+// replaceWithGrace sends the previous secret first, as a record of its own. An agent of release 0.3.0 ignores that,
+// whereas it would refuse a key with a new setting.
+func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Key, next keyring.Key) (access.Receipt, error) {
+	grace := keyring.Grace{Successor: next.Hash, Secret: next.Previous}
+	if _, err := s.Change(ctx, gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
+		return access.Receipt{}, fmt.Errorf("the key is unchanged: %w", err)
+	}
+	next.Previous = keyring.Secret{}
+	return s.Change(ctx, gossip.KeyChange, id, func(latest *gossip.Change) (any, error) {
+		if k, err := s.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
+			return nil, errors.Join(err, errors.New("another operator has just changed the key; try again"))
+		}
+		return next, nil
+	})
+}
+
+func (s *Store) currentKey(id string, current *gossip.Change) (k keyring.Key, err error) {
+	if current != nil && current.Remove {
+		return k, fmt.Errorf("%s revoked the key %q at %s; create a new one", current.By, id, current.At.Format(time.RFC3339))
+	}
+	deployed, err := s.deployedKeys()
+	if err != nil {
+		return k, err
+	}
+	if current != nil {
+		if err := current.ReadRecord(&k); err != nil || !hasLapsed(&k, deployed) {
+			return k, err
+		}
+	}
+	k, inFile := deployed[id]
+	if !inFile {
+		return k, fmt.Errorf("the fleet has no key %q; see rhumb keys list. If it is in the agents' keys file, run rhumb keys import FILE first", id)
+	}
+	k.FromFile = true
+	return k, nil
+}
+
+// hasLapsed reports whether k amends a key that has left the deployed keys file, if this machine has that file.
+func hasLapsed(k *keyring.Key, deployed map[string]keyring.Key) bool {
+	return k.FromFile && deployed != nil && deployed[k.ID].Hash != k.Hash
+}
+
+// RemoveKey revokes any ID, since only the agents know the keys in their files. It then fails if none had that key.
+func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error) {
+	before, err := s.Coverage(ctx)
+	if err != nil {
+		return access.Receipt{}, err
+	}
+	isNew := false
+	receipt, err := s.Change(ctx, gossip.KeyChange, id, func(current *gossip.Change) (any, error) {
+		isNew = current == nil
+		_, err := (&keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}}).Validate()
+		return nil, err
+	})
+	if err == nil && isNew && receipt.Delivery.KeysUnchanged(before) {
+		err = access.Invalid(fmt.Errorf("no agent had a key %q, so no client is affected, although that ID stays revoked; see rhumb keys list", id))
+	}
+	return receipt, err
+}
+
+// Import adds the keys of a file whose IDs the fleet neither has nor has revoked, and returns their number.
+func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.Delivery, error) {
+	known, member, err := s.list(ctx, gossip.KeyChange)
+	if err != nil {
+		return 0, nil, err
+	}
+	var changes []gossip.Change
+	for _, k := range keys {
+		current := known[k.ID]
+		if current != nil {
+			var amended keyring.Key
+			if current[0].Remove || current[0].ReadRecord(&amended) != nil || !amended.FromFile {
+				continue
+			}
+			amended.FromFile = false
+			if amended.Hash == k.Hash {
+				k = amended
+			}
+		}
+		change := gossip.Change{Kind: gossip.KeyChange, Name: k.ID}
+		if err := change.SetRecord(k); err != nil {
+			return 0, nil, err
+		}
+		change.Follow(current, member, time.Now())
+		changes = append(changes, change)
+	}
+	d, err := s.submitAll(ctx, changes)
+	return len(changes), d, err
+}

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/access"
+)
+
+// store is the fleet or the files that a command works on.
+type store struct {
+	access.Store
+	cmd    *cobra.Command
+	target target
+}
+
+// storeCommand is the body of a command that works on any store.
+type storeCommand func(ctx context.Context, s store, args []string) error
+
+// runOn calls do with the store of a target.
+func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args []string) error {
+	if t.kind == targetFleet {
+		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c.Store, cmd, t}, args) })(cmd, args)
+	}
+	files := &filestore.Store{
+		KeysFile: t.Keys, PepperFile: t.Pepper, RecordsFile: t.Routes,
+		Gateway: adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile},
+		Confirm: func() (bool, error) { return t.apply(cmd) },
+	}
+	return t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
+}
+
+// withKeys adapts a command of rhumb keys to cobra's RunE.
+func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		found, err := t.find(cmd)
+		if err != nil {
+			return badInput{err}
+		}
+		err = t.runOn(found, do, cmd, args)
+		switch inFleet := found.kind == targetFleet; {
+		case inFleet && errors.As(err, new(*url.Error)):
+			return fmt.Errorf("%w; to use a keys file instead of the fleet, pass --keys", err)
+		case !inFleet && errors.Is(err, fs.ErrNotExist) && isAbsent(found.Keys):
+			return badInput{fmt.Errorf("%s: no such file; create a key first, or choose another target with sudo, --keys or --admin", found.Keys)}
+		}
+		return err
+	}
+}
+
+// withRecords adapts a command that works on records other than keys to cobra's RunE.
+func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		s := look(cmd)
+		t := s.choose()
+		// A member that was set up by hand has no context.
+		if t.kind == targetFleet || t.kind == targetFiles && isListening(cmd.Context(), defaultAdminAddr) {
+			return f.runOn(target{kind: targetFleet}, do, cmd, args)
+		}
+		if t.Routes == "" {
+			return badInput{fmt.Errorf("there is no state directory for routes; set $%s", home.Variable)}
+		}
+		s.warnOfOthers(cmd, t)
+		return f.runOn(t, do, cmd, args)
+	}
+}
+
+// report prints the result of a change to a record, and where it is in effect.
+func (s store) report(result string, r access.Receipt) error {
+	s.cmd.PrintErr(terminalWarnings(r.Warnings))
+	var out fmt.Stringer = fleetChange{result, r.Delivery}
+	if r.Delivery == nil {
+		out = fileChange{Result: result, File: r.File, Applied: r.Applied, note: s.target.note(r.Applied)}
+	}
+	return errors.Join(show(s.cmd, out), r.Unconfirmed)
+}
+
+// fileChange is the output of a command that changed the files of a gateway outside any fleet.
+type fileChange struct {
+	Result  string `json:"result"`
+	File    string `json:"routes_file,omitempty"`
+	Applied bool   `json:"applied"`
+
+	note string
+}
+
+// String describes the change and where it applies.
+func (c fileChange) String() string { return c.Result + c.note }

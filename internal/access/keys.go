@@ -1,0 +1,94 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// KeyResult is a key as an operation has saved it.
+type KeyResult struct {
+	Key keyring.Key
+	// Token is set if the key has a new one. It is stored nowhere.
+	Token string
+	Receipt
+}
+
+// CreateKey adds a key with the settings of k and a new token.
+func CreateKey(ctx context.Context, s Store, k keyring.Key) (r KeyResult, err error) {
+	// Minting may create a pepper, which without keys would look as if they had been lost.
+	if _, _, err := keyring.Make(nil, k); err != nil {
+		return r, Invalid(err)
+	}
+	r.Token, r.Key, err = s.Mint(k)
+	if err != nil {
+		return KeyResult{}, err
+	}
+	r.Receipt, err = s.AddKey(ctx, r.Key)
+	if err != nil {
+		return KeyResult{}, err
+	}
+	r.Warnings = append(r.Warnings, unmatchedNames(ctx, s, &r.Key)...)
+	return r, nil
+}
+
+// LimitKey changes some settings of a key, and keeps its token.
+func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (KeyResult, error) {
+	r, err := updateKey(ctx, s, id, func(k *keyring.Key) error {
+		set(k)
+		return nil
+	})
+	if err != nil {
+		return r, err
+	}
+	r.Warnings = append(r.Warnings, unmatchedNames(ctx, s, &r.Key)...)
+	return r, nil
+}
+
+// ExpireKey sets the time from which a key is refused. The zero time means never.
+func ExpireKey(ctx context.Context, s Store, id string, expires time.Time) (KeyResult, error) {
+	return LimitKey(ctx, s, id, func(k *keyring.Key) { k.Expires = expires })
+}
+
+// RotateKey gives a key a new token. The previous one works until the given time, or ends at once if that is zero. Any
+// earlier one ends at once.
+func RotateKey(ctx context.Context, s Store, id string, until time.Time) (KeyResult, error) {
+	var token string
+	r, err := updateKey(ctx, s, id, func(k *keyring.Key) (err error) {
+		k.Previous = k.SecretUntil(until)
+		token, *k, err = s.Mint(*k)
+		return err
+	})
+	if err != nil {
+		return r, err
+	}
+	r.Token = token
+	return r, nil
+}
+
+// RevokeKey makes gateways refuse all tokens of a key.
+func RevokeKey(ctx context.Context, s Store, id string) (KeyResult, error) {
+	receipt, err := s.RemoveKey(ctx, id)
+	return KeyResult{Key: keyring.Key{ID: id}, Receipt: receipt}, err
+}
+
+// updateKey saves the result of update if it is a valid key.
+func updateKey(ctx context.Context, s Store, id string, update func(*keyring.Key) error) (KeyResult, error) {
+	var updated keyring.Key
+	receipt, err := s.UpdateKey(ctx, id, func(k *keyring.Key) error {
+		if err := update(k); err != nil {
+			return err
+		}
+		if _, err := k.Validate(); err != nil {
+			return fmt.Errorf("key %q: %w", id, err)
+		}
+		updated = *k
+		return nil
+	})
+	if err != nil {
+		return KeyResult{}, err
+	}
+	return KeyResult{Key: updated, Receipt: receipt}, nil
+}
