@@ -141,7 +141,7 @@ func TestCommandsFindTheFleetFromAnotherDirectory(t *testing.T) {
 	expectFailure(t, exitUsage, "--listen", "invite --listen invalid")
 	expectFailure(t, exitUsage, "absent has no init.json", "check fleet --dir absent")
 	expectFailure(t, exitUsage, "absent/fleet.pem", "renew --dir absent")
-	if err := os.Mkdir(defaultFleetDir, 0o700); err != nil {
+	if err := os.Mkdir(home.DefaultFleetDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	expectFailure(t, exitUsage, "fleet has no init.json", "check fleet")

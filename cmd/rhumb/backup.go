@@ -28,12 +28,11 @@ private keys, so keep it as safe as that directory.
 ` + targetHelp,
 		Example: "  rhumb backup rhumb-backup.zip",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s := look(cmd)
-			t := s.choose()
-			if t.kind == targetFleet {
+			t := findTarget(cmd, home.Selection{Purpose: home.ForState})
+			if t.Kind == home.Fleet {
 				return f.inFleet(backUpFleet)(cmd, args)
 			}
-			s.warnOfOthers(cmd, t)
+			t.warnOfOthers(cmd)
 			return backUpGateway(cmd, t, args[0])
 		},
 	}
@@ -71,7 +70,7 @@ func stateName(dir string) string {
 }
 
 func addUsage(files backup.Files, name, dir string) {
-	for _, path := range usageFiles(dir) {
+	for _, path := range home.UsageFiles(dir) {
 		files[name+"/"+filepath.Base(path)] = path
 	}
 }
@@ -79,7 +78,7 @@ func addUsage(files backup.Files, name, dir string) {
 func backUpGateway(cmd *cobra.Command, t target, file string) error {
 	files := backup.Files{}
 	for name, path := range map[string]string{home.KeysName: t.Keys, home.PepperName: t.Pepper, home.RoutesName: t.Routes, home.LimitsName: t.Limits} {
-		if !isAbsent(path) {
+		if !home.IsAbsent(path) {
 			files[stateName(t.Dir)+"/"+name] = path
 		}
 	}
@@ -108,7 +107,7 @@ func backUpFleet(c *changer, args []string) error {
 		return err
 	}
 	maps.DeleteFunc(files, func(_, path string) bool { return path == absolute(args[0]) })
-	if isAbsent(filepath.Join(dir, scaffold.KeysDir, "fleet.key")) {
+	if home.IsAbsent(filepath.Join(dir, scaffold.KeysDir, "fleet.key")) {
 		c.cmd.PrintErrln("warning: keys/fleet.key is kept elsewhere, and a restore needs it too")
 	}
 	if !addLocalMember(files, dir) {
@@ -120,14 +119,14 @@ func backUpFleet(c *changer, args []string) error {
 // addLocalMember adds the usage and gossip key of this machine, and reports whether it has joined the fleet in dir.
 func addLocalMember(files backup.Files, dir string) bool {
 	for _, state := range home.Searched() {
-		member := filepath.Join(state, memberName)
-		if !sameContent(filepath.Join(member, "fleet.pem"), filepath.Join(dir, scaffold.KeysDir, "fleet.pem")) {
+		member := filepath.Join(state, home.MemberName)
+		if !home.SameContent(filepath.Join(member, "fleet.pem"), filepath.Join(dir, scaffold.KeysDir, "fleet.pem")) {
 			continue
 		}
 		files[backup.Fleet+"/"+scaffold.KeysDir+"/gossip.key"] = filepath.Join(member, "gossip.key") // a rotation changes only this one
-		addUsage(files, stateName(state)+"/"+memberName, member)
-		if limits := filepath.Join(member, directorLimits); isFile(limits) {
-			files[stateName(state)+"/"+memberName+"/"+directorLimits] = limits
+		addUsage(files, stateName(state)+"/"+home.MemberName, member)
+		if limits := filepath.Join(member, home.DirectorLimits); home.IsFile(limits) {
+			files[stateName(state)+"/"+home.MemberName+"/"+home.DirectorLimits] = limits
 		}
 		return true
 	}

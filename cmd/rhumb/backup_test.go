@@ -69,7 +69,7 @@ func TestOnlyAFleetOfJoinedMachinesAdoptsKeysUnasked(t *testing.T) {
 		dir := t.TempDir()
 		mustRun(t, "", strings.Fields("init --out "+dir+" "+flags+describe)...)
 		_, keys, _ := rhumb(t, "keys", "list", "--keys", filepath.Join(dir, "keys", home.KeysName))
-		if sameContent("home/pepper", filepath.Join(dir, "keys", "pepper")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
+		if home.SameContent("home/pepper", filepath.Join(dir, "keys", "pepper")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
 			t.Errorf("%s: the fleet has\n%s", flags, keys)
 		}
 		expectFailure(t, exitUsage, "already has a fleet", "init --from-serve --out "+dir)
@@ -116,7 +116,7 @@ func TestRestoreReplacesOnlyEmptyUsage(t *testing.T) {
 		"records are compressed":    {"usage-00000001.jsonl.gz", "records", true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			to, saved := target{targetFiles, home.ServeIn(t.TempDir())}, fstest.MapFS{}
+			to, saved := target{Installation: home.InDir(t.TempDir())}, fstest.MapFS{}
 			own := map[string]string{home.UsageName: "", home.LimitsName: "counts", c.file: c.text}
 			for file, text := range own {
 				saved[backup.State+"/"+file] = &fstest.MapFile{Data: []byte("saved"), Mode: 0o600}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access"
 )
@@ -39,7 +38,7 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 		c := &changer{changeFlags: f, cmd: cmd, Store: &fleetstore.Store{Client: client, Wait: f.wait}}
 		c.Keep = c.keepOrWarn
 		if f.as != "" {
-			c.KeysFile = filepath.Join(filepath.Dir(f.as), home.KeysName)
+			c.KeysFile = scaffold.KeysOf(f.as).APIKeys()
 		}
 		if signs := cmd.Flag("wait") != nil; signs {
 			if err := c.loadSigner(); err != nil {

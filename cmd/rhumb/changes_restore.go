@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
@@ -33,16 +32,15 @@ func restorable(c gossip.Change, validFrom time.Time) gossip.Change {
 
 // keepCopy adds accepted changes to the copy beside the operator's certificate, if that is in a directory of rhumb init.
 func (c *changer) keepCopy(changes []gossip.Change) error {
-	keys := filepath.Dir(c.as)
-	if len(changes) == 0 || isAbsent(filepath.Join(keys, "..", scaffold.StateFile)) {
+	if len(changes) == 0 || !scaffold.DirOf(c.as).HasFleet() {
 		return nil
 	}
-	return backup.AppendChanges(filepath.Join(keys, backup.ChangesName), changes)
+	return backup.AppendChanges(scaffold.KeysOf(c.as).Changes(), changes)
 }
 
 // signSeed signs changes as the operator of a directory of rhumb init, for members that have no peer to get them from.
 func signSeed(dir string, saved []gossip.Change) (*gossip.ChangeBatch, error) {
-	signer, err := (&issuer{as: filepath.Join(dir, scaffold.KeysDir, "operator")}).identity()
+	signer, err := (&issuer{as: scaffold.Dir(dir).Keys().Operator()}).identity()
 	if err != nil {
 		return nil, fmt.Errorf("sign the saved keys and routes: %w", err)
 	}

@@ -99,7 +99,7 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("restore early.zip --dir restored", exitOK, "applied in eu")
 	t.Chdir(t.TempDir())
 	run("restore "+early, exitOK, "applied in eu")
-	if !isAbsent(defaultFleetDir) {
+	if !home.IsAbsent(home.DefaultFleetDir) {
 		t.Error("a restore has made a second directory for the fleet")
 	}
 	t.Chdir(filepath.Dir(early))
@@ -115,7 +115,7 @@ func TestKeysNeedAnOperatorOnAJoinedMachine(t *testing.T) {
 	}
 	for _, command := range []string{"keys create alice", "keys revoke alice", "routes set chat llama"} {
 		code, stdout, stderr := rhumb(t, strings.Fields(command)...)
-		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !isAbsent(home.ServeIn(os.Getenv(home.Variable)).Keys) {
+		if code != exitUsage || stdout != "" || !strings.Contains(stderr, "the machine that ran rhumb init") || !home.IsAbsent(home.ServeIn(os.Getenv(home.Variable)).Keys) {
 			t.Errorf("rhumb %s: exit %d: %s%s", command, code, stdout, stderr)
 		}
 	}

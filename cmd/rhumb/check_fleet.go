@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/cmd/internal/smoketest"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -34,7 +35,7 @@ tests that the region has joined the director, and its address, TLS certificate
 and API keys. Directors are queried directly, so the zone need not be delegated
 yet. Exits with 1 if any request fails, or is answered by another region.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := c.load(fleetDir(append(args, dir)[0]), keyFile); err != nil {
+			if err := c.load(home.FleetDir(append(args, dir)[0]), keyFile); err != nil {
 				return badInput{err}
 			}
 			all := c.runUntil(cmd.Context(), time.Now().Add(wait))
@@ -82,7 +83,7 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	if c.options.Key, err = userfile.ReadLine(cmp.Or(keyFile, filepath.Join(dir, scaffold.TokenFile))); err != nil {
 		return fmt.Errorf("read an API key (--key-file): %w", err)
 	}
-	if caFile := filepath.Join(dir, scaffold.CAFile); !isAbsent(caFile) {
+	if caFile := filepath.Join(dir, scaffold.CAFile); !home.IsAbsent(caFile) {
 		c.options.Roots, err = config.TrustAlso(caFile)
 	}
 	return err

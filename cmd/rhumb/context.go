@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,32 +14,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
-
-// knownContext is a context, and where it is from.
-type knownContext struct {
-	home.Context
-	origin string
-}
-
-// knownContexts returns the stored context, and then one for each gateway that runs here outside any fleet.
-func knownContexts() (all []knownContext, err error) {
-	stored, file, err := home.FindContext()
-	for _, g := range home.Running() {
-		if g.Admin != "" {
-			all = append(all, knownContext{home.Context{Admin: []string{g.Admin}, TokenFile: g.TokenFile}, "rhumb " + g.Command})
-		}
-	}
-	switch {
-	case stored.Source == home.Serve: // a process that was killed may have left it
-		all = append(all, knownContext{stored, file})
-	case len(stored.Admin) > 0:
-		all = slices.Insert(all, 0, knownContext{stored, file})
-	}
-	return all, err
-}
 
 func namesAdmin(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("admin") || os.Getenv(adminVariable) != ""
@@ -49,16 +24,16 @@ func namesAdmin(cmd *cobra.Command) bool {
 // applyContext completes o and the operator's flags from a context. origin is set if that chose the address. Flags and
 // variables take precedence. A context's credentials are used only for its own addresses.
 func applyContext(cmd *cobra.Command, o *adminclient.Options) (origin string, err error) {
-	all, err := knownContexts()
+	all, err := home.KnownContexts()
 	if namesAdmin(cmd) {
-		all, err = slices.DeleteFunc(all, func(c knownContext) bool { return !slices.Contains(c.Admin, o.Address) }), nil
+		all, err = slices.DeleteFunc(all, func(c home.KnownContext) bool { return !slices.Contains(c.Admin, o.Address) }), nil
 	}
 	if err != nil || len(all) == 0 {
 		return "", err
 	}
 	stored := all[0]
 	if !namesAdmin(cmd) {
-		o.Address, origin = firstListening(cmd.Context(), stored.Admin), stored.origin
+		o.Address, origin = firstListening(cmd.Context(), stored.Admin), stored.Origin
 	}
 	if o.Token == "" {
 		o.TokenFile = cmp.Or(o.TokenFile, stored.TokenFile)
@@ -97,29 +72,4 @@ func isListening(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-const (
-	defaultFleetDir = "fleet"
-	fleetDirHelp    = "the fleet's `directory` (default: ./fleet, or else where rhumb init last wrote)"
-)
-
-func isFleetDir(dir string) bool { return !isAbsent(filepath.Join(dir, scaffold.StateFile)) }
-
-// fleetDir returns the directory of rhumb init, given the value of --dir.
-func fleetDir(given string) string {
-	if given == "" && isAbsent(defaultFleetDir) {
-		stored, _, _ := home.FindContext() // without one, dir is the working directory
-		if dir := filepath.Dir(filepath.Dir(stored.Fleet)); isFleetDir(dir) {
-			return dir
-		}
-	}
-	return cmp.Or(given, defaultFleetDir)
-}
-
-// certificatesDir returns the directory that holds fleet.pem: the given or working one, or else the one in initDir.
-func certificatesDir(given, initDir string) string {
-	keys := filepath.Join(initDir, scaffold.KeysDir)
-	if isAbsent(filepath.Join(given, "fleet.pem")) && !isAbsent(keys) {
-		return keys
-	}
-	return cmp.Or(given, ".")
-}
+const fleetDirHelp = "the fleet's `directory` (default: ./fleet, or else where rhumb init last wrote)"

@@ -54,7 +54,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	flags, change := cmd.Flags(), &f.change
-	flags.StringVar(&f.dir, "dir", defaultFleetDir, "the fleet's `directory`")
+	flags.StringVar(&f.dir, "dir", home.DefaultFleetDir, "the fleet's `directory`")
 	keepFormer(flags, "out", "dir", "")
 	flags.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
 	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
@@ -107,7 +107,7 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 		return badInput{err}
 	}
 	cmd.PrintErr(grown)
-	if err := saveInitContext(f.dir, result.Spec.Deploy); err != nil {
+	if err := home.SaveInitContext(f.dir, result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
 	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
@@ -127,8 +127,8 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 
 // adoptGateway adds the keys and routes of this machine's gateway to a new fleet, and returns a note for the user.
 func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
-	isNew := isAbsent(filepath.Join(f.dir, scaffold.StateFile)) && isAbsent(filepath.Join(f.dir, scaffold.KeysDir, home.KeysName))
-	g, found := findGrown()
+	isNew := !scaffold.Dir(f.dir).HasFleet() && home.IsAbsent(scaffold.Dir(f.dir).Keys().APIKeys())
+	g, found := home.FindGrown()
 	byDefault := isNew && f.change.Deploy == scaffold.DeployJoin && !cmd.Flags().Changed("from-serve")
 	switch {
 	case f.fromServe && !isNew:
@@ -141,7 +141,7 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 		return "", nil
 	}
 	f.change.Keys = map[string][]byte{}
-	if err := (target{targetFiles, g}).asOwner(func() error { return readGrown(g, f.change.Keys) }); err != nil {
+	if err := (&home.Installation{Gateway: g}).AsOwner(func() error { return backup.ReadGrown(g, f.change.Keys) }); err != nil {
 		return "", fmt.Errorf("read the gateway's keys and routes: %w; to start without them, pass --from-serve=false", err)
 	}
 	note = "The fleet has the API keys and routes of rhumb " + g.Command + " in " + g.Dir + ".\n"
@@ -157,21 +157,4 @@ func conflictError(files []string) error {
 		return nil
 	}
 	return fmt.Errorf("edited files were not updated: %s; merge each FILE.new into FILE and delete it", strings.Join(files, ", "))
-}
-
-// saveInitContext points the admin commands at the fleet in dir. On a machine that has joined a fleet, they keep
-// using its own daemon.
-func saveInitContext(dir, deploy string) error {
-	if old, err := home.LoadContext(); err == nil && old.Source == "join" {
-		return nil
-	}
-	key := func(name string) string { return filepath.Join(dir, scaffold.KeysDir, name) }
-	c := home.Context{Source: "init", Admin: []string{"127.0.0.1:8088"}, Operator: key("operator"), Fleet: key("fleet.pem")}
-	if token := key(scaffold.AdminTokenFile); !isAbsent(token) { // release 0.3.0 made none for a fleet that is joined
-		c.TokenFile = token
-	}
-	if deploy != scaffold.DeployJoin {
-		c.Admin, c.CAFile = []string{"https://127.0.0.1:8088"}, key("admin.crt")
-	}
-	return c.Save()
 }

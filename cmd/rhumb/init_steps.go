@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 )
 
@@ -72,7 +73,7 @@ func (r initResult) joinSteps(b *strings.Builder) {
 		return
 	}
 	command := "rhumb invite"
-	if r.Dir != defaultFleetDir {
+	if r.Dir != home.DefaultFleetDir {
 		command += " --dir " + r.path("")
 	}
 	fmt.Fprintf(b, "Invite the machines that have not joined, or name machines to give them changes:\n  %s\n", command)

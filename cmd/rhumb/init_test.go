@@ -77,7 +77,7 @@ func TestInitThenCheckFleet(t *testing.T) {
 		t.Errorf("check with a wrong key: exit %d\n%s%s", code, stdout, stderr)
 	}
 
-	if stored, err := home.LoadContext(); err != nil || stored.Admin[0] != "https://127.0.0.1:8088" || !strings.HasPrefix(stored.CAFile, dir) || isAbsent(stored.TokenFile) {
+	if stored, err := home.LoadContext(); err != nil || stored.Admin[0] != "https://127.0.0.1:8088" || !strings.HasPrefix(stored.CAFile, dir) || home.IsAbsent(stored.TokenFile) {
 		t.Errorf("the stored context is %+v, %v", stored, err)
 	}
 

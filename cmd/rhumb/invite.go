@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -57,7 +58,7 @@ rhumb retire. Invite a machine again to renew its certificates, or to give it ne
 settings and API keys. The operator's certificate in keys/ is renewed too, if it has
 less than half a year left.`,
 		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --expires 5m",
-		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, fleetDir(dir), names) },
+		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, home.FleetDir(dir), names) },
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", fleetDirHelp)
 	f.add(cmd.Flags())
@@ -81,7 +82,7 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 
 // invite is run with the fleet's changes to keys and routes at hand. allLost means that no member is left.
 func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, changes []gossip.Change, allLost bool) error {
-	local, _ := memberDir() // without a state directory, this machine has not joined
+	local, _ := home.MemberDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
 		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir", dir, scaffold.StateFile)

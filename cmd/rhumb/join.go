@@ -2,14 +2,12 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,18 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
-
-// memberDir returns the directory that rhumb join writes and rhumb run reads. It is apart from the files of rhumb
-// serve, whose API keys a fleet's must not replace.
-func memberDir() (string, error) {
-	dir, err := home.Dir()
-	if err != nil {
-		return "", err
-	}
-	return filepath.Join(dir, memberName), nil
-}
-
-const memberName = "member"
 
 func newJoin() *cobra.Command {
 	var backends []string
@@ -66,7 +52,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 	if err := checkBackendFlags(backends); err != nil {
 		return badInput{err}
 	}
-	dir, err := memberDir()
+	dir, err := home.MemberDir()
 	if err != nil {
 		return badInput{err}
 	}
@@ -86,7 +72,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
-	if slices.ContainsFunc(home.Running(), func(g home.Gateway) bool { return g.Command == home.Serve }) {
+	if home.ServeIsRunning() {
 		out.Warnings = append(out.Warnings, "rhumb serve is running; stop it before you start rhumb run, which can then take over its usage")
 	}
 	out.NoPods = machine.Region != nil && len(backends) == 0 && !out.Again
@@ -160,7 +146,7 @@ func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Con
 	}
 	c := home.Context{Source: "join", Admin: []string{cfg.Admin.Listen}, TokenFile: cfg.Admin.TokenFile}
 	// On the machine that ran rhumb init, overrides stay signed with the fleet's operator certificate.
-	if old, err := home.LoadContext(); err == nil && sameContent(old.Fleet, cfg.Fleet.CAFile) {
+	if old, err := home.LoadContext(); err == nil && home.SameContent(old.Fleet, cfg.Fleet.CAFile) {
 		c.Operator, c.Fleet = old.Operator, old.Fleet
 	}
 	if cfg.Admin.TLS.CertFile != "" {
@@ -168,12 +154,6 @@ func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Con
 		return nil
 	}
 	return c.Save()
-}
-
-func sameContent(a, b string) bool {
-	first, firstErr := os.ReadFile(a)
-	second, secondErr := os.ReadFile(b)
-	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
 }
 
 // String reports the result and the next step.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
@@ -27,10 +28,10 @@ func (f *caFlags) add(flags *pflag.FlagSet) {
 // load reads the CA. It first replaces each default that names no file by the place where rhumb init puts it.
 func (f *caFlags) load(cmd *cobra.Command) (*fleet.Authority, error) {
 	if !cmd.Flags().Changed("fleet") {
-		f.cert = filepath.Join(certificatesDir("", defaultFleetDir), f.cert)
+		f.cert = filepath.Join(home.CertificatesDir("", home.DefaultFleetDir), f.cert)
 	}
-	if !cmd.Flags().Changed("fleet-key") && isAbsent(f.key) {
-		f.key = filepath.Join(filepath.Dir(f.cert), f.key)
+	if !cmd.Flags().Changed("fleet-key") && home.IsAbsent(f.key) {
+		f.key = scaffold.KeysOf(f.cert).FleetKey()
 	}
 	return fleet.LoadAuthority(f.cert, f.key)
 }
@@ -63,13 +64,13 @@ one member.`,
 			if err != nil {
 				return badInput{err}
 			}
-			keys := filepath.Dir(ca.cert)
-			if !cmd.Flags().Changed("list") && isAbsent(file) && !isAbsent(filepath.Join(keys, "..", scaffold.StateFile)) {
-				file = filepath.Join(keys, file)
+			keys := scaffold.KeysOf(ca.cert)
+			if !cmd.Flags().Changed("list") && home.IsAbsent(file) && scaffold.DirOf(ca.cert).HasFleet() {
+				file = keys.Revoked()
 			}
 			var certs []string
 			for _, arg := range args {
-				if found := scaffold.CertificatesOf(keys, arg); len(found) > 0 && !isFile(arg) {
+				if found := scaffold.CertificatesOf(string(keys), arg); len(found) > 0 && !home.IsFile(arg) {
 					certs = append(certs, found...)
 				} else {
 					certs = append(certs, arg)

@@ -48,7 +48,7 @@ func newKeysList(t *keyTarget) *cobra.Command {
 those in the keys.yaml beside the operator's certificate, if there is one.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, _ []string) error {
 			keys, err := s.Keys(ctx, time.Now())
-			hasNoneYet := s.target.kind == targetGateway && errors.Is(err, fs.ErrNotExist)
+			hasNoneYet := s.target.Kind == home.Running && errors.Is(err, fs.ErrNotExist)
 			if err != nil && !hasNoneYet {
 				return err
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 func newKeysImport(t *keyTarget) *cobra.Command {
@@ -24,8 +25,8 @@ you remove it from the file; revoke it in the fleet.`,
 // checkPepper returns an error if a file's keys are hashed with another pepper than the fleet's. It can tell only if each
 // lies beside its keys file, as rhumb init and rhumb keys create put them.
 func (c *changer) checkPepper(file string) error {
-	fleets, fleetErr := config.ReadPepper(pepperBeside(c.as))
-	files, fileErr := config.ReadPepper(pepperBeside(file))
+	fleets, fleetErr := config.ReadPepper(home.PepperBeside(c.as))
+	files, fileErr := config.ReadPepper(home.PepperBeside(file))
 	switch {
 	case fleetErr != nil || fileErr != nil:
 		c.cmd.PrintErrf("warning: the keys work only if the agents have the pepper of %s, which cannot be checked here\n", file)

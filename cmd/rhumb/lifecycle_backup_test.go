@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"slices"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 // This file has the steps of a lifecycle that save and restore backups.
@@ -30,7 +32,7 @@ func (l *lifecycle) restoreOverRunning() {
 	b := pickOne(l, l.backups)
 	losesDirectory := l.isFleet() && len(b.members) == len(l.members)
 	if losesDirectory {
-		l.remove(defaultFleetDir)
+		l.remove(home.DefaultFleetDir)
 	}
 	l.believe(l.runChange("restore " + b.file))
 	if losesDirectory {
@@ -45,7 +47,7 @@ func (l *lifecycle) restoreFromNothing() {
 	l.loseDisks(l.members...)
 	l.heal()
 	if l.isFleet() {
-		l.remove(defaultFleetDir)
+		l.remove(home.DefaultFleetDir)
 		l.admit("restore "+b.file, b.members...)
 	} else {
 		l.mustRun(l.first(), "restore "+b.file)
@@ -76,7 +78,7 @@ func (l *lifecycle) canRestoreBesideSurvivor() bool {
 func (l *lifecycle) restoreBesideSurvivor() {
 	lost := l.members[:len(l.members)-1]
 	l.loseDisks(lost...)
-	l.remove(defaultFleetDir)
+	l.remove(home.DefaultFleetDir)
 	l.admit("restore "+pickOne(l, l.backupsOfAllMembers()).file+" "+regionsOf(lost), lost...)
 	l.startMembers()
 	l.backUp() // brings the directory's copy of the changes up to date
@@ -92,7 +94,7 @@ func (l *lifecycle) restoreAwayFromSurvivor() {
 	b, lost := pickOne(l, l.backupsOfAllMembers()), l.members[:len(l.members)-1]
 	l.isolate(l.members[len(lost)])
 	l.loseDisks(lost...)
-	l.remove(defaultFleetDir)
+	l.remove(home.DefaultFleetDir)
 	l.admit("restore "+b.file, l.members...)
 	seedMachines(b.version, lost...)
 	l.startMembers()

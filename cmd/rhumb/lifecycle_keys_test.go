@@ -141,7 +141,7 @@ func (l *lifecycle) importFile() {
 	id, hasFleetsPepper := "imported-"+limit, !l.oneIn(5)
 	if hasFleetsPepper {
 		for _, name := range []string{home.KeysName, home.PepperName} {
-			text, err := os.ReadFile(filepath.Join(defaultFleetDir, scaffold.KeysDir, name))
+			text, err := os.ReadFile(filepath.Join(home.DefaultFleetDir, scaffold.KeysDir, name))
 			l.must(err)
 			l.must(os.WriteFile(filepath.Join(dir, name), text, 0o600))
 		}

@@ -229,7 +229,7 @@ func (l *lifecycle) askAdmin(m *testMachine, url string) (ok bool, body []byte) 
 	if len(m.daemon.exit) > 0 {
 		l.t.Fatalf("%s has exited", m.region)
 	}
-	token, _ := os.ReadFile(filepath.Join(m.home, memberName, scaffold.AdminTokenFile)) // rhumb serve has none
+	token, _ := os.ReadFile(filepath.Join(m.home, home.MemberName, scaffold.AdminTokenFile)) // rhumb serve has none
 	client := l.clientOn(m)
 	defer client.CloseIdleConnections()
 	res, body := l.send(client, http.MethodGet, url, strings.TrimSpace(string(token)), "")

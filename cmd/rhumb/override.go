@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -15,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -115,7 +115,7 @@ func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.O
 
 func (op *issuer) identity() (*fleet.Identity, error) {
 	name := strings.TrimSuffix(op.as, ".pem")
-	op.fleet = cmp.Or(op.fleet, filepath.Join(filepath.Dir(name), "fleet.pem"))
+	op.fleet = cmp.Or(op.fleet, scaffold.KeysOf(name).FleetCert())
 	roots, err := fleet.LoadRoots(op.fleet)
 	if err != nil {
 		return nil, fmt.Errorf("%w (set the CA certificate with --fleet)", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -83,7 +84,7 @@ func (all renewals) String() string {
 }
 
 func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) error {
-	f.dir = certificatesDir(f.dir, fleetDir(f.dir))
+	f.dir = home.CertificatesDir(f.dir, home.FleetDir(f.dir))
 	all, err := f.issue(cmd, names, time.Now())
 	if err != nil {
 		return badInput{err}
@@ -133,7 +134,7 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 	}
 	var all renewals
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if slices.Contains(scaffold.Joined(f.dir), name) && isAbsent(filepath.Join(f.dir, name+".pem")) {
+		if slices.Contains(scaffold.Joined(f.dir), name) && home.IsAbsent(filepath.Join(f.dir, name+".pem")) {
 			return nil, fmt.Errorf("%s holds its own key; renew it with rhumb invite %[1]s", name)
 		}
 		r := renewal{Cert: filepath.Join(f.dir, name+".pem"), Key: filepath.Join(f.dir, name+".key")}
@@ -165,8 +166,9 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 
 // loadCA reads the fleet's CA and, if the directory has one, its revocation list.
 func (f *renewFlags) loadCA() (*fleet.Authority, *fleet.Roots, error) {
-	caFile := filepath.Join(f.dir, "fleet.pem")
-	authority, err := fleet.LoadAuthority(caFile, cmp.Or(f.caKey, filepath.Join(f.dir, "fleet.key")))
+	keys := scaffold.Keys(f.dir)
+	caFile := keys.FleetCert()
+	authority, err := fleet.LoadAuthority(caFile, cmp.Or(f.caKey, keys.FleetKey()))
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w; set --dir, and --fleet-key if the key is kept elsewhere", err)
 	}
@@ -174,7 +176,7 @@ func (f *renewFlags) loadCA() (*fleet.Authority, *fleet.Roots, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	listFile := filepath.Join(f.dir, "revoked.pem")
+	listFile := keys.Revoked()
 	text, err := userfile.ReadPEM(listFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return authority, roots, nil

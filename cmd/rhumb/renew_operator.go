@@ -34,7 +34,7 @@ func readCertificate(file string) (*x509.Certificate, error) {
 // warnOfOperatorExpiry prints a warning if the certificate that --as or the stored context selects is due for renewal.
 // No daemon can do that, because none holds the certificate.
 func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
-	stored, _, _ := home.FindContext() // without a context, only the flag counts
+	stored := home.StoredContext() // without a context, only the flag counts
 	name := cmp.Or(os.Getenv("RHUMB_OPERATOR"), stored.Operator)
 	if as := cmd.Flag("as"); as != nil {
 		name = as.Value.String()
@@ -57,7 +57,7 @@ func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
 func renewOperator(cmd *cobra.Command, keys string, now time.Time) error {
 	const name, halfYear = "operator", memberLifetime / 2
 	cert, err := readCertificate(filepath.Join(keys, name+".pem"))
-	if err != nil || isAbsent(filepath.Join(keys, name+".key")) || cert.NotAfter.Sub(now) > halfYear {
+	if err != nil || home.IsAbsent(filepath.Join(keys, name+".key")) || cert.NotAfter.Sub(now) > halfYear {
 		return nil //nolint:nilerr // the operator may have taken the files away
 	}
 	all, err := (&renewFlags{dir: keys, life: memberLifetime}).issue(cmd, []string{name}, now)

@@ -23,10 +23,10 @@ func TestOperatorIsWarnedAndRenewed(t *testing.T) {
 		fleet := scaffold.Change{
 			Zone: "z.test", Deploy: scaffold.DeployJoin, Regions: []string{"eu,location=aws/eu-west-1,address=127.0.0.1"}, Directors: []string{"ns1,region=eu"},
 		}
-		if _, err := scaffold.Run(defaultFleetDir, fleet, time.Now().Add(-time.Duration(c.days)*configtest.Day)); err != nil {
+		if _, err := scaffold.Run(home.DefaultFleetDir, fleet, time.Now().Add(-time.Duration(c.days)*configtest.Day)); err != nil {
 			t.Fatal(err)
 		}
-		if err := saveInitContext(defaultFleetDir, fleet.Deploy); err != nil {
+		if err := home.SaveInitContext(home.DefaultFleetDir, fleet.Deploy); err != nil {
 			t.Fatal(err)
 		}
 		warning := func() string {

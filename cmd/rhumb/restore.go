@@ -53,7 +53,7 @@ them on joining. If some have survived, name the others.`,
 			return f.restoreFleet(cmd, saved, args[1:])
 		},
 	}
-	cmd.Flags().StringVar(&f.dir, "dir", defaultFleetDir, "`directory` for the files of rhumb init, unless the fleet's still exists")
+	cmd.Flags().StringVar(&f.dir, "dir", home.DefaultFleetDir, "`directory` for the files of rhumb init, unless the fleet's still exists")
 	f.daemon = addAdminFlags(cmd)
 	f.addSigning(cmd)
 	f.invitations.add(cmd.Flags())
@@ -74,19 +74,14 @@ func checkSame(saved fs.FS, name, file, remedy string) error {
 func findState(saved fs.FS) (name string, to target, err error) {
 	dir, err := home.Dir()
 	if _, missing := fs.Stat(saved, backup.Service); missing == nil {
-		if name = backup.Service; slices.Contains(home.Searched(), home.ServiceDir) && !isAbsent(home.ServiceDir) {
+		if name = backup.Service; slices.Contains(home.Searched(), home.ServiceDir) && !home.IsAbsent(home.ServiceDir) {
 			dir, err = home.ServiceDir, nil
 		}
 	}
 	if err != nil {
 		return "", to, badInput{err}
 	}
-	to = target{targetFiles, home.ServeIn(dir)}
-	for _, g := range home.Running() {
-		if g.Keys == to.Keys {
-			to = target{targetGateway, g}
-		}
-	}
+	to = target{Installation: home.InDir(dir)}
 	return cmp.Or(name, backup.State), to, nil
 }
 
@@ -96,8 +91,8 @@ func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error
 	if _, err := fs.Stat(saved, name); err != nil {
 		return nil //nolint:nilerr // the backup has none
 	}
-	own := append(usageFiles(to.Dir), usageFiles(filepath.Join(to.Dir, memberName))...)
-	hasUsage := to.kind == targetGateway || slices.ContainsFunc(own, recordsUsage)
+	own := append(home.UsageFiles(to.Dir), home.UsageFiles(filepath.Join(to.Dir, home.MemberName))...)
+	hasUsage := to.Kind == home.Running || slices.ContainsFunc(own, recordsUsage)
 	if hasUsage {
 		cmd.PrintErrf("warning: usage was not restored, because %s has its own; to replace that, stop the gateway, "+
 			"move the usage files away and run this again\n", to.Dir)
@@ -106,7 +101,7 @@ func restoreState(cmd *cobra.Command, saved fs.FS, name string, to target) error
 			_ = os.Remove(file) // one that stays is reported as kept
 		}
 	}
-	kept, err := backup.Extract(saved, name, to.Dir, func(base string) bool { return hasUsage && isUsageFile(base) })
+	kept, err := backup.Extract(saved, name, to.Dir, func(base string) bool { return hasUsage && home.IsUsageFile(base) })
 	for _, file := range kept {
 		cmd.PrintErrln("kept " + file)
 	}
@@ -152,8 +147,8 @@ func restoreGateway(cmd *cobra.Command, saved fs.FS) error {
 func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []string) error {
 	savedKeys := path.Join(backup.Fleet, scaffold.KeysDir)
 	// If the operator still has this fleet's directory, that remains the one in which commands record their changes.
-	stored, _, _ := home.FindContext()
-	hasDir := isFile(stored.Fleet) && checkSame(saved, path.Join(savedKeys, "fleet.pem"), stored.Fleet, "") == nil
+	stored := home.StoredContext()
+	hasDir := home.IsFile(stored.Fleet) && checkSame(saved, path.Join(savedKeys, "fleet.pem"), stored.Fleet, "") == nil
 	if hasDir && !cmd.Flags().Changed("dir") {
 		f.dir = filepath.Dir(filepath.Dir(stored.Fleet))
 	}
@@ -180,12 +175,12 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, saved fs.FS, names []str
 		err = renewOperator(cmd, keys, time.Now())
 	}
 	if err == nil && !hasDir {
-		err = saveInitContext(f.dir, spec.Deploy)
+		err = home.SaveInitContext(f.dir, spec.Deploy)
 	}
 	if err != nil {
 		return err
 	}
-	if revoked := filepath.Join(keys, "revoked.pem"); !isAbsent(revoked) {
+	if revoked := filepath.Join(keys, "revoked.pem"); !home.IsAbsent(revoked) {
 		cmd.PrintErrf("Once the fleet runs, revoke the retired members' certificates again: rhumb gossip revoke %s\n", shellWord(revoked))
 	}
 	if _, err := applyContext(cmd, f.daemon); err != nil {
@@ -217,7 +212,7 @@ func (f *restoreFlags) inviteAgain(cmd *cobra.Command, saved fs.FS, spec *scaffo
 	}
 	name, state, err := findState(saved)
 	if err == nil {
-		err = state.asOwner(func() error { return restoreState(cmd, saved, name, state) })
+		err = state.AsOwner(func() error { return restoreState(cmd, saved, name, state) })
 	}
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -86,12 +86,12 @@ func (r *retirement) refresh() error {
 func (r *retirement) findDir() error {
 	given := r.dir != ""
 	if !given {
-		r.dir = fleetDir("")
+		r.dir = home.FleetDir("")
 		if keys := cmp.Or(r.fleet, r.as); keys != "" {
-			r.dir = filepath.Join(filepath.Dir(keys), "..")
+			r.dir = string(scaffold.DirOf(keys))
 		}
 	}
-	if !isFleetDir(r.dir) && !given {
+	if !scaffold.Dir(r.dir).HasFleet() && !given {
 		r.dir = ""
 		return nil
 	}
@@ -103,8 +103,8 @@ func (r *retirement) findDir() error {
 		return fmt.Errorf("%s describes the fleet of %s, but the director serves %s; set --dir or --admin", r.dir, spec.Zone, r.seen.Zone)
 	}
 	r.spec = &spec
-	keys := filepath.Join(r.dir, scaffold.KeysDir)
-	r.as, r.fleet = cmp.Or(r.as, filepath.Join(keys, "operator")), cmp.Or(r.fleet, filepath.Join(keys, "fleet.pem"))
+	keys := scaffold.Dir(r.dir).Keys()
+	r.as, r.fleet = cmp.Or(r.as, keys.Operator()), cmp.Or(r.fleet, keys.FleetCert())
 	return nil
 }
 

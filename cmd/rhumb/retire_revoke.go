@@ -43,13 +43,13 @@ type revocation struct {
 // prepareRevocation loads the CA and finds a member's certificates, so that a missing file stops the command before it
 // has changed anything. A member that the fleet's description has may not have joined, and then has no certificate.
 func (r *retirement) prepareRevocation(role fleet.Role, name string, described bool) (*revocation, error) {
-	r.fleet = cmp.Or(r.fleet, filepath.Join(filepath.Dir(r.as), "fleet.pem"))
-	keys := filepath.Dir(r.fleet)
-	authority, err := fleet.LoadAuthority(r.fleet, cmp.Or(r.caKey, filepath.Join(keys, "fleet.key")))
+	r.fleet = cmp.Or(r.fleet, scaffold.KeysOf(r.as).FleetCert())
+	keys := scaffold.KeysOf(r.fleet)
+	authority, err := fleet.LoadAuthority(r.fleet, cmp.Or(r.caKey, keys.FleetKey()))
 	if err != nil {
 		return nil, fmt.Errorf("%w; revoking needs the fleet's certificate and key, so set --fleet and --fleet-key", err)
 	}
-	v := &revocation{role: role, name: name, authority: authority, listFile: filepath.Join(keys, "revoked.pem")}
+	v := &revocation{role: role, name: name, authority: authority, listFile: keys.Revoked()}
 	certs, err := r.findCertificates(v)
 	if err == nil && len(certs) == 0 && !described {
 		err = fmt.Errorf("%s has no certificate of %s %s; check the name, or give the file with --cert", keys, role, name)
@@ -59,7 +59,7 @@ func (r *retirement) prepareRevocation(role fleet.Role, name string, described b
 
 // findCertificates returns the files with a member's certificates.
 func (r *retirement) findCertificates(v *revocation) (files []string, err error) {
-	for _, file := range slices.Concat(r.certs, scaffold.CertificatesOf(filepath.Dir(r.fleet), v.name)) {
+	for _, file := range slices.Concat(r.certs, scaffold.CertificatesOf(string(scaffold.KeysOf(r.fleet)), v.name)) {
 		cert, err := readIssued(file, v.authority)
 		switch {
 		case errors.Is(err, fleet.ErrRefused) && !slices.Contains(r.certs, file): // from a CA that has been replaced

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 func newRun() *cobra.Command {
@@ -36,11 +37,11 @@ both.`,
 			if len(args) > 0 {
 				return runMember(cmd, args[0], requireKeys)
 			}
-			dir, err := memberDir()
+			dir, err := home.MemberDir()
 			if err != nil {
 				return badInput{err}
 			}
-			if err := takeOverUsage(cmd, dir); err != nil {
+			if err := home.TakeOverUsage(cmd.ErrOrStderr(), dir); err != nil {
 				return err
 			}
 			return runMember(cmd, dir, requireKeys)

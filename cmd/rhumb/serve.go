@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
@@ -107,14 +108,14 @@ func checkBackendFlags(backends []string) error {
 	return nil
 }
 
-func (f *serveFlags) keyRule(cmd *cobra.Command) keyRule {
+func (f *serveFlags) keyRule(cmd *cobra.Command) home.KeyRule {
 	switch {
 	case f.requireKeys:
-		return keysAlways
+		return home.KeysAlways
 	case cmd.Flags().Changed(requireKeysFlag):
-		return keysIfFound
+		return home.KeysIfFound
 	default:
-		return keysOnceCreated
+		return home.KeysOnceCreated
 	}
 }
 
@@ -127,11 +128,11 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
 	}
 	queueStreams(cmd)
-	state := openServeState(f.keysFile, f.keyRule(cmd))
+	state := home.OpenServeState(f.keysFile, f.keyRule(cmd))
 	o := daemon.ServeOptions{
 		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,
 		Origins: f.pages.origins, PageRule: f.pages.rule,
-		State: state.Gateway, Claim: state.claim, LoadKeys: state.loadKeys,
+		State: state.Gateway, Claim: state.Claim, LoadKeys: state.LoadKeys,
 		Stderr: cmd.ErrOrStderr(), TextLogger: newServeLogger,
 	}
 	if cmd.Flags().Changed("listen") {

@@ -98,7 +98,7 @@ func newBanner(addr netip.AddrPort, adminAddr string, o *agent.Options, found bo
 	if o.Admin.TLS != nil {
 		s.Dashboard = "https://" + adminAddr
 	}
-	if stored, _, _ := home.FindContext(); !found || stored.IsFleet() || o.Admin.TLS != nil {
+	if stored := home.StoredContext(); !found || stored.IsFleet() || o.Admin.TLS != nil {
 		s.status += " --admin " + strings.TrimPrefix(s.Dashboard, "http://")
 	}
 	return s

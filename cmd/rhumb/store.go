@@ -27,7 +27,7 @@ type storeCommand func(ctx context.Context, s store, args []string) error
 
 // runOn calls do with the store of a target.
 func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args []string) error {
-	if t.kind == targetFleet {
+	if t.Kind == home.Fleet {
 		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c.Store, cmd, t}, args) })(cmd, args)
 	}
 	files := &filestore.Store{
@@ -46,10 +46,10 @@ func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) err
 			return badInput{err}
 		}
 		err = t.runOn(found, do, cmd, args)
-		switch inFleet := found.kind == targetFleet; {
+		switch inFleet := found.Kind == home.Fleet; {
 		case inFleet && errors.As(err, new(*url.Error)):
 			return fmt.Errorf("%w; to use a keys file instead of the fleet, pass --keys", err)
-		case !inFleet && errors.Is(err, fs.ErrNotExist) && isAbsent(found.Keys):
+		case !inFleet && errors.Is(err, fs.ErrNotExist) && home.IsAbsent(found.Keys):
 			return badInput{fmt.Errorf("%s: no such file; create a key first, or choose another target with sudo, --keys or --admin", found.Keys)}
 		}
 		return err
@@ -59,16 +59,15 @@ func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) err
 // withRecords adapts a command that works on records other than keys to cobra's RunE.
 func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		s := look(cmd)
-		t := s.choose()
+		t := findTarget(cmd, home.Selection{Purpose: home.ForRoutes})
 		// A member that was set up by hand has no context.
-		if t.kind == targetFleet || t.kind == targetFiles && isListening(cmd.Context(), defaultAdminAddr) {
-			return f.runOn(target{kind: targetFleet}, do, cmd, args)
+		if t.Kind == home.Fleet || t.Kind == home.Stopped && isListening(cmd.Context(), defaultAdminAddr) {
+			return f.runOn(target{Installation: &home.Installation{Kind: home.Fleet}}, do, cmd, args)
 		}
 		if t.Routes == "" {
 			return badInput{fmt.Errorf("there is no state directory for routes; set $%s", home.Variable)}
 		}
-		s.warnOfOthers(cmd, t)
+		t.warnOfOthers(cmd)
 		return f.runOn(t, do, cmd, args)
 	}
 }

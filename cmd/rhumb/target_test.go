@@ -16,36 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
-func TestChooseTarget(t *testing.T) {
-	idle, service := home.ServeIn("/home"), home.ServeIn(home.ServiceDir)
-	service.Admin = "127.0.0.1:8488"
-	agent := home.Gateway{Command: home.Agent, Dir: "/home", Keys: "/cwd/keys.yaml"}
-	both := []home.Gateway{service, agent}
-	for name, c := range map[string]struct {
-		surroundings
-		kind targetKind
-		keys string
-	}{
-		"nothing yet":                {surroundings{}, targetFiles, idle.Keys},
-		"a file in the directory":    {surroundings{cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetFiles, agent.Keys},
-		"and in the state directory": {surroundings{cwdKeys: agent.Keys, keysFiles: []string{idle.Keys, agent.Keys}}, targetFiles, idle.Keys},
-		"a stale file and a fleet":   {surroundings{hasFleet: true, cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetFleet, ""},
-		"a stale file and a gateway": {surroundings{running: both[:1], cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, targetGateway, service.Keys},
-		"a gateway reads that file":  {surroundings{running: both, cwdKeys: agent.Keys}, targetGateway, agent.Keys},
-		"a gateway and a fleet":      {surroundings{running: both, hasFleet: true}, targetGateway, service.Keys},
-		"--keys of a gateway":        {surroundings{running: both, keysFlag: agent.Keys}, targetGateway, agent.Keys},
-		"--keys of none":             {surroundings{running: both, keysFlag: "/other.yaml"}, targetFiles, "/other.yaml"},
-		"--admin of a gateway":       {surroundings{running: both, hasFleet: true, admin: "http://127.0.0.1:8488"}, targetGateway, service.Keys},
-		"--admin of a director":      {surroundings{running: both, admin: "127.0.0.1:8088"}, targetFleet, ""},
-		"--as":                       {surroundings{running: both, signs: true}, targetFleet, ""},
-	} {
-		c.idle = idle
-		if got := c.choose(); got.kind != c.kind || got.Keys != c.keys {
-			t.Errorf("%s: got %+v", name, got)
-		}
-	}
-}
-
 // modelStatus returns the status of a request for a model's description.
 func modelStatus(t *testing.T, base, token, model string) int {
 	t.Helper()
@@ -180,7 +150,7 @@ func TestServeRefusesKeysThatMovedToAFleet(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(home.Variable, dir)
 	createKey(t, "alice")
-	member := filepath.Join(dir, memberName)
+	member := filepath.Join(dir, home.MemberName)
 	if err := errors.Join(os.Mkdir(member, 0o700), os.Link(filepath.Join(dir, home.PepperName), filepath.Join(member, home.PepperName))); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -82,18 +83,17 @@ func newUsage() *cobra.Command {
 
 // fetchUsage returns the report of the command's target. q is the parsed form of params.
 func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
-	s := look(cmd)
-	t, name := s.choose(), ""
-	files := slices.DeleteFunc(usageFiles(t.Dir), func(file string) bool { return filepath.Ext(file) != ".jsonl" })
+	t, name := findTarget(cmd, home.Selection{Purpose: home.ForState}), ""
+	files := slices.DeleteFunc(home.UsageFiles(t.Dir), func(file string) bool { return filepath.Ext(file) != ".jsonl" })
 	switch {
-	case t.kind == targetGateway && t.Admin != "" && s.admin == "":
-		s.warnOfOthers(cmd, t)
+	case t.Kind == home.Running && t.Admin != "" && !t.isExplicit:
+		t.warnOfOthers(cmd)
 		_ = cmd.Flags().Set("admin", t.Admin) // a string flag accepts any value
 		fallthrough
-	case t.kind == targetGateway:
+	case t.Kind == home.Running:
 		name = t.String()
-	case t.kind == targetFiles && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
-		s.warnOfOthers(cmd, t)
+	case t.Kind == home.Stopped && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
+		t.warnOfOthers(cmd)
 		sayTarget(cmd, t.String())
 		return sumUsageFiles(q, files)
 	}

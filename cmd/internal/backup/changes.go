@@ -8,13 +8,14 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // ChangesName is the operator's copy of a fleet's changes to keys and routes, in the keys directory of rhumb init. Each
 // line is a change without a signature; see [Latest].
-const ChangesName = "changes.jsonl"
+const ChangesName = scaffold.ChangesFile
 
 // EncodeChanges returns the lines for some changes.
 func EncodeChanges(changes []gossip.Change) ([]byte, error) {

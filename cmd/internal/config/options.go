@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home/statedir"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
@@ -76,7 +76,7 @@ func (c *Config) changesFile(stateFile, member string) string {
 	if stateFile != "" {
 		return stateFile + ".changes"
 	}
-	dir, err := home.Dir()
+	dir, err := statedir.Path()
 	if err != nil {
 		return ""
 	}

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -42,8 +44,8 @@ func LoadContext() (Context, error) {
 	return loadContext(dir)
 }
 
-// FindContext is like [LoadContext], but returns the first context in the directories of [Searched]. file is its path.
-func FindContext() (c Context, file string, err error) {
+// findContext is like [LoadContext], but returns the first context in the directories of [Searched]. file is its path.
+func findContext() (c Context, file string, err error) {
 	for _, dir := range Searched() {
 		if c, err = loadContext(dir); err != nil || len(c.Admin) > 0 {
 			return c, filepath.Join(dir, contextName), err
@@ -89,4 +91,50 @@ func (c Context) Save() error {
 		return fmt.Errorf("save the context: %w", err)
 	}
 	return nil
+}
+
+// StoredContext returns the first context in the directories of [Searched], or the zero value if that is damaged.
+func StoredContext() Context {
+	stored, _, _ := findContext()
+	return stored
+}
+
+// KnownContext is a context, and where it is from.
+type KnownContext struct {
+	Context
+	Origin string
+}
+
+// KnownContexts returns the stored context, and then one for each gateway that runs here outside any fleet.
+func KnownContexts() (all []KnownContext, err error) {
+	stored, file, err := findContext()
+	for _, g := range running() {
+		if g.Admin != "" {
+			all = append(all, KnownContext{Context{Admin: []string{g.Admin}, TokenFile: g.TokenFile}, "rhumb " + g.Command})
+		}
+	}
+	switch {
+	case stored.Source == Serve: // a process that was killed may have left it
+		all = append(all, KnownContext{stored, file})
+	case len(stored.Admin) > 0:
+		all = slices.Insert(all, 0, KnownContext{stored, file})
+	}
+	return all, err
+}
+
+// SaveInitContext points the admin commands at the fleet in dir. On a machine that has joined a fleet, they keep
+// using its own daemon.
+func SaveInitContext(dir, deploy string) error {
+	if old, err := LoadContext(); err == nil && old.Source == "join" {
+		return nil
+	}
+	keys := scaffold.Dir(dir).Keys()
+	c := Context{Source: "init", Admin: []string{"127.0.0.1:8088"}, Operator: keys.Operator(), Fleet: keys.FleetCert()}
+	if token := keys.Path(scaffold.AdminTokenFile); !IsAbsent(token) { // release 0.3.0 made none for a fleet that is joined
+		c.TokenFile = token
+	}
+	if deploy != scaffold.DeployJoin {
+		c.Admin, c.CAFile = []string{"https://127.0.0.1:8088"}, keys.Path("admin.crt")
+	}
+	return c.Save()
 }

@@ -80,7 +80,7 @@ func (g *Gateway) Claim() (release func(), err error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", g.Dir, err)
 	}
-	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see Idle
+	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see idle
 	record := g.recordFile()
 	_ = os.Remove(record) // that of a process that was killed
 	return func() {
@@ -89,7 +89,7 @@ func (g *Gateway) Claim() (release func(), err error) {
 	}, nil
 }
 
-// Announce makes [Running] return g. The caller must have claimed the directory.
+// Announce makes [Find] return g. The caller must have claimed the directory.
 func (g *Gateway) Announce() error {
 	text, _ := json.MarshalIndent(g, "", "  ") // strings always marshal
 	return atomicfile.Write(g.recordFile(), append(text, '\n'))
@@ -104,8 +104,8 @@ func (g *Gateway) isRunning() bool {
 	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
-// Running returns the gateways that are running in the directories of [Searched], in that order.
-func Running() (all []Gateway) {
+// running returns the gateways that are running in the directories of [Searched], in that order.
+func running() (all []Gateway) {
 	for _, dir := range Searched() {
 		for _, command := range []string{Serve, Agent} {
 			g := Gateway{Command: command, Dir: dir}
@@ -124,9 +124,9 @@ func Running() (all []Gateway) {
 	return all
 }
 
-// Idle returns the files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
+// idle returns the files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
 // which it was started last.
-func Idle() (all []Gateway) {
+func idle() (all []Gateway) {
 	for _, dir := range Searched() {
 		if _, err := os.ReadDir(dir); err == nil || dir != ServiceDir {
 			all = append(all, ServeIn(dir))
@@ -142,9 +142,9 @@ func Idle() (all []Gateway) {
 	return slices.Compact(all)
 }
 
-// ActAsOwner makes root act as the gateway's account until it calls restore. That account can then read the files that
+// actAsOwner makes root act as the gateway's account until it calls restore. That account can then read the files that
 // this process creates, and cannot direct it to write any others.
-func (g *Gateway) ActAsOwner() (restore func(), err error) {
+func (g *Gateway) actAsOwner() (restore func(), err error) {
 	info, err := os.Lstat(g.lockFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		info, err = os.Stat(g.Dir)

@@ -1,31 +1,18 @@
-// Package home locates the state directory, in which Rhumb's commands keep files between runs, and stores the context
-// that tells admin commands which daemon to call.
+// Package home describes an installation: [Find] chooses the one that a command works on, and [Installation.Files] lists
+// what it stores. The state directory also holds the [Context] that tells admin commands which daemon to call.
 package home
 
 import (
-	"errors"
 	"os"
-	"path/filepath"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/home/statedir"
 )
 
 // Variable names the environment variable that selects the state directory.
-const Variable = "RHUMB_HOME"
+const Variable = statedir.Variable
 
-// Dir returns the absolute path of the state directory: $RHUMB_HOME, $XDG_STATE_HOME/rhumb or ~/.local/state/rhumb. It
-// does not create the directory.
-func Dir() (string, error) {
-	if dir := os.Getenv(Variable); dir != "" {
-		return filepath.Abs(dir)
-	}
-	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) { // the specification says to ignore a relative path
-		return filepath.Join(state, "rhumb"), nil
-	}
-	user, err := os.UserHomeDir()
-	if err != nil {
-		return "", errors.New("there is no state directory, because $HOME is not set; set $" + Variable)
-	}
-	return filepath.Abs(filepath.Join(user, ".local", "state", "rhumb"))
-}
+// Dir returns the absolute path of the state directory. It does not create the directory.
+func Dir() (string, error) { return statedir.Path() }
 
 // ServiceDir is the state directory of the Debian package's services. Only tests change it.
 var ServiceDir = "/var/lib/rhumb"

@@ -39,6 +39,9 @@ var typesOnly = map[string]string{
 	"regions/proxy/resume":     "net/http",
 }
 
+// commandLine lists the packages that parse commands and flags.
+var commandLine = []string{"github.com/spf13/cobra", "github.com/spf13/pflag"}
+
 // CheckImports reports the non-test imports that break a layer rule.
 func CheckImports(packages []Package) []string {
 	var found []string
@@ -62,6 +65,8 @@ func brokenRule(from, imported string) string {
 		return "package regions imports only the standard library"
 	case slices.Contains(pure, from) && slices.Contains(impure, imported) && typesOnly[from] != imported:
 		return "pure packages perform no I/O"
+	case slices.Contains(commandLine, imported) && from != "cmd/rhumb":
+		return "only cmd/rhumb knows the command line, so that a server can call every rule"
 	case !local:
 		return ""
 	case within(from, "dnsserver") && !within(to, "dnsserver"):

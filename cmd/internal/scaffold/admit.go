@@ -78,13 +78,13 @@ func NewInviter(dir, localMember string) (*Inviter, error) {
 		return nil, fmt.Errorf("the fleet in %s is not deployed by invitation; to change that, run rhumb init --deploy join", dir)
 	}
 	keys := &keyStore{dir: filepath.Join(dir, KeysDir)}
-	i := &Inviter{Spec: spec, dir: dir, keys: keys, gossipKey: keys.path("gossip.key")}
-	if i.authority, err = fleet.LoadAuthority(keys.path("fleet.pem"), keys.path("fleet.key")); err != nil {
-		return nil, fmt.Errorf("%w; put the fleet's key at %s while you invite", err, keys.path("fleet.key"))
+	i := &Inviter{Spec: spec, dir: dir, keys: keys, gossipKey: keys.path(gossipKey)}
+	if i.authority, err = fleet.LoadAuthority(keys.path(fleetCert), keys.path(fleetKey)); err != nil {
+		return nil, fmt.Errorf("%w; put the fleet's key at %s while you invite", err, keys.path(fleetKey))
 	}
 	// Members rewrite their gossip key files during a rotation, so a local member has the current key.
-	if holdsCA(filepath.Join(localMember, "fleet.pem"), func(der []byte) bool { return slices.Equal(der, i.CA().Certificate[0]) }) {
-		i.gossipKey = filepath.Join(localMember, "gossip.key")
+	if holdsCA(filepath.Join(localMember, fleetCert), func(der []byte) bool { return slices.Equal(der, i.CA().Certificate[0]) }) {
+		i.gossipKey = filepath.Join(localMember, gossipKey)
 	}
 	return i, nil
 }
@@ -196,7 +196,7 @@ func bootID() string {
 // sharedFiles returns a welcome without the machine's own certificates. Only regions get the API keys.
 func (i *Inviter) sharedFiles(m Machine) (*welcome, error) {
 	w := &welcome{Fleet: i.Spec, Seed: i.Seed}
-	files := map[string]*string{i.keys.path("fleet.pem"): &w.CA, i.gossipKey: &w.GossipKey}
+	files := map[string]*string{i.keys.path(fleetCert): &w.CA, i.gossipKey: &w.GossipKey}
 	if i.keys.has(tlsCA + ".crt") {
 		files[i.keys.path(tlsCA+".crt")] = &w.TLSCA
 	}

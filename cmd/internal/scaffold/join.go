@@ -102,7 +102,7 @@ func (j Join) checkDir() (s joinState, err error) {
 		return s, fmt.Errorf("%s is damaged or from a newer rhumb; delete it to join anew", file)
 	case s.Name != j.Name && !(&keyStore{dir: j.Dir}).has(j.Name+".pem"): // a director names its machine once the region is retired
 		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or delete %s", s.Name, j.Name, j.Dir)
-	case !holdsCA(filepath.Join(j.Dir, "fleet.pem"), j.Pins):
+	case !holdsCA(filepath.Join(j.Dir, fleetCert), j.Pins):
 		return s, fmt.Errorf("this machine has joined another fleet, or the invitation was altered; to leave that fleet, delete %s", j.Dir)
 	}
 	return s, nil
@@ -212,7 +212,7 @@ func (j Join) writeEditable(r *Result, files map[string][]byte, previous map[str
 
 // secrets returns the certificates and keys that every join replaces, by file name.
 func (w *welcome) secrets(m Machine, keys machineKeys) map[string][]byte {
-	files := map[string][]byte{"fleet.pem": []byte(w.CA)}
+	files := map[string][]byte{fleetCert: []byte(w.CA)}
 	if r := m.Region; r != nil {
 		files[r.Name+".pem"], files[r.Name+".key"] = []byte(w.RegionCert), keys.region
 		files["pepper"] = []byte(w.Pepper)

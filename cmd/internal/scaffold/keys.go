@@ -77,7 +77,7 @@ func (k *keyStore) save(name string, p fleet.PEMs) error {
 
 // ensure creates the keys that the fleet lacks. isNew is set on the first run in a directory.
 func (k *keyStore) ensure(s *Spec, isNew bool) error {
-	for _, name := range []string{"fleet.pem", "gossip.key", "pepper"} {
+	for _, name := range []string{fleetCert, gossipKey, "pepper"} {
 		if !isNew && !k.has(name) {
 			return fmt.Errorf("%s is missing, and a new one would not match the running fleet; restore the file from a backup", k.path(name))
 		}
@@ -96,7 +96,7 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 			return err
 		}
 	}
-	secrets := []string{"gossip.key", "pepper", AdminTokenFile}
+	secrets := []string{gossipKey, "pepper", AdminTokenFile}
 	if s.usesHelm() {
 		secrets = append(secrets, "acme.key")
 	}
@@ -127,7 +127,7 @@ func (s *Spec) regionRequest(r *Region) (fleet.Request, error) {
 
 // ensureFleet creates the fleet's CA and the members' certificates.
 func (k *keyStore) ensureFleet(s *Spec, isNew bool) error {
-	if !k.has("fleet.pem") {
+	if !k.has(fleetCert) {
 		authority, err := fleet.NewAuthority("rhumb", k.now, caLifetime)
 		if err != nil {
 			return err
@@ -175,7 +175,7 @@ func (k *keyStore) ensureMembers(s *Spec) error {
 // geographies. The check of the configuration reports all other problems with the certificate.
 func (k *keyStore) checkGrant(region string, want *fleet.Grant) error {
 	cert, key := k.path(region+".pem"), k.path(region+".key")
-	if roots, err := fleet.LoadRoots(k.path("fleet.pem")); err == nil {
+	if roots, err := fleet.LoadRoots(k.path(fleetCert)); err == nil {
 		if id, err := fleet.LoadIdentity(cert, key, roots, k.now); err == nil {
 			if problem := grantMismatch(&id.Cert.Grant, want); problem != "" {
 				return fmt.Errorf("region %q: its certificate %s; to get a new one, move %s and %s away and run this command again", region, problem, cert, key)
@@ -203,9 +203,9 @@ func (k *keyStore) issue(r fleet.Request) error {
 	if k.has(r.Name + ".pem") {
 		return nil
 	}
-	authority, err := fleet.LoadAuthority(k.path("fleet.pem"), k.path("fleet.key"))
+	authority, err := fleet.LoadAuthority(k.path(fleetCert), k.path(fleetKey))
 	if err != nil {
-		return fmt.Errorf("issue a certificate for %s: %w; put the fleet's key at %s for this run", r.Name, err, k.path("fleet.key"))
+		return fmt.Errorf("issue a certificate for %s: %w; put the fleet's key at %s for this run", r.Name, err, k.path(fleetKey))
 	}
 	r.Lifetime = memberLifetime
 	id, err := authority.Issue(r, k.now)

@@ -97,7 +97,7 @@ func (m member) GossipFile() string {
 	if m.Shared && m.Director != nil {
 		return m.Name + "-gossip.key"
 	}
-	return "gossip.key"
+	return gossipKey
 }
 
 // SharedGossip returns the gossip address of an agent that shares its machine with a director.
@@ -297,8 +297,8 @@ func MachineDir(m Machine) string { return path.Join(machinesDir, m.Name()) }
 func (r *renderer) addDaemon(dir string, m member) {
 	r.add(path.Join(dir, m.Daemon+".yaml"), m)
 	r.addAs(path.Join(dir, m.Daemon+".env"), "env", m)
-	r.copyKeys(dir, "fleet.pem", m.Name+".pem", m.Name+".key", "gossip.key", AdminTokenFile, "admin.crt", "admin.key")
-	r.files[path.Join(dir, m.GossipFile())] = r.files[path.Join(dir, "gossip.key")]
+	r.copyKeys(dir, fleetCert, m.Name+".pem", m.Name+".key", gossipKey, AdminTokenFile, "admin.crt", "admin.key")
+	r.files[path.Join(dir, m.GossipFile())] = r.files[path.Join(dir, gossipKey)]
 	if m.ACME == "" {
 		r.copyKeys(dir, "tls.crt", "tls.key")
 	}
