@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -34,7 +35,7 @@ const (
 type Gateway struct {
 	// Command is [Serve] or [Agent], and Dir is its state directory.
 	Command string `json:"-"`
-	Dir     string `json:"-"`
+	Dir     string `json:"directory,omitempty"`
 	// Admin is the address of the admin API, or "" if commands cannot call it.
 	Admin     string `json:"admin,omitempty"`
 	TokenFile string `json:"token_file,omitempty"`
@@ -58,8 +59,20 @@ func ServeIn(dir string) Gateway {
 func (g *Gateway) lockFile() string   { return filepath.Join(g.Dir, g.Command+".lock") }
 func (g *Gateway) recordFile() string { return filepath.Join(g.Dir, g.Command+".json") }
 
-// Claim reserves the state directory for g's command, until the caller calls release or exits.
+// ErrClaimed means that another process has reserved the state directory.
+var ErrClaimed = errors.New("another rhumb")
+
+// Claim reserves the state directory for g's command, until the caller calls release or exits. It can then be claimed again.
 func (g *Gateway) Claim() (release func(), err error) {
+	lock, err := g.Lock()
+	if err != nil {
+		return nil, err
+	}
+	return func() { _ = lock.Close() }, nil
+}
+
+// Lock is like [Gateway.Claim], but the reservation lasts until every process that has the file has closed it.
+func (g *Gateway) Lock() (*os.File, error) {
 	if err := os.MkdirAll(g.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -76,20 +89,20 @@ func (g *Gateway) Claim() (release func(), err error) {
 	if err != nil {
 		_ = lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("another rhumb %s uses %s", g.Command, g.Dir)
+			return nil, fmt.Errorf("%w %s uses %s", ErrClaimed, g.Command, g.Dir)
 		}
 		return nil, fmt.Errorf("lock %s: %w", g.Dir, err)
 	}
 	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see idle
-	record := g.recordFile()
-	_ = os.Remove(record) // that of a process that was killed
-	return func() {
-		_ = os.Remove(record)
-		_ = lock.Close() // closing unlocks
-	}, nil
+	if last, found := Recorded(g.Command, g.Dir); found && last.Admin != "" {
+		last.Admin = "" // nothing listens there before the next announcement
+		_ = last.Announce()
+	}
+	return lock, nil
 }
 
-// Announce makes [Find] return g. The caller must have claimed the directory.
+// Announce makes [Find] return g. The caller must have claimed the directory. The record outlasts the claim, so that
+// the files of a stopped gateway are known; only the lock says whether it runs.
 func (g *Gateway) Announce() error {
 	text, _ := json.MarshalIndent(g, "", "  ") // strings always marshal
 	return atomicfile.Write(g.recordFile(), append(text, '\n'))
@@ -104,24 +117,45 @@ func (g *Gateway) isRunning() bool {
 	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
+// Recorded returns what a command has last announced in a state directory.
+func Recorded(command, dir string) (g Gateway, found bool) {
+	g = Gateway{Command: command, Dir: dir}
+	text, err := userfile.Read(g.recordFile(), maxContext)
+	if err != nil || json.Unmarshal(text, &g) != nil {
+		return Gateway{}, false
+	}
+	return g.movedTo(dir), true
+}
+
+// movedTo returns g as it is after its state directory has been moved, copied or mounted at dir.
+func (g Gateway) movedTo(dir string) Gateway {
+	for _, file := range []*string{&g.TokenFile, &g.Keys, &g.Pepper, &g.Routes, &g.Usage, &g.Limits} {
+		if inside, ok := strings.CutPrefix(*file, g.Dir+"/"); ok {
+			*file = filepath.Join(dir, inside)
+		}
+	}
+	g.Dir = dir
+	return g
+}
+
+// gatewaysIn returns rhumb serve in a state directory, whether or not it has ever run, and any agent that has.
+func gatewaysIn(dir string) []Gateway {
+	serve, found := Recorded(Serve, dir)
+	if !found {
+		serve = ServeIn(dir)
+	}
+	if alone, found := Recorded(Agent, dir); found {
+		return []Gateway{serve, alone}
+	}
+	return []Gateway{serve}
+}
+
 // running returns the gateways that are running in the directories of [Searched], in that order.
 func running() (all []Gateway) {
 	for _, dir := range Searched() {
-		for _, command := range []string{Serve, Agent} {
-			g := Gateway{Command: command, Dir: dir}
-			if !g.isRunning() {
-				continue
-			}
-			text, err := userfile.Read(g.recordFile(), maxContext)
-			switch {
-			case err == nil && json.Unmarshal(text, &g) == nil:
-				all = append(all, g)
-			case command == Serve: // it is starting, or its release announces nothing
-				all = append(all, ServeIn(dir))
-			}
-		}
+		all = append(all, gatewaysIn(dir)...)
 	}
-	return all
+	return slices.DeleteFunc(all, func(g Gateway) bool { return !g.isRunning() })
 }
 
 // idle returns the files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
