@@ -46,7 +46,8 @@ type Agent struct {
 	// Client authentication.
 	Auth Auth `mapstructure:"auth" reload:"live"`
 	// Optional file that preserves the keys' daily token counts across restarts; an agent in a fleet also gets them
-	// from the other members. Changes to keys and routes are kept in FILE.changes, or else in the state directory.
+	// from the other members. Without it, the counts are kept beside usage.file, with the suffix .limits. Changes to keys
+	// and routes are kept in FILE.changes, or else in the state directory.
 	StateFile string `mapstructure:"state_file" file:"output"`
 	// Credentials and TLS for pods.
 	Upstream Upstream `mapstructure:"upstream"`

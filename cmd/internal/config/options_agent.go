@@ -25,6 +25,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
+// CountsFile returns the file that keeps the keys' counts across restarts, or "" if the agent stores nothing.
+func (a *Agent) CountsFile() string {
+	if a.StateFile == "" && a.Usage.File != "" {
+		return a.Usage.File + ".limits"
+	}
+	return a.StateFile
+}
+
 // AgentOptions reads the referenced files and returns the agent's options. The caller sets the
 // logger, registry and version. c.Agent must not be nil.
 func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
@@ -80,7 +88,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	if o.Keys, err = a.Auth.keys(); err != nil {
 		return o, err
 	}
-	o.Balance, o.StateFile = a.Balance, a.StateFile
+	o.Balance, o.StateFile = a.Balance, a.CountsFile()
 	c.applyAccess(&o)
 	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout}
 	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {

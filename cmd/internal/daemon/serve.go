@@ -171,7 +171,7 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	}
 	if s.release != nil {
 		o.Usage.File = cmp.Or(o.Usage.File, s.opts.State.Usage)
-		o.StateFile = cmp.Or(o.StateFile, s.opts.State.Limits)
+		o.StateFile = cmp.Or(cfg.Agent.StateFile, s.opts.State.Limits)
 	}
 	g := s.opts.State
 	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)

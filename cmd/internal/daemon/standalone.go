@@ -68,7 +68,7 @@ func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
 func describeAgent(cfg *config.Config, file string) home.Gateway {
 	auth := &cfg.Agent.Auth
 	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile)}
-	g.Usage, g.Limits = absolute(cfg.Agent.Usage.File), absolute(cfg.Agent.StateFile)
+	g.Usage, g.Limits = absolute(cfg.Agent.Usage.File), absolute(cfg.Agent.CountsFile())
 	g.Dir, _ = home.Dir() // without one, claiming it fails
 	switch {
 	case cfg.Agent.StateFile != "":
