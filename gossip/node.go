@@ -231,6 +231,7 @@ func (n *Node) Run(ctx context.Context) error {
 	wg.Go(func() { look.Run(work) })
 	wg.Go(func() { n.newMesh().Run(work) })
 	wg.Go(func() { n.pollViews(work) })
+	wg.Go(func() { n.reportLoop(work) })
 	wg.Go(func() { n.heartbeatLoop(work) })
 	wg.Go(func() { n.renewLoop(work) })
 	wg.Go(func() { n.keyLoop(work, c.Keyring) })

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -45,8 +47,9 @@ SHARE is the region's part of the model's recent requests.
 
 Figures from a status that is not current are shown as "-".
 
-Below the table is what needs attention, most harmful first, with its start and
-its runbook entry. With -o json, that goes to standard error.`,
+Below the table are the members' versions, and what needs attention, most harmful
+first, with its start and its runbook entry. That includes each member's rejected
+files, pending restart and failed writes. With -o json, it goes to standard error.`,
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusPods(daemon), newStatusDistances(daemon))
@@ -78,7 +81,7 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
 	}
-	_, err = fmt.Fprintf(out, "%s%s", formatRegions(all, overview.Aliases), attention)
+	_, err = fmt.Fprintf(out, "%s%s%s", formatRegions(all, overview.Aliases), formatVersions(overview.Members), attention)
 	return err
 }
 
@@ -104,6 +107,9 @@ func formatProviders(hosted []backends.Backend) string {
 	}) + "\n"
 }
 
+// detailedKinds are the findings whose cause and remedy the table of regions does not show.
+var detailedKinds = []string{"overloaded", trouble.Config, trouble.Discovery, trouble.Output, trouble.Other}
+
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
 // The overview may be a second older than those.
 func formatFindings(findings []adminapi.Finding, warnings []string) string {
@@ -113,7 +119,7 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n", f.Severity, f.Title)
-		if f.Kind == "config" || f.Kind == "overloaded" { // the table shows neither why a reload failed nor a remedy
+		if slices.Contains(detailedKinds, f.Kind) {
 			fmt.Fprintf(&b, "  %s\n", strings.ReplaceAll(f.Detail, "\n", "\n  "))
 		}
 		if !f.Since.IsZero() {
@@ -253,6 +259,13 @@ that long after a change. -o json prints the full views.`,
 			if err := c.Get(cmd.Context(), "/api/v1/views", &s.Views); err != nil {
 				return err
 			}
+			var overview adminapi.Overview
+			_ = c.Get(cmd.Context(), overviewPath, &overview) // agents and older directors do not have this route
+			for i, m := range s.Members {
+				if j := slices.IndexFunc(overview.Members, func(x trouble.Member) bool { return x.Name == m.Name }); j >= 0 {
+					s.Members[i].Report = overview.Members[j].Report
+				}
+			}
 			return show(cmd, &s)
 		}),
 	}
@@ -266,6 +279,7 @@ type fleetStatus struct {
 		Addr  string    `json:"addr"`
 		State string    `json:"state"`
 		Since time.Time `json:"since"`
+		trouble.Report
 	} `json:"members"`
 	Views []operator.View `json:"views"`
 }
@@ -278,13 +292,14 @@ func (s *fleetStatus) String() string {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tVIEW\tSUMMARY")
+	fmt.Fprintln(w, "MEMBER\tROLE\tSTATE\tSINCE\tADDRESS\tVIEW\tSUMMARY\tVERSION")
 	for _, m := range s.Members {
 		v, hasView := views[m.Name]
 		if !hasView {
 			v.Accord = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Role, m.State, m.Since.Local().Format(timeLayout), m.Addr, v.Accord, summarizeView(v))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			m.Name, m.Role, m.State, m.Since.Local().Format(timeLayout), m.Addr, v.Accord, summarizeView(v), cmp.Or(m.Version, "-"))
 	}
 	_ = w.Flush() // a strings.Builder cannot fail
 	return strings.TrimRight(b.String(), "\n")

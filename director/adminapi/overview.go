@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
 // Overview is the response to GET /api/v1/overview, and the data of each event of GET /api/v1/stream.
@@ -26,6 +27,8 @@ type Overview struct {
 	Retired []RetiredModel `json:"retired,omitempty"`
 	// Providers has each agent's view of each model at a hosted provider, from a few seconds ago.
 	Providers []backends.Backend `json:"providers,omitempty"`
+	// Members are the daemons, with their versions. Their problems are also in Attention.
+	Members []trouble.Member `json:"members,omitempty"`
 	// NameServers are those of the zone, as this director serves it.
 	NameServers []NameServer `json:"name_servers,omitempty"`
 	// Resilience is computed in the background while clients read the overview. It is absent until the first result is

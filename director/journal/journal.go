@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -160,6 +161,7 @@ func (j *Journal) close() error {
 // flush writes the buffers. It counts a failure, and logs when failures begin and end.
 func (j *Journal) flush() {
 	err := j.disk.Do(j.write)
+	trouble.Wrote(j.log, "the decision journal", err)
 	if err != nil {
 		j.failed()
 	}

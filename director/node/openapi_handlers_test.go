@@ -163,7 +163,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 		}
 		got := overview.Regions[0].Models[0]
 		return got.TTFT == 80 && *got.KV == 0.25 && slices.Equal(got.Spills, []adminapi.Spill{{Region: "us-east", InFlight: 3}}) &&
-			slices.ContainsFunc(overview.Attention, func(f adminapi.Finding) bool { return f.Title == "Configuration reload rejected" })
+			slices.ContainsFunc(overview.Attention, func(f adminapi.Finding) bool { return f.Kind == "config" })
 	}, "the overview has all its parts")
 
 	decision := decode[adminapi.Explanation](c.call("GET /api/v1/explain?client=81.2.69.160&model=llama&resolver=true", "", nil, ok))

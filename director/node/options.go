@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
@@ -181,9 +182,7 @@ func (o *Options) complete() error {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = trouble.Attach(o.Logger, "")
 	if o.Registry == nil {
 		o.Registry = prometheus.NewRegistry()
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"runtime/debug"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/dashboard"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -109,7 +111,8 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		}
 		o.NameServers = append(o.NameServers, x)
 	}
-	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, n.findings(w))
+	o.Members = n.gossip.Reports()
+	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, append(n.findings(w), overview.Members(o.Members)...))
 	d.onsets.Stamp(o.Attention, o.Time)
 	return o
 }
@@ -120,11 +123,17 @@ func (n *Node) findings(w *routingState) []adminapi.Finding {
 	if w.complete {
 		out = append(out, overview.Hosts(w.table, w.settings.hosts)...)
 	}
-	return append(out, n.dashboard.events.ConfigFindings()...)
+	return out
 }
 
 // ReloadFailed records that a new configuration could not be loaded or applied, for the event log and the dashboard.
-func (n *Node) ReloadFailed(err error) { n.dashboard.events.Reloaded(n.opts.Now(), err) }
+func (n *Node) ReloadFailed(err error) { n.dashboard.reloaded(n.log, n.opts.Now(), err) }
+
+// reloaded records the result of a reload as an event, and among the problems of the daemon that log belongs to.
+func (d *dashboardState) reloaded(log *slog.Logger, now time.Time, err error) {
+	d.events.Reloaded(now, err)
+	trouble.Reloaded(log, err)
+}
 
 // adminHistory serves ?region=ID&model=NAME.
 func (n *Node) adminHistory(r *http.Request) (any, error) {

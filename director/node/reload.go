@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/canary"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -48,7 +49,7 @@ func (n *Node) Reload(o Options) error {
 	if n.stage.Taken(digest, n.opts.Now()) {
 		n.before = &before
 	}
-	n.dashboard.events.Reloaded(n.opts.Now(), nil)
+	n.dashboard.reloaded(n.log, n.opts.Now(), nil)
 	return nil
 }
 
@@ -99,6 +100,11 @@ func (n *Node) Review() error {
 	}
 	n.stage.TakenBack(back.digest(), now)
 	n.dashboard.events.Config(now, adminapi.Warning, "Configuration rolled back", why.Error())
+	trouble.Set(n.log, trouble.Config, trouble.Problem{
+		Kind:   trouble.Config,
+		Title:  "Configuration rolled back",
+		Remedy: "The previous configuration is in effect. Correct the file, or raise director.moves.",
+	}, why)
 	return fmt.Errorf("director: rolled back to the previous configuration (serial %d); difference from the new one: %w", back.Zone.Serial, why)
 }
 

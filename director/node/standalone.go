@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -18,6 +20,8 @@ import (
 type Standalone struct {
 	// Backends lists the agent's backends. It may be replaced until the admin API serves.
 	Backends func() backends.List
+	// Logger is the agent's logger, through which its version and problems are found. It may be replaced likewise.
+	Logger *slog.Logger
 
 	status func() regions.Status
 	dashboardState
@@ -26,8 +30,9 @@ type Standalone struct {
 // NewStandalone adds the routes to m, an agent's admin API that is not serving yet. status returns the agent's status.
 func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
 	s := &Standalone{status: status, Backends: func() backends.List { return backends.List{} }}
+	s.Logger = trouble.Attach(nil, "")
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
-	s.mount(m, s.overview, s.events.ConfigFindings)
+	s.mount(m, s.overview, s.problems)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return s.regions(time.Now()), nil })
 	m.Handle("GET /api/v1/history", func(r *http.Request) (any, error) {
 		return s.recorder.History(regions.ID(r.FormValue("region")), regions.ModelName(r.FormValue("model")), time.Now()), nil
@@ -49,7 +54,9 @@ func (s *Standalone) Run(ctx context.Context) error {
 }
 
 // Reloaded records the result of a reload for the event log and the dashboard. err is nil if it succeeded.
-func (s *Standalone) Reloaded(err error) { s.events.Reloaded(time.Now(), err) }
+func (s *Standalone) Reloaded(err error) { s.reloaded(s.Logger, time.Now(), err) }
+
+func (s *Standalone) problems() []adminapi.Finding { return overview.Reported(trouble.Of(s.Logger)) }
 
 func (s *Standalone) snapshot(now time.Time) regions.Snapshot {
 	status := s.status()
@@ -80,8 +87,9 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 func (s *Standalone) overview() *adminapi.Overview {
 	now := time.Now()
 	hosted := s.Backends().Providers()
-	o := overview.Standalone(&s.regions(now)[0], overview.Aliases(s.snapshot(now)), now, append(s.events.ConfigFindings(), overview.Providers(hosted)...))
+	o := overview.Standalone(&s.regions(now)[0], overview.Aliases(s.snapshot(now)), now, append(s.problems(), overview.Providers(hosted)...))
 	o.Providers = hosted
+	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()
 	return o

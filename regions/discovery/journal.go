@@ -1,6 +1,10 @@
 package discovery
 
-import "log/slog"
+import (
+	"log/slog"
+
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+)
 
 // Journal reports a source's health: it logs each change once and keeps the
 // metrics current. Only the goroutine that runs the source may use it.
@@ -31,6 +35,7 @@ func (j *Journal) Log() *slog.Logger { return j.log }
 // only when that state changes.
 func (j *Journal) Away(err error) {
 	j.metrics.setUnavailable(j.name, err != nil)
+	j.setProblem(err)
 	switch {
 	case err != nil && !j.unavailable:
 		j.log.Warn("discovery source unavailable; keeping its last known pods", "error", err)
@@ -38,6 +43,14 @@ func (j *Journal) Away(err error) {
 		j.log.Info("discovery source recovered")
 	}
 	j.unavailable = err != nil
+}
+
+func (j *Journal) setProblem(err error) {
+	trouble.Set(j.log, "pods of "+j.name, trouble.Problem{
+		Kind:   trouble.Discovery,
+		Title:  "Cannot update the list of pods",
+		Remedy: "The last known pods stay in use. Correct the source before the next restart, which forgets them.",
+	}, err)
 }
 
 // Wrong marks the source as unavailable because of a configuration error.
@@ -68,6 +81,7 @@ func (j *Journal) Healed(differences int) {
 
 // End resets the journal and deletes the source's gauges.
 func (j *Journal) End() {
+	j.setProblem(nil)
 	j.metrics.unavailable.DeleteLabelValues(j.name)
 	j.metrics.pods.DeleteLabelValues(j.name)
 	j.unavailable, j.lastError, j.pods = false, "", 0

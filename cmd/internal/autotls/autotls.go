@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
@@ -122,6 +123,7 @@ func (m *Manager) Run(ctx context.Context, via Presenter) {
 			return
 		case err == nil:
 			m.failing.Set(0)
+			trouble.Set(m.opts.Log, orderFailing.Title, orderFailing, nil)
 		case errors.Is(err, errNoDirectors):
 			m.failing.Set(1)
 			if time.Since(logged) >= time.Minute {
@@ -130,6 +132,7 @@ func (m *Manager) Run(ctx context.Context, via Presenter) {
 			}
 		default:
 			m.failing.Set(1)
+			trouble.Set(m.opts.Log, orderFailing.Title, orderFailing, err)
 			m.opts.Log.Error("failed to obtain or store a TLS certificate", "error", err, "retry", wait, "has_certificate", m.current.Load() != nil)
 		}
 		select {
@@ -139,6 +142,12 @@ func (m *Manager) Run(ctx context.Context, via Presenter) {
 		case <-time.After(wait):
 		}
 	}
+}
+
+var orderFailing = trouble.Problem{
+	Kind:   trouble.Other,
+	Title:  "Cannot obtain or store a TLS certificate",
+	Remedy: "Any previous certificate stays in use. rhumb check delegation finds the usual causes.",
 }
 
 var errNoDirectors = errors.New("the directors cannot serve challenges")

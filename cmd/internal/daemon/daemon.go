@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
 // daemon is an agent or a director with options O.
@@ -131,6 +132,7 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	if r.textLogger != nil && cfg.Log.Format == "text" {
 		k.log = r.textLogger(logTo, k.level)
 	}
+	k.log = trouble.Attach(k.log, k.build.Version)
 	AdoptLog(logTo, k.log)
 	if queue, ok := logTo.(*telemetry.Queue); ok {
 		queue.Register(k.registry)

@@ -60,6 +60,7 @@ func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
 	})
 	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
 	s.dashboard.Backends = a.Backends
+	s.dashboard.Logger = k.log
 	s.announce()
 	return s
 }

@@ -49,17 +49,6 @@ func (l *Log) Reloaded(now time.Time, err error) {
 	}
 }
 
-// ConfigFindings returns a finding if the last reload was rejected or rolled back.
-func (l *Log) ConfigFindings() (out []adminapi.Finding) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if all := l.byKind["config"]; len(all) > 0 && all[len(all)-1].Severity == adminapi.Warning {
-		last := all[len(all)-1]
-		out = append(out, ConfigRejected.Finding(adminapi.Warning, last.Title, last.Detail+"\nThe previous configuration stays in effect."))
-	}
-	return out
-}
-
 // Planned records the changes of overrides, region states, pod counts and service that led to a plan.
 func (l *Log) Planned(c *mind.Change) {
 	l.mu.Lock()

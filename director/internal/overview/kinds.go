@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
 // Kind is a class of findings that share a cause and a remedy.
@@ -36,7 +37,10 @@ const (
 	ZoneMistake
 	LookupFailing
 	CertificateDue
-	ConfigRejected
+	outputFailing // the first kind that members report about themselves
+	discoveryFailing
+	configRejected
+	memberProblem // the last, which stands for all others
 	rttsIgnored
 	regionDraining
 	poolSlow
@@ -82,7 +86,10 @@ var kinds = [...]struct {
 	ZoneMistake:      {"zone", otherFindings, true},
 	LookupFailing:    {"lookup", otherFindings, true},
 	CertificateDue:   {"certificate", "rhumbcertificateexpiring", true},
-	ConfigRejected:   {"config", "rhumbreloadrefused", false},
+	outputFailing:    {trouble.Output, "rhumboutputfailing", true},
+	discoveryFailing: {trouble.Discovery, "rhumbdiscoveryfailing", true},
+	configRejected:   {trouble.Config, "rhumbreloadrefused", true},
+	memberProblem:    {trouble.Other, otherFindings, true},
 	rttsIgnored:      {"rtts-ignored", otherFindings, false},
 	regionDraining:   {"region-draining", otherFindings, false},
 	poolSlow:         {"slow", "rhumbhighttft", false},

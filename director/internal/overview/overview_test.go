@@ -2,7 +2,6 @@ package overview
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"net/netip"
@@ -17,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -288,12 +288,14 @@ func TestHistoryOfAllRegions(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLastReloadIsAFinding(t *testing.T) {
-	var l Log
-	for i, err := range []error{nil, errors.New("typo"), nil} {
-		l.Reloaded(noon, err)
-		if got := l.ConfigFindings(); (len(got) == 1) != (err != nil) {
-			t.Errorf("reload %d ended with %v, and left %+v", i, err, got)
+func TestMembersProblemsAreFindings(t *testing.T) {
+	for kind, want := range map[string]string{
+		trouble.Config: "config", trouble.Output: "output", trouble.Discovery: "discovery", "of-a-later-release": "member", "region-lost": "member",
+	} {
+		report := trouble.Report{Problems: []trouble.Problem{{Kind: kind, Title: "Broken", Cause: "a.yaml:3", Remedy: "Mend it."}}}
+		got := Members([]trouble.Member{{Name: "ns1"}, {Name: "eu/a", Role: "agent", Region: "eu", Report: report}})
+		if len(got) != 1 || got[0].Kind != want || got[0].Title != "Broken on agent eu/a" || got[0].Detail != "a.yaml:3\nMend it." {
+			t.Errorf("%s: got %+v", kind, got)
 		}
 	}
 }

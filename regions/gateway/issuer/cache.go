@@ -8,6 +8,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -40,7 +41,9 @@ func (v *Verifier) save() {
 	if !v.unsaved.Swap(false) || c.cacheFile == "" {
 		return
 	}
-	if err := v.disk.Do(c.writeCache); err != nil {
+	err := v.disk.Do(c.writeCache)
+	trouble.Wrote(v.log, "the issuers' signing keys", err)
+	if err != nil {
 		v.failedSaves.Inc()
 		v.log.Warn("failed to save the signing keys; after a restart, tokens are accepted only once the issuer responds", "file", c.cacheFile, "error", err)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -158,6 +159,7 @@ func (f *File) report(err error) {
 		f.opts.Logger.Info("the usage file can be written again")
 	}
 	f.failing = err != nil
+	trouble.Wrote(f.opts.Logger, "the usage records", err)
 }
 
 // Close writes the remaining records and closes the file. It fails if the file lacks any record that was added.

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -66,9 +67,11 @@ func New(o Options) *Keeper {
 	case errors.Is(err, userfile.ErrDisk):
 		k.opts.Path = "" // the file may be another program's
 		k.failed.Inc()
+		trouble.Abandoned(o.Logger, "the daily token counts", err)
 		o.Logger.Warn("daily token counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)
 	case errors.Is(err, errForeign):
 		k.opts.Path = ""
+		trouble.Abandoned(o.Logger, "the daily token counts", err)
 		o.Logger.Warn("daily token counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
 	default:
 		err = errors.Join(err, k.disk.Do(func() error { return os.Rename(o.Path, o.Path+".refused") }))
@@ -107,5 +110,6 @@ func (k *Keeper) save() int {
 		k.opts.Logger.Warn("failed to save the daily token counts; retrying", "file", k.opts.Path, "error", err)
 	}
 	k.failing = err != nil
+	trouble.Wrote(k.opts.Logger, "the daily token counts", err)
 	return len(data)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
 // pollInterval is how often files are checked. Polling is more reliable than notifications:
@@ -132,11 +133,13 @@ func (w *Watcher) attempt(m *metrics) error {
 			err = fmt.Errorf("%w: %w", ErrOnlyFiles, err)
 		}
 		w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
+		trouble.Reloaded(w.Log, err)
 		if w.Failed != nil {
 			w.Failed(err)
 		}
 		return err
 	}
+	trouble.Reloaded(w.Log, nil)
 	w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
 	return nil
 }

@@ -149,12 +149,21 @@ await describe("rhumb serve", () => {
     await display("requests", "light", desktop);
   });
 
+  void it("filters requests by key", async () => {
+    for (const [key, expected] of [["nobody", "No recent request matches."], ["alice", "Served"]] as const) {
+      await page.getByLabel("Key ID").fill(key);
+      await page.getByLabel("Key ID").press("Enter");
+      await card(`Requests of ${key}`).getByText(expected).first().waitFor();
+    }
+  });
+
   void it("shows pods, usage and the loss of a pod, and nothing about regions", async () => {
     await tab("Overview").click();
     await card("Models").getByRole("row", { name: /^llama Alias: chat/ }).waitFor();
     await page.getByRole("heading", { name: "Serving 1 model" }).waitFor();
     assert.deepEqual(await page.getByRole("navigation").getByRole("link").allInnerTexts(), ["Overview", "Requests", "Events", "Usage", "Keys"]);
     await card("Pods").getByText("No model", { exact: true }).waitFor();
+    await card("Versions").getByRole("cell", { name: "local" }).waitFor();
     await audit("standalone");
     await tab("Keys").click();
     await page.getByRole("row", { name: /^alice.* [1-9]\d* of 1,000/ }).getByRole("link").click();

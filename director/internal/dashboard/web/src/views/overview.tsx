@@ -8,6 +8,7 @@ import { type ViewProps, href, navigate } from "../route";
 import type { Model, Overview, Region, RetiredModel, Traffic } from "../schema";
 import { Aliases, Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf } from "../widgets";
 import { Attention } from "./findings";
+import { Versions } from "./members";
 import { Providers } from "./providers";
 import { FleetHour } from "./trends";
 
@@ -171,6 +172,7 @@ export function OverviewView({ overview, params }: ViewProps) {
       {(showsAll ? models : models.slice(0, modelLimit)).map((traffic) => <ModelTable key={traffic.model} overview={overview} traffic={traffic} />)}
       {!showsAll && models.length > modelLimit && <button onClick={() => setShowsAll(true)}>Show all {models.length} models</button>}
       <Providers overview={overview} />
+      <Versions overview={overview} />
       {overview.retired && <Retired models={overview.retired} />}
     </>
   );

@@ -73,6 +73,20 @@ function Lookup() {
   );
 }
 
+/** Keeps what is typed while the overview refreshes, and applies it on Enter. */
+function KeyFilter({ value, onChange }: { value: string; onChange: (key: string) => void }) {
+  const [draft, setDraft] = useState(value);
+  return (
+    <form class="lookup" onSubmit={(event) => {
+      event.preventDefault();
+      onChange(draft.trim());
+    }}>
+      <input type="search" aria-label="Key ID" placeholder="Key ID" value={draft} onInput={(event) => setDraft(event.currentTarget.value)} />
+      <button>Filter</button>
+    </form>
+  );
+}
+
 function Recent({ overview, params }: ViewProps) {
   const minutes = periods.find(([value]) => value === params.minutes)?.[0] ?? "15";
   const show = lists.find(([value]) => value === params.show)?.[0] ?? "slowest";
@@ -86,6 +100,7 @@ function Recent({ overview, params }: ViewProps) {
       <Heading title="Requests" lead={isFleet && "By the region that accepted the client."}>
         {isFleet && <Select label="Region" value={region} options={[["", "All regions"], ...optionsOf(overview.regions.map(({ id }) => id))]} onChange={change("region")} />}
         <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(overview.models.map((traffic) => traffic.model))]} onChange={change("model")} />
+        <KeyFilter key={key} value={key} onChange={change("key")} />
         <Select label="Period" value={minutes} options={periods} onChange={change("minutes")} />
         <Lookup />
       </Heading>

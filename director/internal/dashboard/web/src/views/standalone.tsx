@@ -2,6 +2,7 @@
 import { type ViewProps, navigate } from "../route";
 import { Card, Table } from "../widgets";
 import { Attention } from "./findings";
+import { Versions } from "./members";
 import { Headline, type Pool, modelColumn, poolColumns } from "./overview";
 import { Pods } from "./pods";
 import { Providers } from "./providers";
@@ -26,6 +27,7 @@ export function StandaloneView({ overview, params }: ViewProps) {
       <Pods region={region.id} />
       <Providers overview={overview} />
       {model && <LastHour region={region} model={model.name} now={overview.time} onModel={(name) => navigate("", { model: name })} />}
+      <Versions overview={overview} />
     </>
   );
 }
