@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -557,5 +559,18 @@ func TestQueueThatStopsDrainingOverflows(t *testing.T) {
 		if lines.Free(now, llama); overflow != want {
 			t.Errorf("overflow is %v after %v", overflow, now.Sub(time.Unix(0, 0)))
 		}
+	}
+}
+
+func TestDeclinedSpilloverIsNoRefusal(t *testing.T) {
+	for from, want := range map[regions.ID]int{"": 1, "eu": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			registry := prometheus.NewRegistry()
+			d := newDesk(t, 0, func(o *admit.Options) { o.Registry = registry })
+			err := d.a.Enter(t.Context(), regions.Request{Model: llama, From: from}, time.Now(), d.try("a"))
+			if got := testutil.CollectAndCount(registry, "rhumb_admit_refused_total"); err == nil || got != want {
+				t.Errorf("from %q: %v, and %d series of refusals; want an error and %d", from, err, got, want)
+			}
+		})
 	}
 }

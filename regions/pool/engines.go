@@ -39,10 +39,15 @@ func (s *backend) ownLoad() int {
 	return load
 }
 
-// standsForEngine reports whether this backend counts for its engine in a sum over the pod's models.
+// standsForEngine reports whether this backend counts for its engine in a sum over the pod's models. That is the first
+// by name, preferring those in rotation.
 func (s *backend) standsForEngine() bool {
 	for _, other := range s.sharers {
-		if other.model.name < s.model.name {
+		precedes := other.model.name < s.model.name
+		if takes := other.state().Takes(); takes != s.state().Takes() {
+			precedes = takes
+		}
+		if precedes {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -69,5 +70,22 @@ func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
 	}
 	if got := room(p, at(2*time.Second)); got != 32 {
 		t.Errorf("room for %d requests, want twice what the full pod runs", got)
+	}
+}
+
+func TestEngineKeepsItsSlotsWhileOneOfItsModelsIsOut(t *testing.T) {
+	p := inferring("a=bls,ensemble,llama")
+	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "ensemble": "llm", "llama": "llama"} {
+		p.Learn(epoch, "a", model, regions.Facts{Slots: 8, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+	}
+	p.SetChecks(epoch, "a", "bls", verdict.Checks{Finding: verdict.Unanswered, Since: epoch})
+	if status := p.Models(epoch, nil)[0]; status.Slots != 0 {
+		t.Fatalf("bls is still in rotation: %s", show(p))
+	}
+	for range 8 {
+		claim(t, p, "ensemble")
+	}
+	if got := room(p, epoch); got != 8 {
+		t.Errorf("the model on another engine has room for %d requests, want 8", got)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 )
 
 // A load report has full weight for freshFor. That spans four of a peer agent's periodic reports;
@@ -53,7 +52,8 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	f = s.workers.ownLoad(f)
 	changed := s.facts.Fingerprint != f.Fingerprint
 	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
-		s.incarnation, s.estimator = new(incarnation), capacity.Estimator{}
+		s.incarnation = new(incarnation)
+		s.forgetLimits()
 	}
 	s.incarnation.fingerprint = f.Fingerprint
 	given, source := s.given(now, &p.options)

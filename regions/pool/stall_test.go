@@ -304,3 +304,34 @@ func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
 		t.Errorf("fenced after %s with %d requests, want within its slow start and with free slots", took, stuck)
 	}
 }
+
+func TestLimitAfterAStall(t *testing.T) {
+	for name, c := range map[string]struct {
+		version     uint32 // of the model during the stall
+		least, most int
+	}{
+		"is the one from before":         {1, 40, 64},
+		"is forgotten for a new version": {2, 256, 256},
+	} {
+		r := newRegion(t, "a=llama:256")
+		report := func(version uint32, active, waiting int) {
+			for range 3 {
+				r.wait(time.Second)
+				r.pool.Learn(r.now, "a", "llama", regions.Facts{At: r.now, Active: active, Waiting: waiting, Fingerprint: regions.Fingerprint{Version: version}})
+			}
+		}
+		report(1, 40, 24)
+		report(1, 0, 0)
+		stream := r.start(regions.Request{Streams: true})
+		r.canariesGet(regions.SawTimeout)
+		if r.timeToStall(time.Hour, func() {}) == time.Hour {
+			t.Fatal("the pod did not stall")
+		}
+		report(c.version, 2, 24)
+		stream.Progress().Mark()
+		report(c.version, 1, 0)
+		if got, _ := r.pool.PodSize("llama"); got < regions.Slots(c.least) || got > regions.Slots(c.most) {
+			t.Errorf("%s: %d milli-slots, want %d to %d slots", name, got, c.least, c.most)
+		}
+	}
+}

@@ -83,9 +83,10 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 	return changed
 }
 
-// forgetLimits drops what was learned while the frontend had another part of the pool.
+// forgetLimits drops what was learned about the pod's size.
 func (s *backend) forgetLimits() {
 	s.estimator, s.refused, s.refusesIdle = capacity.Estimator{}, nil, false
+	s.stall.limit = s.estimator.Queue
 }
 
 // divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
