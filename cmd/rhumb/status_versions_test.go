@@ -1,0 +1,19 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+)
+
+func TestVersionsNameMembersOnlyIfTheyDiffer(t *testing.T) {
+	current := trouble.Report{Version: "1.0"}
+	members := []trouble.Member{{Name: "ns1", Report: current}, {Name: "eu/a", Report: current}, {Name: "us/a", Down: true}}
+	if got := formatVersions(members); got != "version 1.0\n" {
+		t.Errorf("got %q", got)
+	}
+	members[2].Down = false
+	if got := formatVersions(members); got != "version 1.0 on ns1, eu/a\nversion not reported (0.4.0 or earlier) on us/a\n" {
+		t.Errorf("got %q", got)
+	}
+}
