@@ -241,7 +241,7 @@ func (n *Node) Run(ctx context.Context) error {
 	wg.Go(func() { n.saveChangesLoop(work) })
 	select {
 	case <-ctx.Done():
-		n.reportUsage() // the last requests may have ended since the previous report
+		n.reportAllUsage() // the last requests may have ended since the previous report
 		n.leave(ml)
 	case <-n.killed:
 	}

@@ -119,6 +119,8 @@ type Options struct {
 	// Ledger, if set, exchanges the counts for fleet-wide limits with the ledgers of other members. It
 	// must have been created with Name.
 	Ledger *quota.Ledger
+	// Months is like Ledger for monthly limits.
+	Months *quota.Ledger
 	// Now defaults to time.Now.
 	Now func() time.Time
 	// Logger receives the node's logs. If nil, they are discarded.
@@ -195,7 +197,7 @@ func (o *Options) Check(now time.Time) error {
 
 // Fixed returns the names of the settings that differ between o and other and
 // that require a restart to change. Callbacks and stateful fields (Seeds,
-// Epochs, Memory, ChangesFile, Transport, Impair, OnRecord, OnChallenges, Ledger, Now, Logger, Registry)
+// Epochs, Memory, ChangesFile, Transport, Impair, OnRecord, OnChallenges, Ledger, Months, Now, Logger, Registry)
 // are not compared.
 func (o *Options) Fixed(other *Options) []string {
 	var names []string

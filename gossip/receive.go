@@ -120,8 +120,8 @@ func (i *receiver) handleMessage(in inbound) {
 		i.handleStatusRequest(content, in.at)
 	case typeViewRequest:
 		i.handleViewRequest(content)
-	case typeUsage:
-		i.handleUsage(content)
+	case typeUsage, typeMonths:
+		i.handleUsage(in.message[0], content)
 	case typeChanges:
 		if !offer(i.changeSync.inbox, content) {
 			i.metrics.dropped.WithLabelValues("records").Inc()

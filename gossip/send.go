@@ -17,6 +17,7 @@ const (
 	typeState       // push/pull state sent over a link
 	typeUsage       // a signed USAGE record with the counts for fleet-wide limits
 	typeChanges     // a step of the exchange of changes to keys and routes
+	typeMonths      // like typeUsage, for monthly limits
 )
 
 const (

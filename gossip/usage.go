@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
-// This file carries the messages of Options.Ledger. They are signed like records, but have their own
-// message type and bypass the store: the ledger handles loss and replays itself, and a member that
+// This file carries the messages of Options.Ledger and Options.Months. They are signed like records, but have their own
+// message types and bypass the store: the ledger handles loss and replays itself, and a member that
 // predates the type drops them without logging.
 
 const (
@@ -36,15 +36,26 @@ type usageExchange struct {
 
 // usageMessage is an incoming message whose signature has been verified.
 type usageMessage struct {
+	ledger  byte // the message type
 	from    string
 	message *quota.Message
 }
 
-// usageLoop sends the ledger's reports and passes it the messages of other members. It runs apart
+// ledgerTypes lists the message types that have a ledger.
+var ledgerTypes = [...]byte{typeUsage, typeMonths}
+
+// ledger returns the ledger for a message type, which may be nil.
+func (n *Node) ledger(messageType byte) *quota.Ledger {
+	if messageType == typeMonths {
+		return n.opts.Months
+	}
+	return n.opts.Ledger
+}
+
+// usageLoop sends the ledgers' reports and passes them the messages of other members. It runs apart
 // from the receiver so that merging many counts does not delay statuses.
 func (n *Node) usageLoop(ctx context.Context) {
-	ledger := n.opts.Ledger
-	if ledger == nil {
+	if n.opts.Ledger == nil && n.opts.Months == nil {
 		return
 	}
 	tick := time.NewTicker(quota.Tick)
@@ -55,29 +66,37 @@ func (n *Node) usageLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			if ledger.Due(n.now()) {
-				n.reportUsage()
+			for _, t := range ledgerTypes {
+				if l := n.ledger(t); l != nil && l.Due(n.now()) {
+					n.reportUsage(t)
+				}
 			}
 		case in := <-n.usage.inbox:
-			reply, err := ledger.Receive(n.now(), in.from, in.message)
+			reply, err := n.ledger(in.ledger).Receive(n.now(), in.from, in.message)
 			if err != nil && !logged[in.from] && len(logged) < maxTracked {
 				logged[in.from] = true
 				n.log.Warn("ignoring a member's counts for fleet-wide limits", "origin", in.from, "err", err)
 			}
 			if reply != nil {
-				n.sendUsage(reply, in.from, n.routeTo(in.from))
+				n.sendUsage(in.ledger, reply, in.from, n.routeTo(in.from))
 			}
 		}
 	}
 }
 
-// reportUsage sends the ledger's changes to all members.
-func (n *Node) reportUsage() {
-	if n.opts.Ledger == nil {
-		return
+// reportAllUsage sends the changes of both ledgers, even if they are not due.
+func (n *Node) reportAllUsage() {
+	for _, t := range ledgerTypes {
+		if n.ledger(t) != nil {
+			n.reportUsage(t)
+		}
 	}
-	for _, m := range n.opts.Ledger.Report(n.now()) {
-		n.sendUsage(&m, "", n.members.audience(n.opts.Name, Audience{}))
+}
+
+// reportUsage sends a ledger's changes to all members.
+func (n *Node) reportUsage(messageType byte) {
+	for _, m := range n.ledger(messageType).Report(n.now()) {
+		n.sendUsage(messageType, &m, "", n.members.audience(n.opts.Name, Audience{}))
 	}
 }
 
@@ -96,7 +115,7 @@ func (n *Node) routeTo(name string) []*memberlist.Node {
 }
 
 // sendUsage signs a message for the named member, or for all if name is empty, and sends it to via.
-func (n *Node) sendUsage(m *quota.Message, name string, via []*memberlist.Node) {
+func (n *Node) sendUsage(messageType byte, m *quota.Message, name string, via []*memberlist.Node) {
 	if len(via) == 0 {
 		return
 	}
@@ -110,11 +129,11 @@ func (n *Node) sendUsage(m *quota.Message, name string, via []*memberlist.Node) 
 		n.log.Error("failed to encode the counts for fleet-wide limits", "err", err)
 		return
 	}
-	n.deliverUsage(raw, via)
+	n.deliverUsage(messageType, raw, via)
 }
 
-func (n *Node) deliverUsage(raw []byte, to []*memberlist.Node) {
-	kind, m := kindName(wire.Kind_USAGE), message(typeUsage, raw)
+func (n *Node) deliverUsage(messageType byte, raw []byte, to []*memberlist.Node) {
+	kind, m := kindName(wire.Kind_USAGE), message(messageType, raw)
 	key := "usage " + strconv.FormatUint(n.usage.sent.Add(1)%usageQueueKeys, 10)
 	for _, node := range to {
 		n.metrics.sent.WithLabelValues(kind, n.sendMessage(node, key, m)).Inc()
@@ -123,7 +142,7 @@ func (n *Node) deliverUsage(raw []byte, to []*memberlist.Node) {
 }
 
 // handleUsage verifies a usage message and queues it for the ledger.
-func (i *receiver) handleUsage(raw []byte) {
+func (i *receiver) handleUsage(messageType byte, raw []byte) {
 	const kind = wire.Kind_USAGE
 	env, body, err := unpack(raw)
 	if err != nil || body.GetKind() != kind {
@@ -149,9 +168,9 @@ func (i *receiver) handleUsage(raw []byte) {
 		return
 	}
 	if i.opts.role() == RoleDirector && cert.Role == fleet.RoleRegion {
-		i.forwardUsage(raw, origin, body.GetKey())
+		i.forwardUsage(messageType, raw, origin, body.GetKey())
 	}
-	if to := body.GetKey(); i.opts.Ledger == nil || to != "" && to != i.opts.Name {
+	if to := body.GetKey(); i.ledger(messageType) == nil || to != "" && to != i.opts.Name {
 		i.count(kind, "ignored")
 		return
 	}
@@ -161,7 +180,7 @@ func (i *receiver) handleUsage(raw []byte) {
 		return
 	}
 	select {
-	case i.usage.inbox <- usageMessage{origin, m}:
+	case i.usage.inbox <- usageMessage{messageType, origin, m}:
 		i.count(kind, "accepted")
 	default:
 		i.metrics.dropped.WithLabelValues("records").Inc()
@@ -170,13 +189,13 @@ func (i *receiver) handleUsage(raw []byte) {
 
 // forwardUsage passes an agent's message on to the agents that it cannot reach itself, because either
 // it or they are connected only by links to directors. Agents never forward, so there are no loops.
-func (n *Node) forwardUsage(raw []byte, origin, to string) {
+func (n *Node) forwardUsage(messageType byte, raw []byte, origin, to string) {
 	linked := n.members.linked()
 	if len(linked) == 0 {
 		return
 	}
 	fromLink := slices.Contains(linked, origin)
-	n.deliverUsage(raw, n.members.filter(func(e *member) bool {
+	n.deliverUsage(messageType, raw, n.members.filter(func(e *member) bool {
 		return e.Role == RoleAgent && e.State == MemberAlive && e.verified && e.Name != origin &&
 			(fromLink || e.Linked) && (to == "" || to == e.Name)
 	}))

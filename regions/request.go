@@ -52,6 +52,8 @@ type Request struct {
 	// Key is the ID of the request's API key, or empty without authentication.
 	// The secret itself is never sent to pods or other regions.
 	Key string
+	// Team is that key's team, if any.
+	Team string
 	// Controls lists the names of engine controls, in lower case, that the client may send as headers.
 	Controls []string
 	// Same is the model fingerprint that the chosen pod must have. It is set when resuming a
@@ -98,6 +100,7 @@ type Guest struct {
 	From  ID
 	Model ModelName
 	Key   string // ID of the client's API key; empty if none
+	Team  string // that key's team, if any
 	Class Class
 	Same  Fingerprint // model fingerprint that the pod must have; see Request.Same
 	// Residency is the restriction under which the source chose this region.

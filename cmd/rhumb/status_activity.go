@@ -1,10 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -99,9 +102,10 @@ func (t causeTable) String() string {
 
 func newStatusLimits(daemon *adminclient.Options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "limits", Short: "Show how much of its limits each key has used", Args: cobra.NoArgs,
-		Long: `Show the keys that have fleet-wide limits and were used today (UTC), closest to a
-limit first. REFUSED counts today's requests that exceeded a limit.`,
+		Use: "limits", Short: "Show how much of its limits each team and key has used", Args: cobra.NoArgs,
+		Long: `Show all teams, and the keys with fleet-wide limits that were used today or have
+used a monthly limit, closest to a limit first. Days and months are in UTC.
+REFUSED counts today's requests that exceeded a limit.`,
 		Example: "  rhumb status limits\n  rhumb status limits --key alice",
 		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var all usage.Limits
@@ -119,21 +123,45 @@ limit first. REFUSED counts today's requests that exceeded a limit.`,
 // limitTable is the output of rhumb status limits.
 type limitTable usage.Limits
 
-// String formats a table with one row per key.
+// String formats a table of teams and one of keys.
 func (t limitTable) String() string {
-	if len(t.Keys) == 0 {
-		return "no key with limits matches or was used today"
+	var tables []string
+	if len(t.Teams) > 0 {
+		tables = append(tables, limitRows("TEAM", t.Teams))
 	}
+	if len(t.Keys) > 0 {
+		tables = append(tables, limitRows("KEY", t.Keys))
+	}
+	return cmp.Or(strings.Join(tables, "\n\n"), "no key with limits matches or was used today")
+}
+
+// limitRows formats the limits of keys or teams. The monthly columns appear only if one of them has such a limit.
+func limitRows(kind string, rows []usage.KeyLimits) string {
+	header := kind + "\tREQUESTS/MIN\tCONCURRENT\tTOKENS/MIN\tTOKENS/DAY"
 	names := []string{"requests_per_minute", "concurrent_streams", "tokens_per_minute", "tokens_per_day"}
-	return textTable("KEY\tREQUESTS/MIN\tCONCURRENT\tTOKENS/MIN\tTOKENS/DAY\tREFUSED", t.Keys, func(k usage.KeyLimits) []any {
-		used := map[string]string{}
-		for _, l := range k.Limits {
-			used[l.Name] = fmt.Sprintf("%d of %d (%d%%)", l.Used, l.Limit, 100*l.Used/max(1, l.Limit))
-		}
-		cells := []any{k.Key}
+	if slices.ContainsFunc(rows, func(k usage.KeyLimits) bool { return limitCell(k, "tokens_per_month")+limitCell(k, "budget") != "" }) {
+		header += "\tTOKENS/MONTH\tBUDGET"
+		names = append(names, "tokens_per_month", "budget")
+	}
+	return textTable(header+"\tREFUSED", rows, func(k usage.KeyLimits) []any {
+		cells := []any{cmp.Or(k.Key, k.Team)}
 		for _, name := range names {
-			cells = append(cells, used[name])
+			cells = append(cells, limitCell(k, name))
 		}
 		return append(cells, k.Refused)
 	})
+}
+
+// limitCell formats the use of the named limit, or returns "" if it is not set.
+func limitCell(k usage.KeyLimits, name string) string {
+	i := slices.IndexFunc(k.Limits, func(l usage.Limit) bool { return l.Name == name })
+	if i < 0 {
+		return ""
+	}
+	l := k.Limits[i]
+	percent := 100 * l.Used / max(1, l.Limit)
+	if name == "budget" {
+		return fmt.Sprintf("%v of %v (%d%%)", usage.Money(l.Used), usage.Money(l.Limit), percent)
+	}
+	return fmt.Sprintf("%d of %d (%d%%)", l.Used, l.Limit, percent)
 }

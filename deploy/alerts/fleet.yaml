@@ -114,6 +114,20 @@ groups:
           summary: "The hosted provider {{ $labels.provider }} fails every request"
           do: "Run rhumb status for its last error, and rhumb check backends after the repair."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbproviderfailing
+      - alert: RhumbBudgetNearlyUsed
+        expr: max by (kind, name, limit) (rhumb_budget_used_ratio) >= 0.8
+        labels: {severity: ticket}
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} has used {{ $value | humanizePercentage }} of its {{ $labels.limit }}"
+          do: "Run rhumb status limits. Raise the limit, or tell its users that requests will be refused until the month ends."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbbudgetnearlyused
+      - alert: RhumbBudgetCountsNearlyFull
+        expr: max(rhumb_budget_counts_fill_ratio) >= 0.8
+        labels: {severity: ticket}
+        annotations:
+          summary: "This month's counts fill {{ $value | humanizePercentage }} of their room; beyond it, budgets can be exceeded"
+          do: "Restart agents less often, or replace the monthly limits of many callers by one for their team."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbbudgetcountsnearlyfull
       - alert: RhumbPodsDown
         # Pods that are loading a model count as down, so the rule waits longer than most take.
         expr: >-

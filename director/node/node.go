@@ -119,7 +119,7 @@ func (n *Node) assemble() error {
 	g.OnChallenges = n.handleChallenges
 	n.presented.Revoked = g.Roots.Revoked
 	n.counts = keeper.New(keeper.Options{Name: g.Name, Path: o.limitsFile(), Now: o.Now, Logger: n.log, Registry: o.Registry})
-	g.Ledger = n.counts.Ledger
+	g.Ledger, g.Months = n.counts.Ledger, n.counts.Months
 	node, err := gossip.New(g)
 	if err != nil {
 		return err

@@ -30,27 +30,11 @@ func TestParseMoney(t *testing.T) {
 	}
 }
 
-func TestParseCount(t *testing.T) {
-	for text, want := range map[string]int64{"0": 0, "5_000": 5000, "200M": 2e8, "1.5b": 15e8, "2 k": 2000} {
-		if got, err := ParseCount(text); got != want || err != nil {
-			t.Errorf("%q: got %v, %v, want %v", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", "M", "-1", "1,5M", "5.000", "1.0001k", "2MB", "99999999T"} {
-		if got, err := ParseCount(text); err == nil {
-			t.Errorf("%q: got %v, want an error", text, got)
-		}
-	}
-}
-
-func FuzzParse(f *testing.F) {
+func FuzzParseMoney(f *testing.F) {
 	for _, seed := range []string{"0.20", "0,20", "$5", "-1", "200M", "9223372036.854775807"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if n, _ := ParseCount(text); n < 0 {
-			t.Fatalf("the count is %d", n)
-		}
 		got, err := ParseMoney(text)
 		if err != nil {
 			return

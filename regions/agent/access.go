@@ -57,7 +57,7 @@ func (a *Agent) newAccess(o *Options) *access {
 	x := &access{
 		policy: gateway.Policy{
 			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls,
-			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses,
+			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses, Book: o.Book,
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
 		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
@@ -66,6 +66,7 @@ func (a *Agent) newAccess(o *Options) *access {
 		x.policy.KeysPending = a.keysPending(x)
 		set, _ := a.gossip.ChangeSet()
 		a.fleetAccess.advance(set, a.log)
+		x.policy.Book = a.fleetAccess.book
 	}
 	x.policy.Keys = o.Keys.With(withoutLapsed(a.fleetAccess.keys, o.Keys))
 	a.fleetAccess.complete(x)

@@ -35,6 +35,11 @@ func (p forwarder) IsAdapter(name regions.ModelName) bool {
 	return ok
 }
 
+// BaseOf tells the gateway the base model of a LoRA adapter. It is empty for other names.
+func (p forwarder) BaseOf(name regions.ModelName) regions.ModelName {
+	return p.agent.catalog.Load().Adapters[name].Base
+}
+
 // withClientName returns req with the model name that the client used. Other regions need that
 // name, not the base model's, to route a request for a LoRA adapter.
 func withClientName(req regions.Request) regions.Request {

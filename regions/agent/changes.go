@@ -13,13 +13,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
-// fleetAccess holds the keys and routes that operators have changed through the fleet. They take precedence over the
-// configured ones.
+// fleetAccess holds the keys, routes, teams and prices that operators have changed through the fleet. They take precedence
+// over the configured ones.
 type fleetAccess struct {
 	applied *gossip.ChangeSet
 	// keys has nil for a key that is refused even if the keys file lists it: a revoked one, or one with a setting that this
@@ -27,6 +28,7 @@ type fleetAccess struct {
 	keys     map[string]*keyring.Key
 	graces   map[string]keyring.Grace
 	routes   map[regions.ModelName]modelroute.Route
+	book     budget.Book        // replaced rather than changed, because the gateway reads it
 	unusable map[[2]string]bool // by kind and name
 }
 
@@ -42,6 +44,7 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 	changed = map[string]*keyring.Key{}
 	var firstErr error
 	var graced []string
+	f.book = f.book.Clone()
 	for current := range set.Since(f.applied) {
 		c := &current[0].Change
 		var err error
@@ -56,6 +59,8 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 			f.graces[c.Name], graced = grace, append(graced, c.Name)
 		case gossip.RouteChange:
 			err = f.applyRoute(c)
+		case gossip.TeamChange, gossip.PriceChange:
+			err = f.applyToBook(c)
 		}
 		if name := [2]string{c.Kind, c.Name}; err != nil {
 			f.unusable[name], firstErr = true, cmp.Or(firstErr, err)
@@ -64,7 +69,7 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 		}
 	}
 	if firstErr != nil {
-		log.Warn("failed to apply a change; such a key is refused, and such a route stays as it was", "error", firstErr, "unusable", len(f.unusable))
+		log.Warn("failed to apply a change; such a key is refused, such a team or price is unknown, and such a route stays as it was", "error", firstErr, "unusable", len(f.unusable))
 	}
 	maps.Copy(f.keys, changed)
 	for _, id := range slices.AppendSeq(graced, maps.Keys(changed)) {
@@ -113,6 +118,14 @@ func withoutLapsed(changed map[string]*keyring.Key, file *keyring.Ring) map[stri
 		}
 	}
 	return out
+}
+
+func (f *fleetAccess) applyToBook(c *gossip.Change) error {
+	if c.Remove {
+		f.book.Remove(c.Kind, c.Name)
+		return nil
+	}
+	return f.book.Set(c.Kind, c.Name, c.ReadRecord)
 }
 
 func (f *fleetAccess) applyRoute(c *gossip.Change) error {
@@ -204,6 +217,7 @@ func (a *Agent) applyChanges() {
 	}
 	x.policy.KeysPending = pending
 	x.policy.Keys = x.policy.Keys.With(withoutLapsed(a.fleetAccess.advance(set, a.log), x.configuredKeys))
+	x.policy.Book = a.fleetAccess.book
 	a.fleetAccess.complete(&x)
 	a.setAccess(&x)
 	a.requestPublish()

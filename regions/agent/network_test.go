@@ -22,7 +22,14 @@ func inVirtualTime(t *testing.T, f func(m *members)) {
 
 func inFleetOfAge(t *testing.T, age time.Duration, f func(m *members)) {
 	t.Helper()
+	inFleetAt(t, time.Time{}, age, f)
+}
+
+// inFleetAt starts the fleet no earlier than the given virtual time.
+func inFleetAt(t *testing.T, start time.Time, age time.Duration, f func(m *members)) {
+	t.Helper()
 	gossiptest.InBubble(t, func(t *testing.T) {
+		<-time.After(time.Until(start))
 		// This cleanup runs last, and gives memberlist's goroutines time to exit.
 		t.Cleanup(func() { <-time.After(time.Minute) })
 		f(newMembersOfAge(t, &memoryNetwork{packets: gossiptest.NewNetwork(1), listeners: map[string]*memnet.Listener{}}, age))

@@ -45,7 +45,7 @@ func (a *Agent) recentRequests(f usage.Filter) any {
 	return usage.Requests{Requests: all}
 }
 
-// keyLimits reports the keys that have used tokens here today, or the one that f names.
+// keyLimits reports the teams and the keys that have used tokens here today, or the key that f names.
 func (a *Agent) keyLimits(f usage.Filter) any {
 	var out usage.Limits
 	ids := []string{f.Key}
@@ -59,6 +59,7 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 		}
 	}
 	out.Keys = a.gateway.Limits(f, ids)
+	out.Teams = a.gateway.TeamLimits(f)
 	return out
 }
 

@@ -46,7 +46,7 @@ func (a *Agent) assemble() error {
 	if !o.Standalone {
 		g := o.Gossip
 		g.OnRecord = a.handleRecord
-		g.Ledger = a.counts.Ledger
+		g.Ledger, g.Months = a.counts.Ledger, a.counts.Months
 		g.Logger = o.Logger
 		g.Registry = o.Registry
 		g.Now = o.Now
@@ -183,7 +183,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.CacheAware = a.cacheAware
 	gw.Generates = a.generates
 	gw.Region = o.Region
-	gw.Ledger = a.counts.Ledger
+	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months
 	a.providers = a.newProviders(parts)
 	gw.Providers = a.providers
 	gw.Fields = &a.fields

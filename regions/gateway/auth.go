@@ -168,6 +168,9 @@ func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, pa
 		if v.key = d.named(guest.Key, v.begun); v.key == nil {
 			return notStarted("the spillover request's API key is not configured in this region")
 		}
+		if isSubject(guest.Key) { // only the source region knows its grant
+			v.key.Team, v.key.Limits = guest.Team, d.tokens.HighestLimits(guest.Key)
+		}
 	}
 	v.spilled = guest
 	if value := r.Header.Get("X-Forwarded-For"); regions.ParseHop(value).IsValid() {

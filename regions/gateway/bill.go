@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // A request that a client's proxy moves is billed by the region that finishes it, whose input includes the text so far.
 // The first region therefore waives its tokens, but only if it knows by itself that it has failed the request. They
-// count toward the key's limits in any case.
+// count toward the limits per minute and day in any case.
 
 // movedReason is the reason in a record whose tokens were waived.
 const movedReason = "moved"
@@ -32,26 +33,30 @@ func moverOf(r *http.Request) *mover {
 	return &mover{socket: guard.Socket(r.Context())}
 }
 
-// bill writes a record. That of a mover waits until it is known whether the response has arrived.
-func (g *Gateway) bill(v *requestState, rec *usage.Record) {
+// mayWaive reports whether the request's records must wait until it is known whether the response has arrived.
+func (g *Gateway) mayWaive(v *requestState) bool {
+	return v.mover != nil && v.background == nil && g.opts.Lost != nil
+}
+
+// billUnlessMoved bills a mover's record in the background. Its amounts stay reserved until then.
+func (g *Gateway) billUnlessMoved(v *requestState, payer accounts.Payer, rec usage.Record) {
 	key, model := v.key.Label(), g.modelLabel(v)
-	if v.mover == nil || v.background != nil || g.opts.Lost == nil || rec.Total() == 0 {
-		g.write(key, model, rec)
-		return
-	}
-	held, handedBack, begun := *rec, v.rec.HandedBack, cmp.Or(v.mover.billed, v.begun)
+	handedBack, begun := v.rec.HandedBack, cmp.Or(v.mover.billed, v.begun)
+	held := g.accounts.Hold(g.opts.Now(), payer, &rec)
 	v.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
 	written := rec.Outcome == usage.Served || rec.Outcome == usage.Open
 	g.background.start(func() {
 		if handedBack || g.opts.Lost(g.background.ctx, v.mover.socket, begun, written) {
-			held.Tokens, held.Reason = usage.Tokens{}, movedReason
+			rec.Tokens, rec.Cost, rec.Reason = usage.Tokens{}, 0, movedReason
 		}
-		g.write(key, model, &held)
+		g.bill(payer, key, model, &rec)
+		held.End(g.opts.Now())
 	})
 }
 
-// write passes a record on, and counts its tokens under the given labels.
-func (g *Gateway) write(key, model string, rec *usage.Record) {
+// bill writes a record, and counts it in the payer's monthly limits and in the metrics with the given labels.
+func (g *Gateway) bill(payer accounts.Payer, key, model string, rec *usage.Record) {
+	g.accounts.Bill(g.opts.Now(), payer, rec)
 	if rec.Total() > 0 {
 		g.metrics.countTokens(key, model, rec.Tokens)
 	}

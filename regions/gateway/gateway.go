@@ -24,6 +24,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
@@ -33,6 +34,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
@@ -120,7 +122,9 @@ type Options struct {
 	// Ledger counts requests and tokens for keys that have limits. If it is nil, the gateway uses a
 	// ledger of its own, and the limits apply to this gateway alone.
 	Ledger *quota.Ledger
-	// LedgerWait is how long after the gateway is created requests of keys with a daily limit wait for
+	// Months is like Ledger for monthly limits; see [quota.NewMonthly].
+	Months *quota.Ledger
+	// LedgerWait is how long after the gateway is created requests of keys with a daily or monthly limit wait for
 	// [quota.Ledger.Synced]. Until then, the ledger lacks what they used before this process started.
 	LedgerWait time.Duration
 	// Providers are the hosted providers that keys may list. It may be nil.
@@ -183,6 +187,9 @@ func (o Options) withDefaults() Options {
 	if o.Ledger == nil {
 		o.Ledger = quota.New("", 0, o.Now())
 	}
+	if o.Months == nil {
+		o.Months = quota.NewMonthly("", 0, o.Now())
+	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
@@ -210,6 +217,8 @@ type Policy struct {
 	Origins cors.Origins
 	// Routes are the aliases, splits and fallbacks of model names. They must be valid.
 	Routes []modelroute.Route
+	// Book holds the teams and prices.
+	Book budget.Book
 }
 
 // accessPolicy is a Policy prepared for lookups. Only the limiter's counters are mutable.
@@ -224,6 +233,7 @@ type accessPolicy struct {
 	tokens         *issuer.Verifier
 	origins        cors.Origins
 	routes         modelroute.Table
+	book           budget.Book
 	responses      *responseid.Sealer
 	shareResponses bool
 }
@@ -244,6 +254,10 @@ type Gateway struct {
 	paces         meter.Paces
 	recent        recent.Log
 	limitedKeys   recent.Keys
+	limitedTeams  recent.Keys
+	accounts      accounts.Ledgers
+	budgetQueues  accounts.Queues
+	rounder       budget.Rounder
 }
 
 // New returns a Gateway. Its only goroutines follow background responses and complete records; see [Gateway.Close].
@@ -256,15 +270,19 @@ func New(o Options) *Gateway {
 		metrics:    newMetrics(o.Registry),
 		splits:     newSplitMemory(),
 		background: newBackgroundSet(),
+		accounts:   accounts.Ledgers{Days: o.Ledger, Months: o.Months},
 	}
 	g.SetPolicy(o.Policy)
+	if o.Registry != nil {
+		o.Registry.MustRegister(budgetMetrics{g})
+	}
 	return g
 }
 
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
 	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
-	d.controls = p.Controls
+	d.controls, d.book = p.Controls, p.Book
 	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, modelroute.NewTable(p.Routes)
 	d.responses, d.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
 	if p.Keys != nil {
@@ -311,6 +329,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Str
 // handle runs the steps listed in the package comment. If it returns an error, it has not responded.
 func (g *Gateway) handle(v *requestState, r *http.Request) error {
 	d := g.policy.Load()
+	v.book = &d.book
 	originAllowed := d.allowOrigin(v, r)
 	path, err := validate(r)
 	if err != nil {
@@ -450,6 +469,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		From:        v.spilled.From,
 		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
 		Key:         keyLabel(v.key),
+		Team:        g.tariffOf(v).team(),
 		Controls:    g.policy.Load().controls,
 		Only:        v.key.Bound(),
 		Residency:   g.spillResidency(v),

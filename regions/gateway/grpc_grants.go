@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -28,8 +29,8 @@ type streamGrants struct {
 }
 
 type streamGrant struct {
-	number int          // of the message
-	grant  *quota.Grant // nil for a cancellation, whose end must not be taken for another request's
+	number int             // of the message
+	grant  *accounts.Grant // nil for a cancellation, whose end must not be taken for another request's
 	size   quota.Size
 }
 
@@ -38,7 +39,7 @@ func (g streamGrant) maximum() int64 {
 }
 
 // add holds the grant of the message with the given number.
-func (s *streamGrants) add(number int, grant *quota.Grant, size quota.Size) {
+func (s *streamGrants) add(number int, grant *accounts.Grant, size quota.Size) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if grant == nil && len(s.open) >= maxCancellations {

@@ -12,24 +12,30 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
+
+func payerWith(limits quota.Limits) accounts.Payer {
+	return accounts.Payer{Key: accounts.Account{Name: "alice", Limits: limits}}
+}
 
 // TestTokenBoundOnAnUntrackedStream sends requests that use their maximum, and ends them in any order.
 func TestTokenBoundOnAnUntrackedStream(t *testing.T) {
 	const limit = 100_000
 	for seed := range uint64(50) {
 		random, now := rand.New(rand.NewPCG(seed, 0)), time.Unix(0, 0)
-		ledger, limits := quota.New("", 0, now), quota.Limits{TokensPerDay: limit}
+		ledger, payer := &accounts.Ledgers{Days: quota.New("", 0, now)}, payerWith(quota.Limits{TokensPerDay: limit})
 		grants := streamGrants{now: func() time.Time { return now }}
 		var running []int64
 		var total int64
 		for number := range 500 {
 			size := quota.Size{Choices: 1, Output: []int64{5, 300, 32_000}[random.IntN(3)]}
-			if grant, _ := ledger.AdmitSized(now, "team", limits, size); grant != nil {
+			if grant, _ := ledger.Admit(now, payer, size, budget.Price{}); grant != nil {
 				grants.add(number, grant, size)
 				running, total = append(running, size.Output), total+size.Output
 			}
@@ -39,7 +45,7 @@ func TestTokenBoundOnAnUntrackedStream(t *testing.T) {
 				p.Ended, p.Tokens.Output = 1, running[at]
 				running = slices.Delete(running, at, at+1)
 			}
-			ledger.Charge(now, "team", limits, grants.settle(p))
+			ledger.Count(now, payer, grants.settle(p))
 		}
 		grants.close()
 		if total < limit || total > 2*limit || len(grants.open) != len(running) {
@@ -50,10 +56,10 @@ func TestTokenBoundOnAnUntrackedStream(t *testing.T) {
 
 func TestUnmarkedRequestsEndAfterSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ledger, grants := quota.New("", 0, time.Now()), streamGrants{now: time.Now}
+		ledger, grants := &accounts.Ledgers{Days: quota.New("", 0, time.Now())}, streamGrants{now: time.Now}
 		defer grants.close()
 		admit := func(number int) bool {
-			grant, _ := ledger.AdmitSized(time.Now(), "team", quota.Limits{ConcurrentStreams: 1}, quota.Size{})
+			grant, _ := ledger.Admit(time.Now(), payerWith(quota.Limits{ConcurrentStreams: 1}), quota.Size{}, budget.Price{})
 			if grant != nil {
 				grants.add(number, grant, quota.Size{})
 			}

@@ -6,13 +6,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"math"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/spool"
@@ -137,7 +137,7 @@ func (s *limitedStream) nextMessage() error {
 		return err
 	}
 	key := s.currentKey()
-	unrestricted := key.Rate == 0 && key.Limits == (quota.Limits{}) && !listsModels(key)
+	unrestricted := key.Rate == 0 && !isLimited(key) && !listsModels(key)
 	if number == 0 || unrestricted {
 		return nil
 	}
@@ -204,7 +204,11 @@ func (s *limitedStream) hold(check func() (wait time.Duration, no *refusal)) err
 		if no == nil {
 			return nil
 		}
-		if time.Since(began)+wait > maxHold {
+		limit := maxHold
+		if no.reason == string(accounts.Reserved) {
+			limit = maxBudgetWait
+		}
+		if no.status != http.StatusTooManyRequests || time.Since(began)+wait > limit {
 			return s.refuse(no)
 		}
 		select {
@@ -228,16 +232,12 @@ func (s *limitedStream) checkRate() (time.Duration, *refusal) {
 }
 
 func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration, *refusal) {
-	g, limits := s.gateway, s.currentKey().Limits
-	if !s.tracked {
-		limits.ConcurrentStreams, size = 0, quota.Size{}
-	}
-	if limits == (quota.Limits{}) {
+	if !isLimited(s.currentKey()) {
 		return 0, nil
 	}
-	grant, d := g.opts.Ledger.AdmitSized(g.opts.Now(), s.keyID, limits, size)
-	if grant == nil {
-		return d.RetryAfter, overLimit(limits, d)
+	grant, d, no := s.gateway.admitToAccounts(s.rights.request, size)
+	if no != nil {
+		return d.RetryAfter, no
 	}
 	s.grants.add(number, grant, size)
 	return 0, nil
@@ -247,17 +247,15 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 func (s *limitedStream) settle(p meter.Progress) {
 	g := s.gateway
 	if tokens := s.grants.settle(p); tokens > 0 {
-		g.opts.Ledger.Charge(g.opts.Now(), s.keyID, s.currentKey().Limits, tokens)
+		g.accounts.Count(g.opts.Now(), g.tariffOf(s.rights.request).payer(), tokens)
 	}
 }
 
-// end settles the remaining requests of a stream that has ended, whose tokens are in its record. If a request was
-// refused, it replaces the status OK.
+// end stops checking a stream that has ended. If a request was refused, it replaces the status OK.
 func (s *limitedStream) end(v *requestState) {
 	s.stop()
 	s.store(nil)
 	s.grants.close()
-	s.settle(meter.Progress{Tokens: v.rec.Tokens, Received: math.MaxInt})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := v.Header()

@@ -1,16 +1,25 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// reserve checks a request against its key's fleet-wide limits, and counts it if it is within them.
+// maxBudgetWait is how long a request waits for requests in progress that may use up a monthly limit, unless its client
+// sets a queue timeout. It covers a long generation, and is half of the SDKs' default timeout.
+const maxBudgetWait = 5 * time.Minute
+
+// reserve checks a request against the limits of its key and team, and counts it if it is within them.
 // It skips requests that only look something up, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
 func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
@@ -18,11 +27,12 @@ func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
 	if v.spilled.From != "" || !engineWorks {
 		return nil
 	}
+	v.quote, _ = g.quote(v, g.tariffOf(v))
 	if err := g.expectBackground(v); err != nil || v.key == nil {
 		return err
 	}
-	if err := g.admitToLedger(ctx, v); err != nil {
-		return err
+	if no := g.awaitGrant(ctx, v); no != nil {
+		return no
 	}
 	if v.stream != nil {
 		v.stream.enforce(ctx, g, v)
@@ -30,48 +40,102 @@ func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
 	return nil
 }
 
-func (g *Gateway) admitToLedger(ctx context.Context, v *requestState) error {
-	if v.key.Limits == (quota.Limits{}) {
+// admitToAccounts decides whether a request, or a further one on a gRPC stream, is within the limits of its tariff.
+// The grant is nil if it is refused.
+func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.Grant, accounts.Decision, *refusal) {
+	t := g.tariffOf(v)
+	if no := t.checkTeam(); no != nil {
+		return nil, accounts.Decision{}, no
+	}
+	payer := t.payer()
+	price, priced := g.quote(v, t)
+	if !priced && payer.HasBudget() {
+		return nil, accounts.Decision{}, g.unpriced(v.route.model)
+	}
+	if v.stream.enforces() && !v.stream.tracked { // the stream's first grant covers it as a whole
+		payer.Key.Limits.ConcurrentStreams, payer.Team.Limits.ConcurrentStreams, size = 0, 0, quota.Size{}
+	}
+	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
+	if grant == nil {
+		return nil, d, &refusal{status: http.StatusTooManyRequests, reason: string(d.Exceeded), retry: int(d.RetryAfter / time.Second), text: d.Text}
+	}
+	return grant, d, nil
+}
+
+// awaitGrant sets v.grant if the request has limits. While requests in progress may use up a monthly limit, it waits for
+// them: admitting could overspend, and refusing could turn away a key that has money left.
+func (g *Gateway) awaitGrant(ctx context.Context, v *requestState) (no *refusal) {
+	if !isLimited(v.key) {
 		return nil
 	}
-	if wait := g.opts.LedgerWait - v.begun.Sub(g.started); wait > 0 && v.key.Limits.TokensPerDay > 0 {
-		select {
-		case <-g.opts.Ledger.Synced():
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+	g.awaitCounts(ctx, v)
+	var d accounts.Decision
+	size := g.sizeOf(v)
+	decide := func() bool {
+		v.book = &g.policy.Load().book
+		v.grant, d, no = g.admitToAccounts(v, size)
+		return d.Exceeded != accounts.Reserved
 	}
-	grant, d := g.opts.Ledger.AdmitSized(g.opts.Now(), v.key.ID, v.key.Limits, g.sizeOf(v))
-	v.grant, v.allowance = grant, &d
-	if grant != nil {
-		return nil
+	if !decide() {
+		g.awaitBudget(ctx, v, d.By, decide)
 	}
-	g.metrics.limited.WithLabelValues(string(d.Exceeded)).Inc()
+	v.allowance = &d
+	if no != nil {
+		g.metrics.limited.WithLabelValues(no.reason).Inc()
+	}
 	if d.RetryAfter > time.Minute {
 		// OpenAI's and Anthropic's SDKs ignore so long a Retry-After and retry at once, unless this
 		// header tells them not to.
 		v.Header().Set("X-Should-Retry", "false")
 	}
-	return overLimit(v.key.Limits, d)
+	return no
 }
 
-// overLimit returns the error for a request that the ledger has refused.
-func overLimit(limits quota.Limits, d quota.Decision) *refusal {
-	limit := describeLimit(limits, d.Exceeded)
-	if d.Tokens.Remaining > 0 && (d.Exceeded == quota.Tokens || d.Exceeded == quota.DailyTokens) {
-		limit += ", counting the max_tokens of its requests in progress"
+// awaitBudget queues a request until decide returns true. The time counts as queue time.
+func (g *Gateway) awaitBudget(ctx context.Context, v *requestState, a accounts.Account, decide func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(v.maxWait, maxBudgetWait))
+	defer cancel()
+	began := g.opts.Now()
+	_, _ = v.deadlines.SetReadDeadline(time.Time{}), v.deadlines.SetWriteDeadline(time.Time{})
+	g.budgetQueues.Wait(ctx, a, decide)
+	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
+	waited := g.opts.Now().Sub(began)
+	v.maxWait = remainingWait(v.maxWait, waited)
+	v.rec.Queue += usage.Duration(waited)
+}
+
+// awaitCounts delays a request at a new gateway until the ledgers that it needs have the earlier counts.
+func (g *Gateway) awaitCounts(ctx context.Context, v *requestState) {
+	wait := g.opts.LedgerWait - v.begun.Sub(g.started)
+	if wait <= 0 {
+		return
 	}
-	return &refusal{
-		status: http.StatusTooManyRequests, reason: string(d.Exceeded), retry: int(d.RetryAfter / time.Second),
-		text: fmt.Sprintf("this API key has reached its limit of %s; retry in %v", limit, d.RetryAfter),
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	await := func(l *quota.Ledger) {
+		select {
+		case <-l.Synced():
+		case <-ctx.Done():
+		}
+	}
+	p := g.tariffOf(v).payer()
+	if p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 {
+		await(g.opts.Ledger)
+	}
+	if p.Key.IsMonthly() || p.Team.IsMonthly() {
+		await(g.opts.Months)
 	}
 }
+
+// isLimited reports whether a key has fleet-wide limits, or a team that may have some.
+func isLimited(key *keyring.Key) bool { return key.Limits != quota.Limits{} || key.Team != "" }
 
 // finish records a request that has ended. Its grant ends after its tokens have been counted, which for a
 // background response is later.
 func (g *Gateway) finish(v *requestState, r *http.Request) {
 	if v.stream.enforces() {
 		v.stream.end(v)
+		defer v.stream.settle(meter.Progress{Tokens: v.rec.Tokens, Received: math.MaxInt})
 	}
 	var follow func()
 	if v.background != nil {
@@ -91,19 +155,6 @@ func (g *Gateway) endGrant(v *requestState) {
 		v.grant.End(g.opts.Now())
 	}
 	v.resort.End()
-}
-
-func describeLimit(l quota.Limits, which quota.Reason) string {
-	switch which {
-	case quota.Requests:
-		return fmt.Sprintf("%d requests per minute", l.RequestsPerMinute)
-	case quota.Streams:
-		return fmt.Sprintf("%d concurrent requests", l.ConcurrentStreams)
-	case quota.Tokens:
-		return fmt.Sprintf("%d tokens per minute", l.TokensPerMinute)
-	default:
-		return fmt.Sprintf("%d tokens per day (UTC)", l.TokensPerDay)
-	}
 }
 
 // setAllowance sets the headers in which OpenAI's API reports limits. It replaces those of a pod,

@@ -62,7 +62,8 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	}
 	m.limited = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_gateway_limited_total",
-		Help: "Requests refused because their API key had reached a fleet-wide limit, by reason: limit-requests, limit-streams, limit-tokens or limit-daily-tokens.",
+		Help: "Requests refused under the fleet-wide limits of their API key or team, by reason: limit-requests, limit-streams, limit-tokens, " +
+			"limit-daily-tokens, limit-monthly, limit-reserved, no-price or unknown-team.",
 	}, []string{"reason"})
 	m.fallbacks = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_gateway_fallbacks_total",

@@ -40,6 +40,7 @@ func (g *Gateway) describe(v *requestState, rec *usage.Record) {
 	rec.Time = g.opts.Now()
 	rec.Took = usage.Duration(rec.Time.Sub(v.begun))
 	rec.Key, rec.Client, rec.Route = keyLabel(v.key), v.client.String(), cmp.Or(v.route.name, routeNone)
+	rec.Team = g.tariffOf(v).team()
 	rec.Model, rec.RequestedModel = clip(string(v.route.model)), clip(string(cmp.Or(v.asked, v.route.model)))
 	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(v.spilled.From), v.status
 	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider
@@ -61,28 +62,14 @@ func clip(text string) string { return text[:min(len(text), maxLogged)] }
 // recordProgress records tokens apart from their request's own record: those of inferences that have finished on an
 // open gRPC stream, or those of a background response.
 func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
-	if v.stream.enforces() {
-		v.stream.settle(p)
-	}
 	t := p.Tokens
 	rec := usage.Record{ID: v.id, TraceID: v.rec.TraceID, Outcome: usage.Open, Tokens: t}
 	if g.describe(v, &rec); rec.Total() > 0 {
-		v.reported = v.reported.Plus(t)
-		g.counted(v, t.Total())
-		g.bill(v, &rec)
+		g.charge(v, &rec, 0)
+		v.reported, v.reportedCost = v.reported.Plus(t), v.reportedCost.Plus(rec.Cost)
 	}
-}
-
-// counted charges the tokens that a request has used since the previous call to the limits of its key and provider.
-func (g *Gateway) counted(v *requestState, tokens int64) {
-	switch {
-	case v.grant != nil && !v.stream.enforces():
-		v.grant.Use(g.opts.Now(), tokens)
-	case v.rec.Delegated && v.key != nil: // the source region holds the grant
-		g.opts.Ledger.Charge(g.opts.Now(), v.key.ID, v.key.Limits, tokens)
-	}
-	if claim := v.resort.Claimed(); claim != nil {
-		claim.Use(g.opts.Now(), tokens)
+	if v.stream.enforces() {
+		v.stream.settle(p)
 	}
 }
 
@@ -120,12 +107,10 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 		g.metrics.calls.WithLabelValues(rec.Route, model, rec.GRPCStatus).Inc()
 	}
 	rec.Outcome = cmp.Or(rec.Outcome, usage.Served)
-	if unbilled := g.estimateUnseen(v); rec.Total() > 0 {
-		g.counted(v, rec.Total()+unbilled)
-	}
+	unbilled := g.estimateUnseen(v)
 	keep := v.route.model != ""
 	refused := rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound)
-	if refused {
+	if refused && rec.Total() == 0 {
 		if rec.Skipped, keep = g.refusals.Keep(rec.Time, rec.Key, rec.Status); !keep {
 			g.metrics.skipped.Inc()
 		}
@@ -133,9 +118,10 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 	level := slog.LevelDebug
 	if keep {
 		level = slog.LevelInfo
-		g.bill(v, rec)
+		g.charge(v, rec, unbilled)
 	}
 	rec.Tokens = rec.Plus(v.reported) // the span and the log line describe the whole of a gRPC stream
+	rec.Cost = rec.Cost.Plus(v.reportedCost)
 	if keep || refused {
 		g.remember(v, model, keep)
 	}

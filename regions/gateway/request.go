@@ -6,16 +6,17 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
-	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -49,12 +50,15 @@ type requestState struct {
 	residency    regions.Residency // of the host name, the key and the request
 	hostsUnknown bool              // the restrictions of host names have not been received
 
-	asked    regions.ModelName // the name that the client sent, if routing replaced it
-	rec      meter.Account
-	reported usage.Tokens        // tokens of a gRPC stream that interim records have covered
-	endSpan  func(*usage.Record) // nil without tracing
-	grant    *quota.Grant        // nil unless the request counts toward fleet-wide limits
-	resort   *provider.Resort    // nil unless a hosted provider may serve the request
+	asked        regions.ModelName // the name that the client sent, if routing replaced it
+	rec          meter.Account
+	reported     usage.Tokens        // tokens of a gRPC stream that interim records have covered
+	reportedCost usage.Money         // of those tokens
+	endSpan      func(*usage.Record) // nil without tracing
+	grant        *accounts.Grant     // nil unless the request counts toward fleet-wide limits
+	book         *budget.Book        // the teams and prices at its admission
+	quote        budget.Price        // the highest price that it could meet then
+	resort       *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream
 	lanes      *lanes.Stream     // takes that stream's messages for other models; may be nil
@@ -68,7 +72,7 @@ type recorder struct {
 	status int
 	bytes  int64
 	// allowance is the state of the key's fleet-wide limits, if they were checked.
-	allowance *quota.Decision
+	allowance *accounts.Decision
 	// enforced is the restriction that the response confirms to the client.
 	enforced regions.Residency
 }
@@ -93,7 +97,7 @@ func (w *recorder) start(status int) {
 		w.Header()[regions.GeographyHeader] = []string{string(w.enforced)}
 	}
 	if w.allowance != nil {
-		setAllowance(w.Header(), w.allowance)
+		setAllowance(w.Header(), &w.allowance.Decision)
 	}
 }
 

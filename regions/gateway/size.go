@@ -64,7 +64,11 @@ func (g *Gateway) obeysLimit(v *requestState) bool {
 	}
 }
 
-// limitsTokens reports whether a key, which may be nil, has a limit on tokens.
+// limitsTokens reports whether a key, which may be nil, has a limit on tokens or their cost, or a team that may have one.
 func limitsTokens(key *keyring.Key) bool {
-	return key != nil && (key.Limits.TokensPerMinute > 0 || key.Limits.TokensPerDay > 0)
+	if key == nil {
+		return false
+	}
+	l := key.Limits
+	return l.TokensPerMinute > 0 || l.TokensPerDay > 0 || l.TokensPerMonth > 0 || l.Budget > 0 || key.Team != ""
 }

@@ -5,7 +5,7 @@ import "time"
 // Reason names the limit that a request exceeded.
 type Reason string
 
-// The reasons, one for each field of [Limits].
+// The reasons, one for each limit that [Ledger.Admit] checks.
 const (
 	Requests    Reason = "limit-requests"
 	Streams     Reason = "limit-streams"
@@ -215,7 +215,10 @@ func (g *Grant) reserve(sign int64) {
 // Use again; those tokens count from the time of the call.
 func (g *Grant) Use(now time.Time, tokens int64) {
 	l, c := g.ledger, g.counter
-	if c == nil || tokens <= 0 || !g.limits.countsTokens() {
+	if c == nil || tokens <= 0 {
+		return
+	}
+	if !g.pending && !g.limits.countsTokens() {
 		return
 	}
 	tokens = min(tokens, MaxCount)
@@ -275,14 +278,19 @@ func (l *Ledger) count(c *counter, limits Limits, since millis, input, tokens in
 		}
 	}
 	if limits.TokensPerDay > 0 {
-		if c.day >= l.today {
-			tokens = min(tokens+c.dayTokens, MaxCount)
-		}
-		if c.day > l.today+1 { // the clock was set back, so the count must move to the correct day
-			c.day = l.today
-		}
-		l.raiseDay(c, max(l.today, c.day), tokens)
+		l.addToDay(c, tokens)
 	}
+}
+
+// addToDay adds to the count of the current period in one of this process's counters.
+func (l *Ledger) addToDay(c *counter, tokens int64) {
+	if c.day >= l.today {
+		tokens = min(tokens+c.dayTokens, MaxCount)
+	}
+	if c.day > l.today+1 { // the clock was set back, so the count must move to the correct day
+		c.day = l.today
+	}
+	l.raiseDay(c, max(l.today, c.day), tokens)
 }
 
 // End marks the request as finished. Further calls on the grant have no effect.

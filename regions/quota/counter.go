@@ -32,6 +32,7 @@ type counter struct {
 
 	// The remaining fields are used only in the source's own ledger.
 	pending, prompts int64  // requests whose tokens are not yet known, and their estimated input
+	parts            int64  // the fraction of a count beyond dayTokens; see Ledger.Spend
 	unsent           uint64 // slots changed since the last report; see Slot.bit
 	queued           bool   // the counter is in the outbox
 }
@@ -96,7 +97,7 @@ func (c *counter) daily() Entry {
 // load is the sum of a key's counters.
 type load struct {
 	requests, tokens int64 // in the last minute
-	today            int64
+	today, parts     int64
 	open, reserved   int64
 	ceiling          int64
 	clears           millis // time until the last slot expires
@@ -109,6 +110,7 @@ func (l *Ledger) sum(a *account) load {
 	for _, c := range a.counters {
 		if c.day >= l.today {
 			u.today += c.dayTokens
+			u.parts += c.parts
 		}
 		if c.expire(l.now); len(c.slots) > 0 {
 			u.requests += c.requests

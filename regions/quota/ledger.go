@@ -34,14 +34,15 @@ type millis = int64
 // Ledger holds one process's view of what each key has used. It is safe for concurrent use. Create
 // it with [New].
 type Ledger struct {
-	started time.Time
-	boot    uint64
-	self    uint64        // this process's source ID
-	synced  chan struct{} // see Synced
+	started  time.Time
+	boot     uint64
+	self     uint64                // this process's source ID
+	synced   chan struct{}         // see Synced
+	periodOf func(time.Time) int64 // dayOf or monthOf
 
 	mu       sync.Mutex
 	now      millis // the latest time passed to any method
-	today    int64  // days since 1970, UTC
+	today    int64  // the current period
 	accounts [shards]shard
 	totals   map[sourceDay]int64 // tokens of all keys, for comparing ledgers cheaply
 	stats    Stats
@@ -73,13 +74,15 @@ type Stats struct {
 	Evicted uint64
 	// Changes increases whenever the result of [Ledger.Daily] gains tokens.
 	Changes uint64
+	// Fill is the used share of the room for counters or for sources, whichever is larger. Counts are lost near 1.
+	Fill float64
 }
 
 // New returns an empty ledger for the fleet member with the given name. boot must be different each
 // time that member starts, so that its new counts are added to its earlier ones.
 func New(name string, boot uint64, now time.Time) *Ledger {
 	return &Ledger{
-		started: now, boot: boot, self: sourceOf(name, boot), synced: make(chan struct{}),
+		started: now, boot: boot, self: sourceOf(name, boot), synced: make(chan struct{}), periodOf: dayOf,
 		totals: map[sourceDay]int64{}, peers: map[uint64]*peer{},
 	}
 }
@@ -106,7 +109,7 @@ const secondsPerDay = 24 * 60 * 60
 // lock takes the ledger's lock, advances its clock and sweeps a shard if one is due.
 func (l *Ledger) lock(now time.Time) {
 	l.mu.Lock()
-	l.now, l.today = max(l.now, now.Sub(l.started).Milliseconds()), now.Unix()/secondsPerDay
+	l.now, l.today = max(l.now, now.Sub(l.started).Milliseconds()), l.periodOf(now)
 	if l.now-l.swept >= sweepEvery {
 		l.sweep()
 	}
@@ -116,7 +119,9 @@ func (l *Ledger) lock(now time.Time) {
 func (l *Ledger) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stats
+	stats := l.stats
+	stats.Fill = max(float64(stats.Counters)/maxCounters, float64(len(l.totals))/maxSources)
+	return stats
 }
 
 func shardOf(key uint64) int { return int(key >> 56) }
@@ -195,7 +200,7 @@ func (l *Ledger) sweep() {
 				return false
 			}
 			c.slots, c.requests, c.tokens = nil, 0, 0
-			return c.dayTokens == 0 || c.day < l.today
+			return c.dayTokens+c.parts == 0 || c.day < l.today
 		})
 		s.counters -= before - len(a.counters)
 		l.stats.Counters -= before - len(a.counters)
@@ -247,7 +252,7 @@ func (l *Ledger) Daily(now time.Time) []Entry {
 }
 
 // Restore merges the result of [Ledger.Daily] from an earlier run. Tokens that the ledger also
-// learns of from its peers are counted once.
+// learns of from its peers are counted once, and entries of other periods are ignored.
 func (l *Ledger) Restore(now time.Time, entries []Entry) {
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -258,7 +263,7 @@ func (l *Ledger) Restore(now time.Time, entries []Entry) {
 
 // mergeDaily merges the daily count of an entry that did not come from its source.
 func (l *Ledger) mergeDaily(e *Entry) {
-	if e.Source == l.self || e.Day < l.today {
+	if e.Source == l.self || e.Day < l.today || e.Day > l.today+1 {
 		return
 	}
 	if c := l.counter(e.Key, e.Source); c != nil {

@@ -1,5 +1,5 @@
 // Package quota enforces limits per API key across a fleet: requests per minute, concurrent
-// streams, tokens per minute and tokens per day.
+// streams, tokens per minute and tokens per day. It also keeps the counts for monthly limits; see [NewMonthly].
 //
 // Each process has a [Ledger]. It counts the requests that the process admitted, and holds a copy
 // of every other process's counts. A request is checked against the sum, so admission never waits
@@ -7,7 +7,7 @@
 // until they expire, so copies can be merged in any order and any number of times.
 //
 // The package performs no I/O and reads no clock. Package gossip carries a ledger's messages, and
-// package keeper saves its daily counts.
+// package keeper saves its daily or monthly counts.
 //
 // Read limits.go, ledger.go and counter.go for the state, admit.go for the decision, and
 // report.go and repair.go for the exchange between processes.

@@ -7,19 +7,21 @@ import (
 
 // Limits is the response to GET /api/v1/limits.
 type Limits struct {
-	Keys []KeyLimits `json:"keys"` // those with fleet-wide limits that were used today, fullest first
+	Keys  []KeyLimits `json:"keys"`            // those with fleet-wide limits that were used today or have used a monthly one, fullest first
+	Teams []KeyLimits `json:"teams,omitempty"` // fullest first; their key is empty
 	// Warnings name the agents that were not read.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// KeyLimits is a key's use of its fleet-wide limits.
+// KeyLimits is a key's or a team's use of its fleet-wide limits.
 type KeyLimits struct {
 	Key     string  `json:"key"`
+	Team    string  `json:"team,omitempty"`
 	Limits  []Limit `json:"limits"`
 	Refused int64   `json:"refused"` // requests that exceeded a limit today (UTC)
 }
 
-// Limit is the state of one limit.
+// Limit is the state of one limit. The numbers of a budget are in billionths of the currency unit.
 type Limit struct {
 	Name  string `json:"name"` // as in a keys file, such as tokens_per_day
 	Used  int64  `json:"used"`
@@ -35,7 +37,7 @@ func (f Filter) SelectKeys(all []KeyLimits) []KeyLimits {
 		return most
 	}
 	slices.SortFunc(all, func(a, b KeyLimits) int {
-		return cmp.Or(cmp.Compare(fullness(b), fullness(a)), cmp.Compare(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(fullness(b), fullness(a)), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Team, b.Team))
 	})
 	return all[:min(len(all), f.Limit)]
 }

@@ -11,7 +11,7 @@ type Director struct {
 	DNS DNS `mapstructure:"dns"`
 	// The HTTP redirector.
 	Redirect Redirect `mapstructure:"redirect"`
-	// Optional file that preserves the last good state across restarts. The keys' daily token counts are saved
+	// Optional file that preserves the last good state across restarts. The daily and monthly counts are saved
 	// beside it, with the suffix .limits.
 	StateFile string `mapstructure:"state_file" file:"output"`
 	// Log of plan inputs and decisions, for `rhumb explain --at` and `--replay`.

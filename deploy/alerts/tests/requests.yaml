@@ -127,3 +127,19 @@ tests:
         expr: *firing
         exp_samples:
           - {value: 1, labels: '{alertname="RhumbProviderFailing", severity="ticket", provider="dead"}'}
+
+  - name: a team reaches 80% of its budget at two agents, a key stays below, and the month ends
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_budget_used_ratio{instance="a", kind="team", name="research", limit="budget"}', values: '0.79x4 0.8x4 0x4'}
+      - {series: 'rhumb_budget_used_ratio{instance="b", kind="team", name="research", limit="budget"}', values: '0.79x4 0.8x4 0x4'}
+      - {series: 'rhumb_budget_used_ratio{instance="a", kind="key", name="alice", limit="tokens_per_month"}', values: '0.79x14'}
+      - {series: 'rhumb_budget_counts_fill_ratio{instance="a"}', values: '0.7x4 0.8x4 0x4'}
+    promql_expr_test:
+      - {eval_time: 4m, expr: *firing, exp_samples: []}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbBudgetNearlyUsed", severity="ticket", kind="team", name="research", limit="budget"}'}
+          - {value: 1, labels: '{alertname="RhumbBudgetCountsNearlyFull", severity="ticket"}'}
+      - {eval_time: 11m, expr: *firing, exp_samples: []}

@@ -52,23 +52,32 @@ func (c *Collector) Activity(ctx context.Context, f usage.Filter) usage.Activity
 	return sum
 }
 
-// Limits returns the keys that are closest to their limits.
+// Limits returns the keys and teams that are closest to their limits.
 func (c *Collector) Limits(ctx context.Context, f usage.Filter) usage.Limits {
 	replies, warnings := query[usage.Limits](ctx, c, "/api/v1/limits", f)
-	all, index := []usage.KeyLimits{}, map[string]int{}
+	var keys, teams []usage.KeyLimits
 	for _, r := range replies {
 		for _, w := range r.body.Warnings {
 			warnings = append(warnings, fmt.Sprintf("agent %s: %s", r.from.Name, w))
 		}
-		for _, key := range r.body.Keys {
-			if at, seen := index[key.Key]; seen {
-				mergeKey(&all[at], key)
-			} else {
-				index[key.Key], all = len(all), append(all, key)
-			}
+		keys = append(keys, r.body.Keys...)
+		teams = append(teams, r.body.Teams...)
+	}
+	return usage.Limits{Keys: f.SelectKeys(mergeKeys(keys)), Teams: f.SelectKeys(mergeKeys(teams)), Warnings: warnings}
+}
+
+// mergeKeys reduces the agents' views of keys, or of teams, to one of each.
+func mergeKeys(views []usage.KeyLimits) []usage.KeyLimits {
+	all, index := []usage.KeyLimits{}, map[string]int{}
+	for _, view := range views {
+		name := cmp.Or(view.Key, view.Team)
+		if at, seen := index[name]; seen {
+			mergeKey(&all[at], view)
+		} else {
+			index[name], all = len(all), append(all, view)
 		}
 	}
-	return usage.Limits{Keys: f.SelectKeys(all), Warnings: warnings}
+	return all
 }
 
 // mergeKey adds another agent's view of a key. Each agent counts its own refusals, but knows the whole fleet's use.

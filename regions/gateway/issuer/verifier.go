@@ -20,6 +20,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -182,4 +183,24 @@ func (v *Verifier) Named(id string) *keyring.Key {
 		return nil
 	}
 	return &keyring.Key{ID: id}
+}
+
+// HighestLimits returns the highest value of each limit on tokens or money among the grants that the caller with the
+// given ID may have. They say what must be counted for a request that another region has admitted.
+func (v *Verifier) HighestLimits(id string) (l quota.Limits) {
+	if v == nil {
+		return l
+	}
+	for _, t := range v.current.Load().issuers {
+		if !strings.HasPrefix(id, t.Name+":") {
+			continue
+		}
+		for _, g := range t.Grants {
+			l.TokensPerMinute = max(l.TokensPerMinute, g.Key.Limits.TokensPerMinute)
+			l.TokensPerDay = max(l.TokensPerDay, g.Key.Limits.TokensPerDay)
+			l.TokensPerMonth = max(l.TokensPerMonth, g.Key.Limits.TokensPerMonth)
+			l.Budget = max(l.Budget, g.Key.Limits.Budget)
+		}
+	}
+	return l
 }

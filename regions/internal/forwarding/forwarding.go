@@ -15,6 +15,7 @@ import (
 
 // Optional has every method that package gateway looks for.
 type Optional interface {
+	BaseOf(adapter regions.ModelName) regions.ModelName
 	BodyLimits() client.Limits
 	Details(model regions.ModelName) engine.Details
 	IsAdapter(name regions.ModelName) bool

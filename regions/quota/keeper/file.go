@@ -13,16 +13,17 @@ import (
 )
 
 // The file consists of header, the records, and a CRC-32 of both. A record is the key, source, day and
-// tokens of a quota.Entry. All numbers are big-endian.
+// tokens of a quota.Entry. All numbers are big-endian. A monthly count has its month in place of the day, so daily
+// ledgers, including those of earlier releases, ignore it as long past.
 const (
 	header     = "rhumb-limits 1\n"
 	recordSize = 4 * 8
-	// maxFileSize is twice the size of the file of a full ledger.
-	maxFileSize = 32 << 20
+	// maxFileSize is twice the size of the file of two full ledgers.
+	maxFileSize = 64 << 20
 )
 
 // errForeign means that the path holds something other than daily counts, which must not be replaced.
-var errForeign = errors.New("not a file of daily token counts in format 1")
+var errForeign = errors.New("not a file of daily and monthly counts in format 1")
 
 func encode(entries []quota.Entry) []byte {
 	data := append(make([]byte, 0, len(header)+len(entries)*recordSize+crc32.Size), header...)

@@ -1,5 +1,5 @@
-// Package keeper owns a daemon's [quota.Ledger]. It exports the ledger's metrics and saves its daily
-// counts in a file, so that daily limits hold even if every member of the fleet restarts at once.
+// Package keeper owns a daemon's daily and monthly [quota.Ledger]. It exports their metrics and saves their counts in
+// one file, so that limits hold even if every member of the fleet restarts at once.
 package keeper
 
 import (
@@ -31,57 +31,69 @@ const (
 type Options struct {
 	// Name is the daemon's member name in the fleet.
 	Name string
-	// Path is the file that holds the daily counts. If it is empty, nothing is saved.
+	// Path is the file that holds the counts. If it is empty, nothing is saved.
 	Path     string
 	Now      func() time.Time
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 }
 
-// Keeper holds a ledger and saves it. Create it with [New].
+// Keeper holds the ledgers and saves them. Create it with [New].
 type Keeper struct {
-	// Ledger is the daemon's ledger.
-	Ledger *quota.Ledger
+	// Ledger and Months are the daemon's daily and monthly ledgers.
+	Ledger, Months *quota.Ledger
 
 	opts    Options
 	disk    userfile.Disk
 	failed  prometheus.Counter
-	saved   uint64 // the ledger's Stats.Changes at the last save
+	saved   uint64 // the result of changes at the last save
 	failing bool   // the last save failed
 }
 
-// New creates a ledger and restores the saved counts into it. An unusable file is logged and renamed
-// rather than treated as an error, because peers can usually supply the counts.
+// New creates the ledgers and loads the saved counts.
 func New(o Options) *Keeper {
-	k := &Keeper{Ledger: quota.New(o.Name, rand.Uint64(), o.Now()), opts: o, failed: newFailedSavesCounter(o.Registry)}
-	registerMetrics(o.Registry, k.Ledger)
+	k := &Keeper{
+		Ledger: quota.New(o.Name, rand.Uint64(), o.Now()), Months: quota.NewMonthly(o.Name, rand.Uint64(), o.Now()),
+		opts: o, failed: newFailedSavesCounter(o.Registry),
+	}
+	registerMetrics(o.Registry, k.Ledger, k.Months)
+	k.Load()
+	k.saved = k.changes()
+	return k
+}
+
+// Load merges the saved counts into the ledgers. An unusable file is logged and renamed rather than treated as an error,
+// because peers can usually supply the counts. It must not be called while [Keeper.Run] runs.
+func (k *Keeper) Load() {
+	o := k.opts
 	if o.Path == "" {
-		return k
+		return
 	}
 	entries, err := userfile.OnDisk(&k.disk, func() ([]quota.Entry, error) { return load(o.Path) })
 	switch {
 	case err == nil:
 		k.Ledger.Restore(o.Now(), entries)
-		k.saved = k.Ledger.Stats().Changes
+		k.Months.Restore(o.Now(), entries)
 	case errors.Is(err, fs.ErrNotExist):
 	case errors.Is(err, userfile.ErrDisk):
 		k.opts.Path = "" // the file may be another program's
 		k.failed.Inc()
-		trouble.Abandoned(o.Logger, "the daily token counts", err)
-		o.Logger.Warn("daily token counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)
+		trouble.Abandoned(o.Logger, "the daily and monthly counts", err)
+		o.Logger.Warn("daily and monthly counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)
 	case errors.Is(err, errForeign):
 		k.opts.Path = ""
-		trouble.Abandoned(o.Logger, "the daily token counts", err)
-		o.Logger.Warn("daily token counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
+		trouble.Abandoned(o.Logger, "the daily and monthly counts", err)
+		o.Logger.Warn("daily and monthly counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
 	default:
 		err = errors.Join(err, k.disk.Do(func() error { return os.Rename(o.Path, o.Path+".refused") }))
-		o.Logger.Warn("failed to read the saved daily token counts; starting without them", "file", o.Path, "kept_as", o.Path+".refused", "error", err)
+		o.Logger.Warn("failed to read the saved daily and monthly counts; starting without them", "file", o.Path, "kept_as", o.Path+".refused", "error", err)
 	}
-	return k
 }
 
-// Run saves the daily counts whenever they have changed, and once more when ctx is canceled. It
-// creates no file unless a key with a daily limit has been used. It always returns nil.
+func (k *Keeper) changes() uint64 { return k.Ledger.Stats().Changes + k.Months.Stats().Changes }
+
+// Run saves the counts whenever they have changed, and once more when ctx is canceled. It
+// creates no file unless a daily or monthly limit has been used. It always returns nil.
 func (k *Keeper) Run(ctx context.Context) error {
 	if k.opts.Path == "" {
 		return nil
@@ -95,11 +107,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // save writes the file if the counts have changed, and returns the number of bytes written.
 func (k *Keeper) save() int {
-	changes := k.Ledger.Stats().Changes
+	changes := k.changes()
 	if changes == k.saved {
 		return 0
 	}
-	data := encode(k.Ledger.Daily(k.opts.Now()))
+	data := encode(append(k.Ledger.Daily(k.opts.Now()), k.Months.Daily(k.opts.Now())...))
 	err := k.disk.Do(func() error { return atomicfile.Save(k.opts.Path, data, 0o600) })
 	if err == nil {
 		k.saved = changes
@@ -107,9 +119,9 @@ func (k *Keeper) save() int {
 		k.failed.Inc()
 	}
 	if err != nil && !k.failing {
-		k.opts.Logger.Warn("failed to save the daily token counts; retrying", "file", k.opts.Path, "error", err)
+		k.opts.Logger.Warn("failed to save the daily and monthly counts; retrying", "file", k.opts.Path, "error", err)
 	}
 	k.failing = err != nil
-	trouble.Wrote(k.opts.Logger, "the daily token counts", err)
+	trouble.Wrote(k.opts.Logger, "the daily and monthly counts", err)
 	return len(data)
 }

@@ -115,7 +115,7 @@ await describe("rhumb serve", () => {
     await photograph("standalone-keys");
     const lines = (await exportCSV()).trim().split("\r\n");
     assert.equal(lines.length, 3003);
-    assert.match(lines[1]!, /^"alice","active","\d{4}-\d\d-\d\d",.*,1000$/);
+    assert.match(lines[1]!, /^"alice","active","\d{4}-\d\d-\d\d",.*,1000,/);
     assert.doesNotMatch(JSON.stringify(await gateway.get("keys")), /hash|abab|rhumb_/i);
     await page.getByLabel("Filter keys").fill("team-3999");
     await card("1 key").getByText("team-3999").waitFor();

@@ -2,18 +2,14 @@
 import { useMemo, useState } from "preact/hooks";
 import { useResource } from "../api";
 import { downloadCSV } from "../csv";
-import { count, date, dayBefore, list, missing, plural, shortCount } from "../format";
+import { date, dayBefore, list, plural } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { KeylistKey, KeylistList, UsageKeyLimits, UsageLimits } from "../schema";
-import { Badge, Bar, Card, type Column, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
+import { Badge, Card, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
+import { Teams, limitColumns, limitNames, limitsOf } from "./limits";
 
 /** A key with today's use of its limits, which is known for the fullest 500. */
 type Row = KeylistKey & { use?: UsageKeyLimits };
-
-const limitNames = [
-  ["requests_per_minute", "Requests per minute"], ["concurrent_streams", "Concurrent requests"],
-  ["tokens_per_minute", "Tokens per minute"], ["tokens_per_day", "Tokens per day"],
-] as const;
 
 const orders: Option[] = [["fullest", "Closest to a limit"], ["idle", "Longest unused"], ["name", "By name"]];
 
@@ -30,29 +26,18 @@ const comparisons: Record<string, (a: Row, b: Row) => number> = {
 function join(keys: KeylistKey[], uses: UsageKeyLimits[], today: string): Row[] {
   const rows = new Map<string, Row>(keys.map((key) => [key.id, key]));
   for (const use of uses) {
-    const key = rows.get(use.key) ?? { id: use.key, state: "", priority: "" };
-    const limits = { ...key.limits, ...Object.fromEntries(use.limits.map(({ name, limit }) => [name, limit])) };
-    rows.set(use.key, { ...key, limits, use, last_used: today });
+    const key: Row = rows.get(use.key) ?? { id: use.key, state: "", priority: "" };
+    // A key with a monthly limit is reported all month.
+    const isMonthly = use.limits.some(({ name }) => name === "budget" || name === "tokens_per_month");
+    const lastUsed = isMonthly && rows.has(use.key) ? key.last_used : today;
+    rows.set(use.key, { ...key, limits: { ...key.limits, ...limitsOf(use) }, use, last_used: lastUsed });
   }
   return [...rows.values()];
 }
 
-function Limit({ row, name }: { row: Row; name: string }) {
-  const limit = row.limits?.[name];
-  const used = row.use?.limits.find((x) => x.name === name)?.used;
-  if (!limit) return <span class="muted">{missing}</span>;
-  if (used === undefined) return <span>{shortCount(limit)}</span>;
-  const fraction = used / limit;
-  return (
-    <span class="quota">
-      <span>{shortCount(used)} of {shortCount(limit)}</span>
-      <Bar fraction={fraction} tone={fraction >= 1 ? "critical" : fraction >= 0.8 ? "warning" : "accent"} />
-    </span>
-  );
-}
-
 /** Describes the settings that have no column, unless they have their defaults. */
 const settingsOf = (key: Row): string => [
+  key.team && `Team ${key.team}`,
   key.models && `Only ${list(key.models)}`,
   key.regions && `In ${list(key.regions)}`,
   key.geographies && `Within ${list(key.geographies)}`,
@@ -64,7 +49,7 @@ const settingsOf = (key: Row): string => [
 
 function exportKeys(rows: Row[], today: string): void {
   const fields = ["id", "state", "last_used", "expires", "priority", "models", "regions", "geographies", "providers", "rate", "burst"] as const;
-  downloadCSV(`rhumb-keys-${today}.csv`, [...fields, ...limitNames.map(([name]) => name)], rows.map((row) => ({
+  downloadCSV(`rhumb-keys-${today}.csv`, [...fields, ...limitNames.map(([name]) => name), "team"], rows.map((row) => ({
     ...row, ...row.limits,
     models: row.models?.join(" "), regions: row.regions?.join(" "), geographies: row.geographies?.join(" "), providers: row.providers?.join(" "),
   })));
@@ -77,7 +62,7 @@ export function KeysView({ overview, params }: ViewProps) {
   const limits = useResource<UsageLimits>("limits?limit=500", { every: 5000 });
   const today = dayBefore(overview.time, 0);
   const all = useMemo(() => join(keys.data?.keys ?? [], limits.data?.keys ?? [], today).sort(comparisons[order]), [keys.data, limits.data, today, order]);
-  const rows = useMemo(() => all.filter((row) => matches(filter, row.id, row.state, ...(row.models ?? []))), [all, filter]);
+  const rows = useMemo(() => all.filter((row) => matches(filter, row.id, row.state, row.team ?? "", ...(row.models ?? []))), [all, filter]);
   const unlisted = keys.data ? keys.data.total - keys.data.keys.length : 0;
   const warnings = keys.data?.warnings ?? limits.data?.warnings;
   const lastUse = ({ last_used: day }: Row) => {
@@ -86,13 +71,14 @@ export function KeysView({ overview, params }: ViewProps) {
   };
   return (
     <>
-      <Heading title="Keys" lead="API keys and their limits. Use is recorded by UTC day, for up to 62 days.">
+      <Heading title="Keys" lead="API keys, teams and their limits. Use is recorded by UTC day, for up to 62 days.">
         <Search label="Filter keys" value={filter} onChange={setFilter} />
         <Select label="Order" value={order} options={orders} onChange={(value) => navigate("keys", { order: value })} />
       </Heading>
       <Progress of={limits.error ? limits : keys} />
       <Warnings of={warnings} />
       {unlisted > 0 && <Warnings of={[`this list lacks ${plural(unlisted, "key")}; rhumb keys list shows all`]} />}
+      <Teams teams={(limits.data?.teams ?? []).filter(({ team }) => matches(filter, team ?? ""))} now={overview.time} />
       {keys.data && (
         <Card title={plural(rows.length, "key")} aside={rows.length > 0 && <button onClick={() => exportKeys(rows, today)}>Export CSV</button>}>
           {rows.length === 0 ? (
@@ -106,10 +92,7 @@ export function KeysView({ overview, params }: ViewProps) {
                 </>
               )],
               ["Last used", lastUse, "day"],
-              ...limitNames.map(([name, heading]): Column<Row> => [heading, (row) => <Limit row={row} name={name} />, "limit wide"]),
-              ["Limits", (row) => limitNames.map(([name, heading]) =>
-                row.limits?.[name] && <div class="spread">{heading}<Limit row={row} name={name} /></div>), "wide narrow below"],
-              ["Refused today", ({ use }) => (use ? count(use.refused) : <span class="muted">{missing}</span>), "number"],
+              ...limitColumns(all),
             ]} />
           )}
         </Card>

@@ -1,0 +1,107 @@
+package gateway
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Limits returns the fleet's use of the limits of the keys with the given IDs, of those that have used a monthly limit,
+// and of those that the gateway has refused today or knows from tokens. It skips keys that have no limits or are no
+// longer accepted.
+func (g *Gateway) Limits(f usage.Filter, ids []string) []usage.KeyLimits {
+	return f.SelectKeys(g.keyLimits(f.Key, ids, g.accounts.Used))
+}
+
+// keyLimits is like [Gateway.Limits] for the limits that used returns, in any order. only, if set, selects one key.
+func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, accounts.Account) []usage.Limit) []usage.KeyLimits {
+	now, d := g.opts.Now(), g.policy.Load()
+	out, noted := []usage.KeyLimits{}, g.limitedKeys.Today(now)
+	if d.keys == nil {
+		return out
+	}
+	ids = slices.AppendSeq(slices.Concat(ids, g.spenders(now, d.keys)), maps.Keys(noted))
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		key := d.keys.Named(id)
+		if isSubject(id) {
+			key = &keyring.Key{Limits: noted[id].Limits}
+		}
+		if isWanted := only == "" || only == id; !isWanted || key == nil {
+			continue
+		}
+		if limits := used(now, accounts.Account{Name: id, Limits: key.Limits}); len(limits) > 0 {
+			out = append(out, usage.KeyLimits{Key: id, Team: key.Team, Refused: noted[id].Refused, Limits: limits})
+		}
+	}
+	return out
+}
+
+// spenders returns the IDs of the keys that have used some of a monthly limit.
+func (g *Gateway) spenders(now time.Time, keys *keyring.Ring) (ids []string) {
+	if g.opts.Months.Stats().Counters == 0 {
+		return nil
+	}
+	for id := range keys.IDs() {
+		limits := g.accounts.UsedThisMonth(now, accounts.Account{Name: id, Limits: keys.Named(id).Limits})
+		if slices.ContainsFunc(limits, func(l usage.Limit) bool { return l.Used > 0 }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// TeamLimits returns the fleet's use of the limits of all teams, or of the team of the key that f names.
+func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
+	now, d := g.opts.Now(), g.policy.Load()
+	var out []usage.KeyLimits
+	var selected tariff
+	if d.keys != nil {
+		selected.key = d.keys.Named(f.Key)
+	}
+	noted := g.limitedTeams.Today(now)
+	for name, team := range d.book.Teams {
+		if f.Key == "" || selected.team() == name {
+			limits := g.accounts.Used(now, accounts.Account{Name: name, IsTeam: true, Limits: team.Limits})
+			out = append(out, usage.KeyLimits{Team: name, Refused: noted[name].Refused, Limits: limits})
+		}
+	}
+	return f.SelectKeys(out)
+}
+
+// maxBudgetKeys bounds the keys in budgetUsed.
+const maxBudgetKeys = 100
+
+var budgetUsed = prometheus.NewDesc("rhumb_budget_used_ratio",
+	"Share of a monthly limit (budget or tokens_per_month) that the fleet has used, for each team and for the 100 fullest keys. kind is team or key.",
+	[]string{"kind", "name", "limit"}, nil)
+
+// budgetMetrics reads the monthly limits at each scrape, so that they fall to zero when the month ends.
+type budgetMetrics struct{ g *Gateway }
+
+func (budgetMetrics) Describe(to chan<- *prometheus.Desc) { to <- budgetUsed }
+
+func (m budgetMetrics) Collect(to chan<- prometheus.Metric) {
+	g, ratios := m.g, map[[3]string]float64{}
+	add := func(kind, name string, limits []usage.Limit) {
+		for _, l := range limits {
+			labels := [...]string{kind, name, l.Name}
+			ratios[labels] = max(ratios[labels], float64(l.Used)/float64(l.Limit))
+		}
+	}
+	for name, team := range g.policy.Load().book.Teams {
+		add("team", name, g.accounts.UsedThisMonth(g.opts.Now(), accounts.Account{Name: name, IsTeam: true, Limits: team.Limits}))
+	}
+	for _, k := range (usage.Filter{Limit: maxBudgetKeys}).SelectKeys(g.keyLimits("", nil, g.accounts.UsedThisMonth)) {
+		add("key", keyring.LabelOf(k.Key), k.Limits)
+	}
+	for labels, ratio := range ratios {
+		to <- prometheus.MustNewConstMetric(budgetUsed, prometheus.GaugeValue, ratio, labels[:]...)
+	}
+}

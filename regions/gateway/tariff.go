@@ -1,0 +1,104 @@
+package gateway
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+)
+
+// tariff says who pays for a request, and at which prices.
+type tariff struct {
+	key  *keyring.Key // may be nil
+	book *budget.Book
+}
+
+// tariffOf returns the tariff under which a request was admitted. A gRPC stream carries new requests for hours, so it
+// has the present one.
+func (g *Gateway) tariffOf(v *requestState) tariff {
+	switch {
+	case v.stream == nil:
+		return tariff{v.key, v.book}
+	case v.stream.enforces():
+		return tariff{v.stream.currentKey(), &g.policy.Load().book}
+	default:
+		return tariff{v.key, &g.policy.Load().book}
+	}
+}
+
+func (t tariff) team() string {
+	if t.key == nil {
+		return ""
+	}
+	return t.key.Team
+}
+
+func (t tariff) payer() (p accounts.Payer) {
+	if t.key != nil {
+		p.Key = accounts.Account{Name: t.key.ID, Limits: t.key.Limits}
+		p.Team = accounts.Account{Name: t.key.Team, IsTeam: true, Limits: t.book.Teams[t.key.Team].Limits}
+	}
+	return p
+}
+
+// checkTeam refuses a key whose team is unknown, since that may have limits.
+func (t tariff) checkTeam() *refusal {
+	if _, known := t.book.Teams[t.team()]; known || t.team() == "" {
+		return nil
+	}
+	return &refusal{
+		status: http.StatusForbidden, reason: "unknown-team",
+		text: fmt.Sprintf("this API key belongs to the team %s, which does not exist; have the operator create it with rhumb teams set", t.team()),
+	}
+}
+
+// priceOf returns the price of a model that may serve a request, in the fleet or at a provider. An adapter inherits
+// the price of its base, and any model that of the route by which it is reached.
+func (g *Gateway) priceOf(v *requestState, book *budget.Book, model regions.ModelName, provider string) (budget.Price, bool) {
+	var base regions.ModelName
+	if adapters, ok := g.opts.Forward.(baseFinder); ok {
+		base = adapters.BaseOf(model)
+	}
+	return book.PriceOf(provider, model, base, v.asked)
+}
+
+// quote returns the highest price that a request can meet, and whether its model has a price.
+func (g *Gateway) quote(v *requestState, t tariff) (highest budget.Price, priced bool) {
+	if len(t.book.Prices) == 0 {
+		return highest, false
+	}
+	highest, priced = g.quoteModel(v, t, v.route.model)
+	if route := v.routing.route; priced && route != nil && route.Fallback != "" && t.key.Allows(route.Fallback) {
+		price, _ := g.quoteModel(v, t, route.Fallback)
+		highest = highest.Max(price)
+	}
+	return highest, priced
+}
+
+func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName) (highest budget.Price, priced bool) {
+	highest, priced = g.priceOf(v, t.book, model, "")
+	if pricedOrHosted := priced || !g.hasModel(model); t.key == nil || !pricedOrHosted {
+		return highest, priced
+	}
+	for _, provider := range t.key.Providers {
+		if price, ok := g.priceOf(v, t.book, model, provider); ok {
+			highest, priced = highest.Max(price), true
+		}
+	}
+	return highest, priced
+}
+
+// unpriced returns the error for a request that a budget could not count.
+func (g *Gateway) unpriced(model regions.ModelName) *refusal {
+	problem := "has no price"
+	if !g.hasModel(model) {
+		problem = "does not exist or has no price"
+	}
+	return &refusal{
+		status: http.StatusForbidden, reason: "no-price", param: "model",
+		text: fmt.Sprintf("this API key is under a budget, and the model %q %s; the operator can set one with rhumb prices set", clip(string(model)), problem),
+	}
+}
