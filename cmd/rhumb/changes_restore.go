@@ -2,10 +2,8 @@ package main
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access"
@@ -14,20 +12,8 @@ import (
 // restore merges the prevailing changes of a backup into the fleet's, and waits for the agents. It signs them again, so
 // their signers' certificates no longer matter. It also ends the member's wait for the fleet's changes.
 func (c *changer) restore(saved []gossip.Change) (*access.Delivery, error) {
-	changes := mapSlice(saved, func(old gossip.Change) gossip.Change { return restorable(old, c.Signer.Cert.NotBefore) })
+	changes := mapSlice(saved, func(old gossip.Change) gossip.Change { return backup.Restorable(old, c.Signer.Cert.NotBefore) })
 	return c.Restore(c.cmd.Context(), changes)
-}
-
-// restorable returns a saved change as a certificate that is valid from the given time can sign it. The change keeps its
-// version. A later revocation has at least its own date as its generation, so it prevails.
-func restorable(c gossip.Change, validFrom time.Time) gossip.Change {
-	if !c.Remove {
-		c.Generation = min(c.Generation, c.At.UnixMicro())
-	}
-	if c.At.Before(validFrom) {
-		c.At = validFrom
-	}
-	return c
 }
 
 // keepCopy adds accepted changes to the copy beside the operator's certificate, if that is in a directory of rhumb init.
@@ -44,23 +30,6 @@ func signSeed(dir string, saved []gossip.Change) (*gossip.ChangeBatch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign the saved keys and routes: %w", err)
 	}
-	batch, err := gossip.SignChanges(signer, mapSlice(saved, func(c gossip.Change) gossip.Change { return restorable(c, signer.Cert.NotBefore) })...)
+	batch, err := gossip.SignChanges(signer, mapSlice(saved, func(c gossip.Change) gossip.Change { return backup.Restorable(c, signer.Cert.NotBefore) })...)
 	return &batch, err
-}
-
-// seedMember gives a daemon of a machine that has just joined the changes that came with its invitation.
-func seedMember(cfg *config.Config, seed *gossip.ChangeBatch) error {
-	now := time.Now()
-	if cfg.Agent != nil {
-		o, err := cfg.AgentOptions(now)
-		if err != nil {
-			return err
-		}
-		return o.Gossip.SeedChanges(seed, now)
-	}
-	o, err := cfg.DirectorOptions(now)
-	if err != nil {
-		return err
-	}
-	return o.Gossip.SeedChanges(seed, now)
 }

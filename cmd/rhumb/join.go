@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
@@ -133,7 +134,7 @@ func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Con
 			return fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
 		}
 		if seed != nil {
-			if err := seedMember(cfg, seed); err != nil {
+			if err := backup.SeedMember(cfg, seed); err != nil {
 				return fmt.Errorf("save the fleet's keys and routes: %w; do not start this machine before it has joined again", err)
 			}
 		}

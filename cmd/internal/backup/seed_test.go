@@ -1,4 +1,4 @@
-package main
+package backup
 
 import (
 	"math"
@@ -13,11 +13,11 @@ func TestLaterRevocationOutranksARestoredKey(t *testing.T) {
 	validFrom := signed.AddDate(2, 0, 0)
 	revocation := gossip.Change{Remove: true}
 	revocation.Follow(nil, "ns1", signed.Add(time.Second))
-	got := restorable(gossip.Change{At: signed, Generation: math.MaxInt64}, validFrom)
+	got := Restorable(gossip.Change{At: signed, Generation: math.MaxInt64}, validFrom)
 	if got.Generation >= revocation.Generation || got.At.Before(validFrom) {
 		t.Errorf("restored as %+v, against %+v", got, revocation)
 	}
-	if got := restorable(revocation, validFrom); got.Generation != revocation.Generation {
+	if got := Restorable(revocation, validFrom); got.Generation != revocation.Generation {
 		t.Errorf("a revocation is restored as %+v", got)
 	}
 }
