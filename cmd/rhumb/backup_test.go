@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
@@ -97,41 +96,4 @@ func TestRestoredFilesLackRevokedKeys(t *testing.T) {
 	}
 	expectFailure(t, exitFailed, "not restored yet", "restore saved.zip --dir rebuilt")
 	mustRun(t, "there are no keys", "keys", "list", "--keys", "rebuilt/machines/eu/keys.yaml")
-}
-
-func TestRestoreReplacesOnlyEmptyUsage(t *testing.T) {
-	const totals = home.UsageName + ".totals"
-	const record = `{"time":"2026-01-02T03:04:05Z","outcome":`
-	const refused = record + `"refused"}` + "\n"
-	for name, c := range map[string]struct {
-		file, text string
-		kept       bool
-	}{
-		"a request was refused":     {home.UsageName, refused, false},
-		"another was served":        {home.UsageName, record + `"served"}` + "\n" + refused, true},
-		"records were lost":         {home.UsageName, record + `"refused","lost":1}`, true},
-		"nothing was served":        {totals, `{"format":1,"ledger":"a","rows":[]}`, false},
-		"the records were archived": {totals, `{"format":1,"through":2,"ledger":"a","rows":[{"requests":1}]}`, true},
-		"the totals are damaged":    {totals, `{"format":1,`, true},
-		"records are compressed":    {"usage-00000001.jsonl.gz", "records", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			to, saved := target{Installation: home.InDir(t.TempDir())}, fstest.MapFS{}
-			own := map[string]string{home.UsageName: "", home.LimitsName: "counts", c.file: c.text}
-			for file, text := range own {
-				saved[backup.State+"/"+file] = &fstest.MapFile{Data: []byte("saved"), Mode: 0o600}
-				if err := os.WriteFile(filepath.Join(to.Dir, file), []byte(text), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := restoreState(newRestore(), saved, backup.State, to); err != nil {
-				t.Fatal(err)
-			}
-			for file, text := range own {
-				if got, err := os.ReadFile(filepath.Join(to.Dir, file)); err != nil || (string(got) == text) != c.kept {
-					t.Errorf("%s holds %q: %v", file, got, err)
-				}
-			}
-		})
-	}
 }

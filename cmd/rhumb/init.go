@@ -128,7 +128,8 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 // adoptGateway adds the keys and routes of this machine's gateway to a new fleet, and returns a note for the user.
 func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	isNew := !scaffold.Dir(f.dir).HasFleet() && home.IsAbsent(scaffold.Dir(f.dir).Keys().APIKeys())
-	g, found := home.FindGrown()
+	g := home.FindGrown()
+	found := g != nil
 	byDefault := isNew && f.change.Deploy == scaffold.DeployJoin && !cmd.Flags().Changed("from-serve")
 	switch {
 	case f.fromServe && !isNew:
@@ -140,13 +141,16 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	case !found, !f.fromServe && !byDefault:
 		return "", nil
 	}
-	f.change.Keys = map[string][]byte{}
-	if err := (&home.Installation{Gateway: g}).AsOwner(func() error { return backup.ReadGrown(g, f.change.Keys) }); err != nil {
+	err = g.AsOwner(func() (err error) {
+		f.change.Keys, err = backup.ReadGrown(g, time.Now())
+		return err
+	})
+	if err != nil {
 		return "", fmt.Errorf("read the gateway's keys and routes: %w; to start without them, pass --from-serve=false", err)
 	}
 	note = "The fleet has the API keys and routes of rhumb " + g.Command + " in " + g.Dir + ".\n"
 	if f.change.Keys[backup.ChangesName] != nil && f.change.Deploy != scaffold.DeployJoin {
-		note += "warning: only invitations deliver routes; set them again with rhumb routes set\n"
+		note += "warning: only invitations deliver routes, teams and prices; once the fleet runs, send them with rhumb backup FILE and rhumb restore FILE\n"
 	}
 	return note, nil
 }

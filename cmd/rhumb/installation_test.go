@@ -52,11 +52,12 @@ var (
 	installationKinds = []installationKind{defaultServe, serveWithKeys, serveWithConfig, standaloneAgent, joinedMachine}
 )
 
-// testInstallation is one machine in virtual time. It has served one request of the key alice, and has the route chat.
+// testInstallation is one machine in virtual time. It has two keys and the route chat.
 type testInstallation struct {
 	*lifecycle
 	kind   installationKind
 	token  string
+	spent  string // a token whose one request has used up its daily limit
 	finish func() // lets the engine respond to the request that it holds
 }
 
@@ -124,13 +125,14 @@ func (i *testInstallation) install() {
 		i.found()
 		i.launch()
 	}
-	i.token = strings.TrimSpace(i.do("keys create alice --tokens-per-day 1000" + i.kind.keysFlag).stdout)
+	i.token = strings.TrimSpace(i.do("keys create alice" + i.kind.keysFlag).stdout)
+	i.spent = strings.TrimSpace(i.do("keys create spent --tokens-per-day 2" + i.kind.keysFlag).stdout)
 	if i.kind != joinedMachine {
 		i.launch()
 	}
 	i.do("routes set chat llama")
-	i.expectStatus(i.token, http.StatusOK)
-	<-time.After(35 * time.Second) // the daemons save their state
+	i.expectStatus(i.spent, http.StatusOK)
+	<-time.After(2 * time.Second) // the daemons save their state
 }
 
 // found makes the machine the only member of a new fleet.
@@ -155,7 +157,10 @@ func (i *testInstallation) do(line string) commandResult { return i.mustRun(i.fi
 
 func (i *testInstallation) launch() {
 	i.first().daemon = i.spawn(i.first(), i.kind.command)
-	<-time.After(15 * time.Second)
+	<-time.After(time.Second)
+	if i.isFleet() {
+		<-time.After(5 * time.Second) // its daemons find each other
+	}
 }
 
 func (i *testInstallation) halt() {
@@ -180,7 +185,7 @@ func (i *testInstallation) drain() {
 	})
 	<-time.After(time.Second)
 	i.first().daemon.cancel()
-	<-time.After(10 * time.Second)
+	<-time.After(3 * time.Second)
 	if len(i.first().daemon.exit) > 0 {
 		i.t.Fatal("the daemon has not waited for its request")
 	}
@@ -241,16 +246,20 @@ func savedState(file string) (names []string) {
 }
 
 // TestInstallationTable records what each command does to each kind of installation. With -update it rewrites the table.
+// Each row must also store only listed files, and survive the loss of everything but its backup.
 func TestInstallationTable(t *testing.T) {
 	file := absolute("testdata/installations.txt")
 	var table strings.Builder
 	table.WriteString("# Command, exit code, target and changed files. To rewrite: go test ./cmd/rhumb -run TestInstallationTable -update\n")
 	forEachInstallation(t, func(i *testInstallation, row string) {
+		i.expectAllListed()
 		table.WriteString("\n" + row + "\n")
 		for _, line := range []string{"status", "usage", "backup saved.zip", "restore saved.zip --expires 1s --advertise 192.0.2.10", "keys create bob", "routes set code llama --force"} {
 			table.WriteString(i.describe(line))
 		}
 		table.WriteString("  saved    " + strings.Join(savedState("saved.zip"), " ") + "\n")
+		i.rebuild()
+		i.expectWhole()
 	})
 	got := regexp.MustCompile(`routes-[0-9a-f]{8}`).ReplaceAllString(table.String(), "routes-HASH")
 	if *update {

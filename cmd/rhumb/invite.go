@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -73,7 +72,7 @@ func (f *inviteFlags) check() error {
 }
 
 func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error {
-	changes, err := backup.ReadChanges(os.DirFS(filepath.Join(dir, scaffold.KeysDir)), backup.ChangesName)
+	changes, err := backup.ReadCopy(scaffold.Dir(dir))
 	if err != nil {
 		return badInput{err}
 	}

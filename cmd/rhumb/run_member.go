@@ -34,10 +34,10 @@ both.`,
 		Example: "  rhumb run\n  rhumb run /etc/rhumb",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return runMember(cmd, args[0], requireKeys)
-			}
 			dir, err := home.MemberDir()
+			if len(args) > 0 {
+				dir, err = args[0], nil
+			}
 			if err != nil {
 				return badInput{err}
 			}

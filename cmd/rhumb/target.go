@@ -95,7 +95,7 @@ func (t target) note(applied bool) string {
 	case t.Kind == home.Running:
 		return ""
 	case t.Dir != "":
-		return "\nNo running gateway is affected. This applies when rhumb serve starts."
+		return "\nNo running gateway is affected. This applies when rhumb " + t.Command + " starts."
 	default:
 		return "\nNo gateway has confirmed this. Copy the file to every region; agents reload it automatically."
 	}

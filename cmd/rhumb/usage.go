@@ -84,7 +84,7 @@ func newUsage() *cobra.Command {
 // fetchUsage returns the report of the command's target. q is the parsed form of params.
 func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
 	t, name := findTarget(cmd, home.Selection{Purpose: home.ForState}), ""
-	files := slices.DeleteFunc(home.UsageFiles(t.Dir), func(file string) bool { return filepath.Ext(file) != ".jsonl" })
+	files := slices.DeleteFunc(t.Paths(home.Records), func(file string) bool { return filepath.Ext(file) != filepath.Ext(t.Usage) })
 	switch {
 	case t.Kind == home.Running && t.Admin != "" && !t.isExplicit:
 		t.warnOfOthers(cmd)

@@ -1,10 +1,12 @@
-// Package backup implements the file of rhumb backup, and the operator's copy of a fleet's changes.
+// Package backup implements rhumb backup and rhumb restore, which work on [home.Installation.Files], and the
+// operator's copy of a fleet's changes.
 //
 // A backup is a ZIP file with the directories [Fleet], and [State] or [Service].
 package backup
 
 import (
 	"archive/zip"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 // The directories of a backup.
@@ -30,7 +32,7 @@ const format = "rhumb backup 1"
 // Files maps names in a backup to paths.
 type Files map[string]string
 
-// AddTree adds the files below dir, under the given name. It follows links to files.
+// AddTree adds the files below dir, under the given name. It follows links to files, and leaves out earlier backups.
 func (f Files) AddTree(name, dir string) error {
 	return fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
@@ -39,16 +41,30 @@ func (f Files) AddTree(name, dir string) error {
 		case entry.Name() == ".git" && entry.IsDir():
 			return fs.SkipDir
 		case entry.Name() == ".git": // in a submodule or worktree; SkipDir would skip the rest of its directory
-		case !entry.IsDir():
+		case !entry.IsDir() && !isBackup(filepath.Join(dir, path)):
 			f[name+"/"+path] = filepath.Join(dir, path)
 		}
 		return nil
 	})
 }
 
-// Write writes a backup of the files.
-func (f Files) Write(w io.Writer) error {
+func isBackup(path string) bool {
+	saved, err := Open(path)
+	return err == nil && saved.Close() == nil
+}
+
+// Write writes a backup of the files that does not say where they are from.
+func (f Files) Write(w io.Writer) error { return f.write(w, &origin{}) }
+
+func (f Files) write(w io.Writer, from *origin) error {
 	out := zip.NewWriter(w)
+	entry, err := out.Create(originName)
+	if err == nil {
+		err = json.NewEncoder(entry).Encode(from)
+	}
+	if err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if err := add(out, name, f[name]); err != nil {
 			return err
@@ -104,15 +120,7 @@ func Extract(from fs.FS, name, dir string, skips func(base string) bool) (kept [
 			kept = append(kept, to)
 			return nil
 		}
-		in, err := tree.Open(path)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = in.Close() }()
-		return atomicfile.SaveFunc(to, 0o600, func(w io.Writer) error {
-			_, err := io.Copy(w, in)
-			return err
-		})
+		return home.CopyFile(tree, path, to)
 	})
 	return kept, err
 }

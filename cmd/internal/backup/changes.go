@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -66,6 +67,24 @@ func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
 		all = append(all, c)
 	}
 	return Latest(all), nil
+}
+
+// ReadCopy returns the changes in a directory of rhumb init.
+func ReadCopy(dir scaffold.Dir) ([]gossip.Change, error) {
+	return ReadChanges(os.DirFS(string(dir.Keys())), ChangesName)
+}
+
+// RefreshCopy adds what other operators have changed to the copy in a directory of rhumb init.
+func RefreshCopy(dir scaffold.Dir, current []gossip.Change) error {
+	saved, err := ReadCopy(dir)
+	if err != nil {
+		return err
+	}
+	text, err := EncodeChanges(Latest(append(saved, current...)))
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(dir.Keys().Changes(), text)
 }
 
 // Latest returns one change for each record: the last of those with the highest generation, which each removal raises.

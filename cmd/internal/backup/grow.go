@@ -4,30 +4,37 @@ import (
 	"os"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
+	"github.com/rhumb-lb/rhumb/gossip"
 )
 
-// ReadGrown adds a gateway's keys and routes to the files of a fleet's keys directory.
-func ReadGrown(g home.Gateway, files map[string][]byte) (err error) {
-	if home.IsFile(g.Keys) {
-		if _, err := (config.Auth{KeysFile: g.Keys, PepperFile: g.Pepper}).LoadKeys(); err != nil {
-			return err
+// ReadGrown returns a gateway's keys and changes as the files of a new fleet's keys directory.
+func ReadGrown(from *home.Installation, now time.Time) (map[string][]byte, error) {
+	err := from.Check()
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	var changes []gossip.Change
+	for _, f := range from.Files() {
+		var more []gossip.Change
+		switch {
+		case f.Role == home.APIKeys && home.IsFile(from.Keys):
+			files[f.Name], err = os.ReadFile(f.Path)
+		case f.Role == home.Changes:
+			more, err = routesfile.Load(f.Path)
 		}
-		for name, path := range map[string]string{home.KeysName: g.Keys, home.PepperName: g.Pepper} {
-			if files[name], err = os.ReadFile(path); err != nil {
-				return err
-			}
+		if err != nil {
+			return nil, err
 		}
+		changes = append(changes, more...)
 	}
-	routes, err := routesfile.Load(g.Routes)
-	if err != nil || len(routes) == 0 {
-		return err
+	for i := range changes {
+		changes[i].Follow(nil, home.Serve, now)
 	}
-	for i := range routes {
-		routes[i].Follow(nil, home.Serve, time.Now())
+	if len(changes) > 0 {
+		files[ChangesName], err = EncodeChanges(changes)
 	}
-	files[ChangesName], err = EncodeChanges(routes)
-	return err
+	return files, err
 }

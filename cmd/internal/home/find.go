@@ -44,11 +44,12 @@ type surroundings struct {
 	Selection
 	running   []Gateway // outside any fleet
 	hasFleet  bool      // rhumb init or join has stored a context, or $RHUMB_OPERATOR is set
-	idle      Gateway   // the one that was started last
+	idle      Gateway   // last, for ForState; otherwise the default files of rhumb serve
 	keysFiles []string  // those that exist: idle's, and then cwdKeys
 	cwdKeys   string    // keys.yaml in the working directory, if it exists
 
 	// These are only for warnings.
+	last       Gateway // the one that was started last
 	keyless    []Gateway
 	otherIdle  []Gateway
 	fleetAdmin string
@@ -66,7 +67,11 @@ func look(selection Selection) *surroundings {
 		}
 	}
 	if all := idle(); len(all) > 0 {
-		s.idle, s.otherIdle = all[0], all[1:]
+		s.idle, s.last = all[0], stopped()[0].installation().Gateway
+		if s.Purpose == ForState {
+			s.idle = s.last
+		}
+		s.otherIdle = slices.DeleteFunc(all, func(g Gateway) bool { return g.Dir == s.idle.Dir })
 	}
 	if len(stored.Admin) > 0 {
 		s.fleetAdmin = stored.Admin[0]
@@ -90,7 +95,7 @@ func (s *surroundings) choose() *Installation {
 		return otherwise
 	}
 	reads := func(file string) func(Gateway) bool {
-		return func(g Gateway) bool { return file != "" && sameFile(g.Keys, file) }
+		return func(g Gateway) bool { return file != "" && SameFile(g.Keys, file) }
 	}
 	switch {
 	case s.Keys != "":
@@ -131,8 +136,11 @@ func (s *surroundings) warnings(i *Installation) (all []string) {
 	if s.hasFleet && i.Kind != Fleet {
 		all = append(all, "this is for rhumb "+i.Command+", which is running; for the fleet, pass --admin "+s.fleetAdmin)
 	}
-	if s.cwdKeys != "" && !sameFile(s.cwdKeys, i.Keys) {
+	if s.cwdKeys != "" && !SameFile(s.cwdKeys, i.Keys) {
 		all = append(all, "this ignores keys.yaml in the working directory; to use that, pass --keys keys.yaml")
+	}
+	if s.needsKeys() && i.Kind == Stopped && IsFile(s.last.Keys) && !SameFile(s.last.Keys, i.Keys) {
+		all = append(all, fmt.Sprintf("this does not affect the keys with which rhumb %s last ran; for those, pass --keys %s", s.last.Command, s.last.Keys))
 	}
 	for _, other := range s.otherIdle {
 		if i.Kind == Stopped {
@@ -145,15 +153,4 @@ func (s *surroundings) warnings(i *Installation) (all []string) {
 // ServeIsRunning reports whether rhumb serve runs in a directory of [Searched].
 func ServeIsRunning() bool {
 	return slices.ContainsFunc(running(), func(g Gateway) bool { return g.Command == Serve })
-}
-
-// InDir returns the gateway whose keys are in a state directory.
-func InDir(dir string) *Installation {
-	to := &Installation{Kind: Stopped, Gateway: ServeIn(dir)}
-	for _, g := range running() {
-		if g.Keys == to.Keys {
-			to = &Installation{Kind: Running, Gateway: g}
-		}
-	}
-	return to
 }

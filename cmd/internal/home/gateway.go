@@ -93,7 +93,7 @@ func (g *Gateway) Lock() (*os.File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", g.Dir, err)
 	}
-	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see idle
+	_ = os.Chtimes(g.lockFile(), time.Time{}, time.Now()) // see lastStartedFirst
 	if last, found := Recorded(g.Command, g.Dir); found && last.Admin != "" {
 		last.Admin = "" // nothing listens there before the next announcement
 		_ = last.Announce()
@@ -108,14 +108,7 @@ func (g *Gateway) Announce() error {
 	return atomicfile.Write(g.recordFile(), append(text, '\n'))
 }
 
-func (g *Gateway) isRunning() bool {
-	lock, err := os.Open(g.lockFile())
-	if err != nil {
-		return false
-	}
-	defer func() { _ = lock.Close() }()
-	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
-}
+func (g *Gateway) isRunning() bool { return isLocked(g.lockFile()) }
 
 // Recorded returns what a command has last announced in a state directory.
 func Recorded(command, dir string) (g Gateway, found bool) {
@@ -158,7 +151,7 @@ func running() (all []Gateway) {
 	return slices.DeleteFunc(all, func(g Gateway) bool { return !g.isRunning() })
 }
 
-// idle returns the files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
+// idle returns the default files of rhumb serve in each directory of [Searched] that this user can use, starting with the one in
 // which it was started last.
 func idle() (all []Gateway) {
 	for _, dir := range Searched() {
@@ -166,6 +159,23 @@ func idle() (all []Gateway) {
 			all = append(all, ServeIn(dir))
 		}
 	}
+	return lastStartedFirst(all)
+}
+
+// stopped is like [idle], but returns the files that each gateway has last used, and includes agents that have any.
+func stopped() (all []Gateway) {
+	for _, serve := range idle() {
+		all = append(all, gatewaysIn(serve.Dir)...)
+	}
+	return lastStartedFirst(slices.DeleteFunc(all, func(g Gateway) bool { return g.Command == Agent && len(g.mainFiles()) == 0 }))
+}
+
+// mainFiles returns those of the gateway's keys, routes and usage files that exist.
+func (g *Gateway) mainFiles() []string {
+	return slices.DeleteFunc([]string{g.Keys, g.Routes, g.Usage}, IsAbsent)
+}
+
+func lastStartedFirst(all []Gateway) []Gateway {
 	started := func(g Gateway) (at time.Time) {
 		if info, err := os.Stat(g.lockFile()); err == nil {
 			at = info.ModTime()

@@ -5,75 +5,111 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 )
 
 // This file carries the state of a gateway outside any fleet into a new fleet.
 
-// FindGrown returns the files of the gateway on this machine that has keys or routes, whether or not it is running.
-func FindGrown() (g Gateway, found bool) {
-	all := append(running(), idle()...)
-	if i := slices.IndexFunc(all, func(g Gateway) bool { return IsFile(g.Keys) || IsFile(g.Routes) }); i >= 0 {
-		return all[i], true
-	}
-	return g, false
-}
-
-// UsageFiles returns the usage records and totals in a directory.
-func UsageFiles(dir string) (paths []string) {
-	entries, _ := os.ReadDir(dir) // a directory that is missing has none
-	for _, e := range entries {
-		if IsUsageFile(e.Name()) {
-			paths = append(paths, filepath.Join(dir, e.Name()))
+// FindGrown returns the gateway on this machine that has keys or routes, whether or not it is running, or nil.
+func FindGrown() *Installation {
+	for _, g := range slices.Concat(running(), stopped(), idle()) {
+		if IsFile(g.Keys) || IsFile(g.Routes) {
+			return g.installation()
 		}
 	}
-	return paths
+	return nil
 }
 
-func IsUsageFile(name string) bool {
-	return strings.HasPrefix(name, "usage") && strings.Contains(name, ".jsonl")
+// hasGrownInto reports whether the member in dir has the gateway's keys.
+func (g *Gateway) hasGrownInto(dir string) bool {
+	own, _ := config.ReadPepper(g.Pepper)
+	member, _ := config.ReadPepper(scaffold.Keys(dir).Pepper())
+	return own != nil && bytes.Equal(own, member)
 }
 
-// DirectorLimits is the file in which a joined machine's director keeps the fleet's daily counts.
-const DirectorLimits = "director.state.limits"
-
-// hasGrown reports whether the machine of rhumb serve has joined a fleet that has its keys.
-func hasGrown(g Gateway) bool {
-	grown, _ := config.ReadPepper(g.Pepper)
-	member, _ := config.ReadPepper(filepath.Join(g.Dir, MemberName, PepperName))
-	return grown != nil && bytes.Equal(grown, member)
+// hasSuccessor reports whether a member with the gateway's keys has run in its state directory.
+func (g *Gateway) hasSuccessor() bool {
+	successor := &Installation{member: filepath.Join(g.Dir, MemberName)}
+	return g.hasGrownInto(successor.member) && len(successor.Paths(Records)) > 0
 }
 
-// TakeOverUsage moves the usage and daily counts of rhumb serve to the member in dir, before the first start of one that
-// has the same keys.
+// TakeOverUsage moves the usage and counts of this machine's gateway to the member in dir, before the first start of one
+// that has the same keys.
 func TakeOverUsage(warnings io.Writer, dir string) error {
-	g := ServeIn(filepath.Dir(dir))
-	files := UsageFiles(g.Dir)
-	if len(files) == 0 || !hasGrown(g) {
-		return nil
+	member := &Installation{member: absolute(dir)}
+	state, err := Dir()
+	if filepath.Base(member.member) == MemberName {
+		state, err = filepath.Dir(member.member), nil
 	}
-	release, err := g.Claim()
-	if err == nil {
-		defer release()
+	if err != nil || IsAbsent(scaffold.Keys(dir).FleetCert()) {
+		return nil //nolint:nilerr // without a state directory, no gateway is known
 	}
-	if err != nil || len(UsageFiles(dir)) > 0 {
-		fmt.Fprintf(warnings, "warning: the fleet lacks the usage of rhumb serve, which was not stopped before this member first ran; "+
-			"read it with rhumb usage %s, and then move it away\n", g.Usage)
-		return nil
-	}
-	for _, file := range files {
-		err = errors.Join(err, os.Rename(file, filepath.Join(dir, filepath.Base(file))))
-	}
-	if limits, to := filepath.Join(g.Dir, LimitsName), filepath.Join(dir, DirectorLimits); IsFile(limits) && IsAbsent(to) {
-		err = errors.Join(err, os.Rename(limits, to))
-	}
-	if err != nil {
-		return fmt.Errorf("take over the usage of rhumb serve: %w", err)
+	for _, g := range lastStartedFirst(gatewaysIn(state)) {
+		from, own := g.installation(), member.Paths(Records)
+		switch {
+		case !g.hasGrownInto(dir), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
+		case from.Kind == Running, len(own) > 0:
+			fmt.Fprintf(warnings, "warning: the fleet lacks the usage of rhumb %s, which was not stopped before this member first ran; "+
+				"read %s with rhumb usage, and then move it away\n", g.Command, g.Usage)
+		default:
+			if err := moveUsage(from, member); err != nil {
+				return fmt.Errorf("take over the usage of rhumb %s: %w", g.Command, err)
+			}
+		}
 	}
 	return nil
+}
+
+// moveUsage gives each file of a gateway's usage to the member's file of the same name, and the counts to both of its
+// daemons. It removes the originals last, so that a failure changes nothing.
+func moveUsage(from, member *Installation) error {
+	release, err := from.Claim()
+	if err != nil {
+		return err
+	}
+	defer release()
+	sources, err := planMove(from.Files(), member.Files())
+	if err != nil {
+		return err
+	}
+	for to, source := range sources {
+		if os.Link(source, to) == nil {
+			continue
+		}
+		if err := CopyFile(os.DirFS(filepath.Dir(source)), filepath.Base(source), to); err != nil {
+			return errors.Join(err, RemoveFiles(slices.Collect(maps.Keys(sources))))
+		}
+	}
+	return RemoveFiles(slices.Collect(maps.Values(sources)))
+}
+
+// planMove maps the paths that a member lacks to those of the gateway.
+func planMove(gateway, member []File) (map[string]string, error) {
+	sources := map[string]string{}
+	for _, f := range slices.DeleteFunc(gateway, func(f File) bool { return !f.Role.IsUsage() }) {
+		parts, err := f.Parts()
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(member, func(heir File) bool { return heir.Path == f.Path }) {
+			continue
+		}
+		for name, source := range parts {
+			for _, heir := range member {
+				to, inherits := heir.PathOf(path.Join(MemberName, name))
+				bothCount := f.Role == Counts && heir.Role == Counts
+				if (inherits || bothCount) && IsAbsent(to) {
+					sources[to] = source
+				}
+			}
+		}
+	}
+	return sources, nil
 }

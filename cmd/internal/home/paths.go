@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // PepperBeside returns the path of the pepper that belongs to a keys file.
@@ -32,7 +33,8 @@ func SameContent(a, b string) bool {
 	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
 }
 
-func sameFile(a, b string) bool {
+// SameFile reports whether two paths lead to one file.
+func SameFile(a, b string) bool {
 	first, firstErr := os.Stat(a)
 	second, secondErr := os.Stat(b)
 	return a == b || firstErr == nil && secondErr == nil && os.SameFile(first, second)
@@ -44,4 +46,24 @@ func absolute(path string) string {
 		return full
 	}
 	return path
+}
+
+// RemoveFiles removes those of the files that exist.
+func RemoveFiles(files []string) (err error) {
+	for _, file := range files {
+		if !IsAbsent(file) {
+			err = errors.Join(err, os.Remove(file))
+		}
+	}
+	return err
+}
+
+// isLocked reports whether a process holds an exclusive lock on a file.
+func isLocked(file string) bool {
+	lock, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = lock.Close() }()
+	return errors.Is(syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }

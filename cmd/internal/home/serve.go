@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -49,12 +48,12 @@ func OpenServeState(keysFile string, rule KeyRule) ServeState {
 func (s *ServeState) LoadKeys() (*keyring.Ring, error) {
 	const remedy = "or pass --require-keys=false to serve without keys"
 	switch {
-	case s.rule != keysInFile && hasGrown(s.Gateway) && len(UsageFiles(filepath.Join(s.Dir, MemberName))) > 0:
+	case s.rule != keysInFile && s.hasSuccessor():
 		return nil, fmt.Errorf("the keys in %s have moved to a fleet, which may have revoked some; use rhumb run, or review them and pass --keys %[1]s", s.Keys)
 	case s.rule == keysInFile, !IsAbsent(s.Keys):
 		ring, err := (config.Auth{KeysFile: s.Keys, PepperFile: s.Pepper}).LoadKeys()
 		if err != nil {
-			return nil, fmt.Errorf("read the API keys: %w; correct the file, or use rhumb restore", err)
+			return nil, fmt.Errorf("read the API keys: %w; correct the file, or move it away and use rhumb restore", err)
 		}
 		s.rule = keysInFile
 		return ring, nil

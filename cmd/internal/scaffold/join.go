@@ -39,6 +39,15 @@ type joinState struct {
 	Files map[string]string `json:"files"`
 }
 
+// JoinedAs returns the name under which the machine with the given directory has joined, or "" if that cannot be read.
+func JoinedAs(dir string) string {
+	var s joinState
+	if data, err := readFile(filepath.Join(dir, joinFile)); err != nil || json.Unmarshal(data, &s) != nil {
+		return ""
+	}
+	return s.Name
+}
+
 // Join describes one run of rhumb join.
 type Join struct {
 	// Dir is where the machine keeps its configuration, keys and state.
