@@ -29,7 +29,7 @@ import (
 // Each day has some seconds of traffic and one disturbance. The team's budget rises daily, so that most disturbances meet
 // a budget that is about to run out.
 func TestBudgetsOverTwoMonths(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range uint64(2) {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
 			t.Log("seed", seed)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -289,4 +290,20 @@ func TestWaivedRequestLeavesTheBudget(t *testing.T) {
 		expectResponse(t, generates(1).send(g, g.bob), 200)
 		g.expectSpent(cent)
 	})
+}
+
+func TestPricesCostAKeyWithoutLimitsNoAllocation(t *testing.T) {
+	keys, tokens := ring(t, keyring.Key{ID: "alice"})
+	allocations := func(book budget.Book) float64 {
+		g := gateway.New(gateway.Options{Forward: jobPods{}, Policy: gateway.Policy{Keys: keys, Book: book}})
+		least := math.Inf(1)
+		for range 100 { // pools lose items at random under the race detector
+			least = min(least, testing.AllocsPerRun(1, func() { job{tokens: usage.Tokens{Output: 1}}.send(g, tokens[0]) }))
+		}
+		return least
+	}
+	priced := budget.Book{Prices: map[budget.Item]budget.Price{{Model: "llama"}: {Output: cent}}}
+	if with, without := allocations(priced), allocations(budget.Book{}); with > without {
+		t.Errorf("a request takes %v allocations with a price, and %v without", with, without)
+	}
 }

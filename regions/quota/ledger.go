@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -39,6 +40,7 @@ type Ledger struct {
 	self     uint64                // this process's source ID
 	synced   chan struct{}         // see Synced
 	periodOf func(time.Time) int64 // dayOf or monthOf
+	settle   millis                // time from the first handover until the ledger counts as synced
 
 	mu       sync.Mutex
 	now      millis // the latest time passed to any method
@@ -51,6 +53,7 @@ type Ledger struct {
 	outbox   outbox
 	peers    map[uint64]*peer // by source ID
 	asks     uint64           // ID of the last Ask
+	syncsAt  millis           // earliest time to close synced
 	isSynced bool             // synced is closed
 	handover millis           // earliest time to ask a peer for other sources' counts
 }
@@ -82,7 +85,7 @@ type Stats struct {
 // time that member starts, so that its new counts are added to its earlier ones.
 func New(name string, boot uint64, now time.Time) *Ledger {
 	return &Ledger{
-		started: now, boot: boot, self: sourceOf(name, boot), synced: make(chan struct{}), periodOf: dayOf,
+		started: now, boot: boot, self: sourceOf(name, boot), synced: make(chan struct{}), periodOf: dayOf, syncsAt: math.MaxInt64,
 		totals: map[sourceDay]int64{}, peers: map[uint64]*peer{},
 	}
 }

@@ -8,6 +8,7 @@ import "time"
 func NewMonthly(name string, boot uint64, now time.Time) *Ledger {
 	l := New(name, boot, now)
 	l.periodOf = monthOf
+	l.settle = reportEvery + Tick.Milliseconds() // a handover lacks the other peers' reservations
 	return l
 }
 

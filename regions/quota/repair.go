@@ -83,10 +83,7 @@ func (l *Ledger) nextAsk(p *peer, m *Message) *Ask {
 			p.ask, p.synced, p.have = nil, true, max(p.have, p.upTo)
 			if ask.Known != nil {
 				l.handover, p.handover = l.now, l.now+handoverEvery*int64(l.countAlive())
-				if !l.isSynced {
-					l.isSynced = true
-					close(l.synced)
-				}
+				l.syncsAt = min(l.syncsAt, l.now+l.settle)
 			}
 			return nil
 		}
@@ -109,6 +106,21 @@ func (l *Ledger) nextAsk(p *peer, m *Message) *Ask {
 	ask.ID = l.asks
 	p.ask, p.asked = &ask, l.now
 	return p.ask
+}
+
+// checkSynced closes the channel of [Ledger.Synced] if it is time. A handover leaves out the peers that report directly,
+// so their own counts must have arrived too.
+func (l *Ledger) checkSynced() {
+	if l.isSynced || l.now < l.syncsAt {
+		return
+	}
+	for _, p := range l.peers {
+		if p.alive(l.now) && p.ask != nil && !p.synced {
+			return
+		}
+	}
+	l.isSynced = true
+	close(l.synced)
 }
 
 func (l *Ledger) countAlive() (n int) {

@@ -227,7 +227,9 @@ func (l *Ledger) merge(now time.Time, source uint64, m *Message) (reply *Message
 			l.mergeEntry(c, e, m)
 		}
 	}
-	if ask := l.nextAsk(p, m); ask != nil {
+	ask := l.nextAsk(p, m)
+	l.checkSynced()
+	if ask != nil {
 		out := l.message(now)
 		out.Ask = ask
 		return &out, false, nil

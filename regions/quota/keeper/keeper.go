@@ -86,6 +86,10 @@ func (k *Keeper) Load() {
 		o.Logger.Warn("daily and monthly counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
 	default:
 		err = errors.Join(err, k.disk.Do(func() error { return os.Rename(o.Path, o.Path+".refused") }))
+		trouble.Set(o.Logger, o.Path, trouble.Problem{
+			Kind: trouble.Output, Title: "Started without the saved daily and monthly counts",
+			Remedy: "Unless other members had them, budgets have started from zero: restore the file from a backup. A restart clears this.",
+		}, err)
 		o.Logger.Warn("failed to read the saved daily and monthly counts; starting without them", "file", o.Path, "kept_as", o.Path+".refused", "error", err)
 	}
 }
