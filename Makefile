@@ -267,7 +267,7 @@ PEBBLE := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 .PHONY: test-tutorials
 test-tutorials: build ## run the tutorials on llama-server and Triton and the recipes on simulated pods, and read the dashboard in Chromium (needs root)
 	$(ENGINES)/setup demo
-	type -P "$${CHROMIUM:-chromium}" curl ip openssl unbound >/dev/null || .ci/install chromium curl iproute2 openssl unbound
+	type -P "$${CHROMIUM:-chromium}" curl ip openssl prometheus unbound >/dev/null || .ci/install chromium curl iproute2 openssl prometheus unbound
 	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
 	regions/triton/conformance/setup $(TRITON)
@@ -410,7 +410,7 @@ lint: ## check format, modules, vet and style
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
-	$(ENGINES)/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD)
+	$(ENGINES)/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD)
 	$(DASHBOARD) lint
 
 .PHONY: docs

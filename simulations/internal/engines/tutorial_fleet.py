@@ -1,4 +1,4 @@
-"""Runs docs/tutorial-fleet.md on three machines, then follows the fleet through renewals and the loss of a machine.
+"""Runs docs/tutorial-fleet.md on three machines, then adds Prometheus, renews certificates and loses a machine.
 
 It first moves into network and mount namespaces of its own. That network is the machines' whole internet: it routes
 between them, and has a client, unbound as the resolver and pebble as the certificate authority.
@@ -22,6 +22,7 @@ import openai
 
 from fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
 from pages import Step, Terminal, read_steps
+from scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
 MOST_COMMANDS = 9
@@ -172,6 +173,18 @@ def stream_through_renewal(fleet: Fleet, key: str, machines: list[str]) -> None:
     print(f"all {len(before)} certificates were renewed, and {streams} of {streams} streams succeeded meanwhile")
 
 
+def monitor(fleet: Fleet, terminals: dict[str, Terminal], key: str) -> None:
+    """Adds Prometheus, which must see a request at each gateway. The operator's commands must keep working."""
+    start_prometheus(fleet, terminals)
+    for name, terminal in terminals.items():
+        eventually(fleet, functools.partial(stream, key, f"https://{name}.region.{ZONE}"))
+        eventually(fleet, functools.partial(terminal.run, Step("", "rhumb status")))
+    eventually(fleet, lambda: check_metrics(MACHINES))
+    terminals["us-east"].run(Step("", "rhumb routes set chat smol", ["applied in eu-west, tokyo, us-east"]))
+    fleet.kill("prometheus")
+    print(f"Prometheus sees the gateways and directors of {', '.join(MACHINES)}")
+
+
 def isolate() -> None:
     """Runs the program again in namespaces of its own, unless it has them."""
     if sys.argv[1:] != ["isolated"]:
@@ -196,6 +209,7 @@ def main() -> None:
 
         key = (terminals["us-east"].home / "fleet/keys/api.token").read_text().strip()
         stream(key, f"https://route.{ZONE}")
+        monitor(fleet, terminals, key)
         stream_through_renewal(fleet, key, list(MACHINES))
 
         serving = stream(key)
