@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -14,11 +15,8 @@ import (
 // that has them, or when the fleet has none.
 
 const (
-	// newFleetAge is the age of its CA up to which a fleet may have directors that have never run.
-	newFleetAge = 7 * 24 * time.Hour
-	// setUpAge is the age of its CA up to which a fleet's agents may run before any director does. A CA is valid from an
-	// hour before its creation.
-	setUpAge = 2 * time.Hour
+	// rolloutPeriod is the age of its CA up to which a fleet of unknown stage may have directors that have never run.
+	rolloutPeriod = 7 * 24 * time.Hour
 	// rejoinWait is how long a director without state gives the agents of an older fleet to find it again.
 	rejoinWait = 5 * time.Second
 	// recoveryPeriod is how long a director that had no state goes on taking the changes of former operators from agents,
@@ -36,14 +34,15 @@ type changeSearch struct {
 	reported bool      // a peer has sent the digest of some changes
 	answered bool      // a director has taken part in the exchange
 	warned   bool
+	stage    fleetstage.Stage
 }
 
 // fleetSigns is what a member without state knows about its fleet.
 type fleetSigns struct {
 	role       Role
 	changes    bool // some member has reported changes
-	created    time.Time
-	severalCAs bool // the newest is not as old as the fleet
+	stage      fleetstage.Stage
+	created    time.Time // of the CA
 	started    time.Time
 	allReached bool // no seed and no known member is unreachable
 	upgraded   bool // the director's state is from a release that saved no empty set
@@ -58,20 +57,22 @@ func (f fleetSigns) unchanged(now time.Time) bool {
 		return false
 	case f.role == RoleAgent:
 		return f.oldDirectors
-	case f.upgraded, now.Sub(f.created) < newFleetAge:
+	case f.upgraded, f.stage == fleetstage.New:
+		return true
+	case f.stage == fleetstage.Unknown && f.started.Sub(f.created) < rolloutPeriod:
 		return true
 	default:
 		return f.allReached && now.Sub(f.started) >= rejoinWait
 	}
 }
 
-// beingSetUp reports whether the fleet was created so recently that an agent may use its files while it waits.
+// beingSetUp reports whether the fleet is new, so that an agent may use its files while it waits.
 func (f fleetSigns) beingSetUp(now time.Time) bool {
-	return !f.changes && !f.severalCAs && now.Sub(f.created) < setUpAge && now.Sub(f.started) >= catchUpWait
+	return f.stage == fleetstage.New && now.Sub(f.started) >= catchUpWait
 }
 
-// FleetIsBeingSetUp reports whether this member lacks the changes of a fleet that is in its first hour, and in which no
-// member is known to have any.
+// FleetIsBeingSetUp reports whether this member lacks the changes of a fleet that [Options.StageFile] calls new, and in
+// which no member has been known to have any.
 func (n *Node) FleetIsBeingSetUp() bool { return n.changeStore.beingSetUp.Load() }
 
 // ChangesMissing returns an error while this member may lack changes of any age, because it started without its file and
@@ -114,7 +115,10 @@ func (n *Node) searchChanges(allReached bool) {
 		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.LastToExpire().NotBefore, started: s.started,
 		allReached: allReached, upgraded: n.opts.Memory.Complete, oldDirectors: !s.answered && len(n.members.filter(sendsRecords)) > 0,
 	}
-	signs.severalCAs = len(n.opts.Roots.IDs()) > 1
+	if rotatesCA := len(n.opts.Roots.IDs()) > 1; rotatesCA || signs.changes {
+		s.stage = fleetstage.Established
+	}
+	signs.stage = s.stage
 	if store, is := &n.changeStore, signs.beingSetUp(now); store.beingSetUp.Swap(is) != is {
 		store.mu.Lock()
 		store.notifyLocked()

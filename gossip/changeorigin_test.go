@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 )
 
 // guardedFleet is a cluster whose members require the fleet's changes, as daemons do.
@@ -40,6 +41,7 @@ func (f *guardedFleet) start(members ...string) {
 	for _, member := range members {
 		f.report(member, f.add(member, func(o *gossip.Options) {
 			o.ChangesFile, o.RequireChanges, o.Seeds = f.file(member), true, gossip.StaticSeeds(f.seeds...)
+			o.StageFile = f.file(member + ".stage")
 		}))
 	}
 }
@@ -111,6 +113,45 @@ func TestNewFleetStarts(t *testing.T) {
 				f.start(c.members...)
 				f.until(c.within, "all are complete", f.complete)
 			})
+		})
+	}
+}
+
+// markNew records on the members' machines that the fleet has never run.
+func (f *guardedFleet) markNew(members ...string) {
+	for _, member := range members {
+		if err := os.WriteFile(f.file(member+".stage"), fleetstage.New.Text(), 0o600); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+}
+
+func TestTheAgeOfItsCADoesNotAffectAnAgent(t *testing.T) {
+	withGuardedFleet(t, time.Hour-20*time.Second, 1, func(f *guardedFleet) {
+		f.markNew("eu/a")
+		f.start("eu/a", "us/a")
+		for _, when := range []string{"in the first hour", "after it"} {
+			f.expectWaiting("eu/a", "us/a")
+			if !f.procs["eu/a"].FleetIsBeingSetUp() || f.procs["us/a"].FleetIsBeingSetUp() {
+				t.Errorf("%s, exactly the agent with the record must take the fleet for new", when)
+			}
+		}
+	})
+}
+
+func TestAFleetIsNewOnlyOnce(t *testing.T) {
+	for _, age := range []time.Duration{0, month} {
+		withGuardedFleet(t, age, 1, func(f *guardedFleet) {
+			f.seeds = append(f.seeds, "10.0.0.99:7946") // a director that never runs
+			f.markNew("ns1", "eu/a")
+			f.start("ns1", "eu/a")
+			f.makeKeys()
+			f.wipe("ns1", "eu/a")
+			f.start("ns1", "eu/a")
+			f.expectWaiting("ns1", "eu/a")
+			if f.procs["eu/a"].FleetIsBeingSetUp() {
+				f.t.Error("an agent that has lost its state would accept revoked keys")
+			}
 		})
 	}
 }

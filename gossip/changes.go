@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -45,8 +46,10 @@ type changeStore struct {
 	set      *changeset.Set
 	replaced chan struct{} // closed when set is replaced or becomes complete
 	// complete is true if set comes from this member's own file, or has been confirmed; see changeorigin.go.
-	complete   atomic.Bool
-	beingSetUp atomic.Bool // see Node.FleetIsBeingSetUp
+	complete     atomic.Bool
+	beingSetUp   atomic.Bool // see Node.FleetIsBeingSetUp
+	initialStage fleetstage.Stage
+	established  bool // Options.StageFile has been updated; guarded by saveMu
 
 	saveMu  sync.Mutex
 	file    *changeset.File // nil if nothing may be saved
@@ -152,6 +155,9 @@ func (n *Node) logChanges(entries []*changeset.Entry) {
 func (n *Node) loadChanges() {
 	s := &n.changeStore
 	s.set, s.replaced = new(changeset.Set), make(chan struct{})
+	if n.opts.StageFile != "" {
+		s.initialStage = fleetstage.Read(n.opts.StageFile)
+	}
 	if n.opts.ChangesFile == "" {
 		return
 	}
@@ -185,6 +191,7 @@ func (n *Node) saveChanges() {
 	if n.ChangesMissing() != nil {
 		return
 	}
+	defer n.establishFleet()
 	set, _ := n.ChangeSet()
 	needsFile := set.Len() > 0 || n.opts.RequireChanges
 	if s.file == nil || !needsFile {
@@ -195,6 +202,19 @@ func (n *Node) saveChanges() {
 	trouble.Wrote(n.log, "the changes to keys and routes", err)
 	if failedBefore := s.unsaved.Swap(err != nil && set.Len() > 0); err != nil && !failedBefore {
 		n.log.Warn("failed to save the changes to keys and routes; retrying", "file", s.file.Path, "err", err)
+	}
+}
+
+// establishFleet records that a new fleet has run, so that a member that later loses its state waits for the changes.
+func (n *Node) establishFleet() {
+	s := &n.changeStore
+	if s.initialStage != fleetstage.New || s.established {
+		return
+	}
+	err := s.disk.Do(func() error { return fleetstage.Establish(n.opts.StageFile) })
+	s.established = err == nil
+	if err != nil {
+		n.log.Warn("failed to save the fleet's stage", "file", n.opts.StageFile, "err", err)
 	}
 }
 

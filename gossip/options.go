@@ -98,6 +98,9 @@ type Options struct {
 	ChangesFile string
 	// RequireChanges makes a member that finds no such file wait for the fleet's changes; see [Node.ChangesMissing].
 	RequireChanges bool
+	// StageFile, if set, may hold the word "new" for a fleet that has never run, and so has no changes to wait for. The member
+	// replaces that word once it has the fleet's changes.
+	StageFile string
 	// Forget is how long a status is retained after its last update.
 	Forget time.Duration
 
@@ -197,7 +200,7 @@ func (o *Options) Check(now time.Time) error {
 
 // Fixed returns the names of the settings that differ between o and other and
 // that require a restart to change. Callbacks and stateful fields (Seeds,
-// Epochs, Memory, ChangesFile, Transport, Impair, OnRecord, OnChallenges, Ledger, Months, Now, Logger, Registry)
+// Epochs, Memory, ChangesFile, StageFile, Transport, Impair, OnRecord, OnChallenges, Ledger, Months, Now, Logger, Registry)
 // are not compared.
 func (o *Options) Fixed(other *Options) []string {
 	var names []string

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 )
 
 var errNoChanges = errors.New("the daemon at the admin address takes no changes to keys and routes, because it is in no fleet " +
@@ -65,6 +66,9 @@ type changer struct {
 }
 
 func (c *changer) keepOrWarn(changes []gossip.Change) {
+	if err := fleetstage.Establish(fleetstage.Beside(c.fleet)); err != nil { // members may get copies of this directory
+		c.cmd.PrintErrf("warning: %v\n", err)
+	}
 	if err := c.keepCopy(changes); err != nil {
 		c.cmd.PrintErrf("warning: the fleet's directory lacks this change until the next rhumb backup: %v\n", err)
 	}

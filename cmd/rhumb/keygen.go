@@ -19,6 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -96,7 +98,8 @@ func keygenFleet() *cobra.Command {
 		Short: "Generate the fleet's CA certificate and key",
 		Long: `Generate fleet.pem, the CA certificate that every member trusts (fleet.ca_file),
 and fleet.key, which signs member certificates. Keep the key offline: anyone who
-has it can impersonate any region.`,
+has it can impersonate any region. The file fleet.stage records that the fleet
+has not run yet.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkLifetime(life); err != nil {
@@ -108,6 +111,9 @@ has it can impersonate any region.`,
 			}
 			k := keyFiles{Expires: authority.NotAfter(), Note: "Give the certificate to all members; keep the key offline."}
 			if err := k.save(authority, dir, "fleet"); err != nil {
+				return err
+			}
+			if err := atomicfile.Write(fleetstage.Beside(k.Cert), fleetstage.New.Text()); err != nil {
 				return err
 			}
 			return show(cmd, k)

@@ -50,11 +50,10 @@ func (l *lifecycle) grow() {
 }
 
 // mayStartEmpty reports whether m may start without state. docs/keys.md warns that a director which reaches no member
-// with changes takes the fleet for new in the CA's first week, or if it has no other director as its seed.
+// with changes takes the fleet for new if it has no other director as its seed.
 func (l *lifecycle) mayStartEmpty(m *testMachine) bool {
 	hasSeed := slices.ContainsFunc(l.members, func(other *testMachine) bool { return other != m && other.director != "" })
-	knowsToWait := hasSeed && time.Since(l.founded) > 7*24*time.Hour
-	return m.director == "" || l.isolated == nil || knowsToWait
+	return m.director == "" || l.isolated == nil || hasSeed
 }
 
 func (l *lifecycle) canJoin() bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -47,6 +48,7 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 	o.KeysReadOnly = keysfile.ReadOnly(c.Gossip.KeyFile)
 	o.Allowed = c.Gossip.Allow
 	o.RequireChanges = c.Gossip.RequireChanges
+	o.StageFile = fleetstage.Beside(c.Fleet.CAFile)
 	if file := c.Fleet.RevokedFile; file != "" {
 		list, err := userfile.ReadPEM(file)
 		if err == nil {

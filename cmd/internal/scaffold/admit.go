@@ -17,6 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 )
 
 // joinedDir is the directory in KeysDir with the certificates issued by invitation, as NAME/KEYID.pem. They are kept so
@@ -51,6 +52,7 @@ type welcome struct {
 	// AdminToken is given only to the inviter's own machine, so that the operator can call its daemons from any account.
 	AdminToken string              `json:"admin_token,omitempty"`
 	Seed       *gossip.ChangeBatch `json:"seed,omitempty"`
+	Stage      fleetstage.Stage    `json:"stage,omitempty"`
 }
 
 // Inviter admits machines to the fleet in a directory of rhumb init.
@@ -62,6 +64,7 @@ type Inviter struct {
 	Seed *gossip.ChangeBatch
 
 	dir       string
+	stage     fleetstage.Stage
 	keys      *keyStore
 	authority *fleet.Authority
 	gossipKey string // path
@@ -78,7 +81,7 @@ func NewInviter(dir, localMember string) (*Inviter, error) {
 		return nil, fmt.Errorf("the fleet in %s is not deployed by invitation; to change that, run rhumb init --deploy join", dir)
 	}
 	keys := &keyStore{dir: filepath.Join(dir, KeysDir)}
-	i := &Inviter{Spec: spec, dir: dir, keys: keys, gossipKey: keys.path(gossipKey)}
+	i := &Inviter{Spec: spec, dir: dir, stage: spec.stage(Joined(keys.dir)), keys: keys, gossipKey: keys.path(gossipKey)}
 	if i.authority, err = fleet.LoadAuthority(keys.path(fleetCert), keys.path(fleetKey)); err != nil {
 		return nil, fmt.Errorf("%w; put the fleet's key at %s while you invite", err, keys.path(fleetKey))
 	}
@@ -87,6 +90,16 @@ func NewInviter(dir, localMember string) (*Inviter, error) {
 		i.gossipKey = filepath.Join(localMember, gossipKey)
 	}
 	return i, nil
+}
+
+// stage returns the stage of a fleet that the named members have joined. It cannot have run without a director.
+func (s *Spec) stage(joined []string) fleetstage.Stage {
+	for _, name := range joined {
+		if !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Name == name }) {
+			return fleetstage.Established
+		}
+	}
+	return fleetstage.New
 }
 
 // holdsCA reports whether a PEM file has a certificate that matches.
@@ -195,7 +208,7 @@ func bootID() string {
 
 // sharedFiles returns a welcome without the machine's own certificates. Only regions get the API keys.
 func (i *Inviter) sharedFiles(m Machine) (*welcome, error) {
-	w := &welcome{Fleet: i.Spec, Seed: i.Seed}
+	w := &welcome{Fleet: i.Spec, Seed: i.Seed, Stage: i.stage}
 	files := map[string]*string{i.keys.path(fleetCert): &w.CA, i.gossipKey: &w.GossipKey}
 	if i.keys.has(tlsCA + ".crt") {
 		files[i.keys.path(tlsCA+".crt")] = &w.TLSCA

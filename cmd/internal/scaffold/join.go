@@ -18,6 +18,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 )
 
 // Files in a joined machine's directory that other commands read.
@@ -185,6 +187,9 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	}
 	maps.DeleteFunc(initial, func(name string, _ []byte) bool { return previous.Name != "" && store.has(name) })
 	maps.Copy(secrets, initial)
+	if w.Stage != fleetstage.Unknown {
+		secrets[fleetstage.Name] = w.Stage.Text()
+	}
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		if err := writeFile(store.path(name), secrets[name]); err != nil {
 			return m, nil, err

@@ -231,7 +231,7 @@ func TestJoiningAgainRenews(t *testing.T) {
 			changed = append(changed, name)
 		}
 	}
-	if slices.Sort(changed); strings.Join(changed, " ") != "join.json keys.yaml ns1.key ns1.pem tls.crt tls.key us.key us.pem" {
+	if slices.Sort(changed); strings.Join(changed, " ") != "fleet.stage join.json keys.yaml ns1.key ns1.pem tls.crt tls.key us.key us.pem" {
 		t.Errorf("changed files: %v", changed)
 	}
 	if got := CertificatesOf(d.file(KeysDir), "us"); len(got) != 2 {
