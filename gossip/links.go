@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
+	"github.com/rhumb-lb/rhumb/internal/operatorport"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
@@ -21,9 +22,16 @@ import (
 // with the given role. Call it before Run. A custom transport delivers direct connections only
 // if it has the method HandleTLS(func(net.Conn)).
 func (n *Node) Serve(role fleet.Role) net.Listener {
-	return tls.NewListener(n.listener.Open(), fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
+	return n.requireRole(n.listener.Open(), role)
+}
+
+// ServeOperators returns the listener for operators' mutual TLS connections to this member's gossip port.
+func (n *Node) ServeOperators() net.Listener { return n.requireRole(n.operators, fleet.RoleOperator) }
+
+func (n *Node) requireRole(l net.Listener, role fleet.Role) net.Listener {
+	return tls.NewListener(l, fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if c.Role != role {
-			return fmt.Errorf("%w: %s %q is not authorized to query this agent", fleet.ErrRefused, c.Role, c.Name)
+			return fmt.Errorf("%w: %s %q is not authorized to query this member", fleet.ErrRefused, c.Role, c.Name)
 		}
 		return nil
 	}))
@@ -31,12 +39,12 @@ func (n *Node) Serve(role fleet.Role) net.Listener {
 
 // tlsHandler returns the handler for incoming TLS connections. On an agent
 // these are directors' queries; on a director they are links from agents that
-// it cannot dial.
+// it cannot dial. Operators connect to both.
 func (n *Node) tlsHandler() func(net.Conn) {
 	if n.opts.role() == RoleAgent {
-		return n.listener.Take
+		return operatorport.Split(n.operators.Take, n.listener.Take)
 	}
-	return n.links.Accept
+	return operatorport.Split(n.operators.Take, n.links.Accept)
 }
 
 // queryTimeout bounds the lifetime of a connection opened by Dial.

@@ -67,6 +67,7 @@ type Node struct {
 	store      *store
 	rtts       rttCache
 	listener   *sockets.Door
+	operators  *sockets.Door
 	own        publisher
 	sendQueues *sendQueues
 	links      *uplink.Hub
@@ -115,6 +116,8 @@ func New(o Options) (*Node, error) {
 	}
 	n.members = newMembers(n.now, n.validCert)
 	n.store.observeAge, n.listener = n.observeAge, sockets.NewDoor()
+	n.operators = sockets.NewDoor()
+	n.operators.Open()
 	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
 	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
 	n.links = n.newLinks()

@@ -61,7 +61,8 @@ func newKeysRevoke(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API key", Args: cobra.ExactArgs(1),
 		Long: `Make agents refuse an API key. Responses that are already running finish. In a
-fleet, this also applies to a key that the agents' keys file lists.
+fleet, this also applies to a key that the agents' keys file lists. If this
+machine's member is down, the command tries the others through their gossip ports.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {

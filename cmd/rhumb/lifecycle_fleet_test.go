@@ -36,7 +36,10 @@ func seedMachines(version int, machines ...*testMachine) {
 
 // grow turns the running rhumb serve into the first member of a fleet.
 func (l *lifecycle) grow() {
-	founders := l.machines[:1+l.random.IntN(len(l.machines))]
+	l.found(l.machines[:1+l.random.IntN(len(l.machines))])
+}
+
+func (l *lifecycle) found(founders []*testMachine) {
 	line := "init --invite --zone inference.test"
 	for _, m := range founders {
 		line += m.initFlags()

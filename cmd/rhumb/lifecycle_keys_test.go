@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
@@ -75,7 +77,8 @@ func (l *lifecycle) believe(report changeReport) {
 		applied := slices.ContainsFunc(report.Fleet.Agents, func(a access.AgentDelivery) bool {
 			return a.Region == m.region && a.State == access.Applied
 		})
-		if applied || m == l.first() {
+		accepted := m == l.first() && l.canChange()
+		if applied || accepted {
 			m.confirmed = l.latest()
 		}
 		if !applied {
@@ -130,7 +133,59 @@ func (l *lifecycle) rotate() {
 
 func (l *lifecycle) revoke() {
 	id := pickOne(l, slices.Sorted(maps.Keys(l.keys())))
+	if !l.canChange() {
+		l.revokeThroughOthers(id)
+		return
+	}
 	l.change("keys revoke "+id, id, true, func(string) modelKey { return modelKey{} })
+}
+
+// revokeThroughOthers revokes a key while the operator's own member cannot. That must work if any other member with
+// state can be reached.
+func (l *lifecycle) revokeThroughOthers(id string) commandResult {
+	canTake := func(m *testMachine) bool { return m.hasState && l.isolated != m && l.isolated != l.first() }
+	r := l.run(l.first(), "keys revoke "+id+" -o json")
+	var report changeReport
+	if json.Unmarshal([]byte(r.stdout), &report) != nil {
+		if r.code == exitOK || slices.ContainsFunc(l.running(), canTake) {
+			l.t.Fatalf("no other member took the revocation: %v", r)
+		}
+		return r
+	}
+	l.addVersion(id, modelKey{})
+	l.believe(report)
+	l.seen[l.operation]++
+	return r
+}
+
+func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
+	prepareLifecycles(t)
+	// Without a director, the command cannot know that the first machine's gateway is down too.
+	for director, wantCode := range map[string]int{"ns2": exitOK, "": exitFailed} {
+		gossiptest.InBubble(t, func(t *testing.T) {
+			l := newLifecycle(t, 1)
+			l.machines[1].director, l.machines[2].director = director, ""
+			l.start(l.first())
+			l.settle()
+			l.create()
+			l.found(l.machines)
+			id := slices.Collect(maps.Keys(l.keys()))[0]
+			l.stop(l.first())
+			l.mustFail("keys revoke " + id + " --admin " + defaultAdminAddr)
+			if r := l.revokeThroughOthers(id); r.code != wantCode {
+				t.Errorf("with the second director %q: %v", director, r)
+			}
+			for _, m := range l.running() {
+				if m.confirmed != l.latest() {
+					t.Errorf("the revocation was not applied in %s", m.region)
+				}
+			}
+			l.checkGateways()
+			l.startMembers()
+			l.first().confirmed = l.latest()
+			l.checkGateways()
+		})
+	}
 }
 
 // importFile imports one new key. The file also has the keys with which the fleet began, which must change nothing,

@@ -47,11 +47,7 @@ var lifecycleSituations = []string{
 //
 //	go test ./cmd/rhumb -run TestKeyLifecycle -lifecycle.seeds 100 -timeout 30m
 func TestKeyLifecycle(t *testing.T) {
-	// The runtime's signal goroutines must start outside a bubble, and no signal may reach a channel of a bubble later.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	defer signal.Reset(syscall.SIGPIPE)
-	t.Setenv("RHUMB_AGENT_LINGER", "0s")
-
+	prepareLifecycles(t)
 	seeds := defaultLifecycleSeeds
 	if gossiptest.Raced { // the detector makes a seed five times as slow
 		seeds = seeds[:1]
@@ -83,6 +79,13 @@ func TestKeyLifecycle(t *testing.T) {
 			t.Errorf("%q occurs with none of the default seeds; choose others", name)
 		}
 	}
+}
+
+func prepareLifecycles(t *testing.T) {
+	// The runtime's signal goroutines must start outside a bubble, and no signal may reach a channel of a bubble later.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	t.Cleanup(func() { signal.Reset(syscall.SIGPIPE) })
+	t.Setenv("RHUMB_AGENT_LINGER", "0s")
 }
 
 // lifecycle is the run of one seed.

@@ -28,7 +28,7 @@ type storeCommand func(ctx context.Context, s store, args []string) error
 // runOn calls do with the store of a target.
 func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args []string) error {
 	if t.Kind == home.Fleet {
-		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c.Store, cmd, t}, args) })(cmd, args)
+		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c, cmd, t}, args) })(cmd, args)
 	}
 	files := &filestore.Store{
 		KeysFile: t.Keys, PepperFile: t.Pepper, RecordsFile: t.Routes,

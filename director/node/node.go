@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -218,6 +219,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.answerer.started = n.opts.Now()
 	g, parts := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.gossip.Run(parts) })
+	g.Go(func() error { return operator.ServeRevocations(parts, n.gossip, n.log) })
 	g.Go(func() error {
 		return n.prober.run(parts, n.Regions)
 	})

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 )
 
@@ -35,6 +36,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if !a.opts.Standalone {
 		about = append(about, "endpoint", a.opts.Endpoints[0].URL())
 		g.Go(func() error { return a.gossip.Run(parts) })
+		g.Go(func() error { return operator.ServeRevocations(parts, a.gossip, a.log) })
 		g.Go(func() error { return a.share(parts) })
 		g.Go(func() error { return a.followChanges(parts) })
 		g.Go(func() error { return a.serveClientStats(parts) })

@@ -76,6 +76,11 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
+// Over returns a client for HTTPS at HOST:PORT, whose transport authenticates both sides.
+func Over(transport http.RoundTripper, address string) *Client {
+	return &Client{base: "https://" + address, http: &http.Client{Transport: transport, Timeout: timeout}}
+}
+
 // isConfidential reports whether a URL uses TLS or a loopback address.
 func isConfidential(base string) bool {
 	u, err := url.Parse(base)

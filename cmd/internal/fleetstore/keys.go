@@ -167,10 +167,17 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 		_, err := (&keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}}).Validate()
 		return nil, err
 	})
-	if err == nil && isNew && receipt.Delivery.KeysUnchanged(before) {
-		err = access.Invalid(fmt.Errorf("no agent had a key %q, so no client is affected, although that ID stays revoked; see rhumb keys list", id))
+	if err != nil || !isNew {
+		return receipt, err
 	}
-	return receipt, err
+	if receipt.Delivery.KeysUnchanged(before) {
+		return receipt, access.Invalid(fmt.Errorf("no agent had a key %q, so no client is affected, although that ID stays revoked; see rhumb keys list", id))
+	}
+	deployed, _ := s.deployedKeys() // a damaged file must not fail a revocation
+	if _, inFile := deployed[id]; !inFile && !receipt.Delivery.Complete {
+		receipt.Warnings = append(receipt.Warnings, fmt.Sprintf("no key %q is known here; check the ID, unless it is in the agents' keys file", id))
+	}
+	return receipt, nil
 }
 
 // Import adds the keys of a file whose IDs the fleet neither has nor has revoked, and returns their number.
