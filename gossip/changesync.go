@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // This file spreads changes. The member that accepts one pushes it to all others. Whatever a member then lacks, it pulls:
@@ -67,6 +68,7 @@ type changeMessage struct {
 // peerDigest is the digest in an agent's status.
 type peerDigest struct {
 	member string
+	region regions.ID
 	digest uint64
 }
 
@@ -82,7 +84,8 @@ type changeSync struct {
 	compared   map[string]time.Time // last offer of sums or question at startup
 	pulling    map[string]time.Time // last request of a pull that is making progress
 	logged     map[string]bool
-	progressed time.Time // last receipt of a new change
+	byRegion   map[regions.ID]uint64 // the latest digest from each region, until the only director has caught up
+	progressed time.Time             // last receipt of a new change
 	search     changeSearch
 }
 
@@ -90,6 +93,7 @@ func newChangeSync() *changeSync {
 	s := &changeSync{
 		inbox: make(chan []byte, maxChangeInbox), digests: make(chan peerDigest, maxInbox), caughtUp: make(chan struct{}),
 		differing: map[string]time.Time{}, compared: map[string]time.Time{}, pulling: map[string]time.Time{}, logged: map[string]bool{},
+		byRegion: map[regions.ID]uint64{},
 	}
 	s.catchUp = sync.OnceFunc(func() { close(s.caughtUp) })
 	return s
@@ -135,7 +139,7 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 		case raw := <-s.inbox:
 			n.handleChangeMessage(raw)
 		case d := <-s.digests:
-			n.compareDigest(d.member, d.digest, isOnlyDirector)
+			n.compareDigest(d.member, d.digest, isOnlyDirector && !s.isCaughtUp() && n.regionsAgree(d))
 		case <-timer.C:
 			n.searchChanges(allReached())
 			if now := n.now(); now.Sub(s.progressed) >= catchUpWait || now.Sub(started) >= catchUpLimit {
@@ -144,6 +148,16 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 			timer.Reset(n.announceDigest())
 		}
 	}
+}
+
+// regionsAgree notes an agent's digest, and reports whether every known region has sent the same since this member
+// started. While no director ran, an operator may have revoked a key in only some of them.
+func (n *Node) regionsAgree(d peerDigest) bool {
+	s := n.changeSync
+	s.byRegion[d.region] = d.digest
+	return !slices.ContainsFunc(n.Snapshot().Reports, func(r regions.Report) bool {
+		return r.Status.Access.Changes != 0 && s.byRegion[r.Status.Region] != d.digest
+	})
 }
 
 // announceDigest sends this member's digest to the directors if that is due, and returns the time until the next call.

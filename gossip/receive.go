@@ -295,7 +295,7 @@ func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.
 	case j.Status != nil:
 		i.syncBy(now.Add(i.syncGrace), now.Add(completeGrace))
 		if digest := j.Status.Access.Changes; digest != 0 && now.Sub(received) < regions.SecondHand {
-			offer(i.changeSync.digests, peerDigest{body.GetOrigin(), digest}) // the next status replaces a dropped one
+			offer(i.changeSync.digests, peerDigest{body.GetOrigin(), j.Status.Region, digest}) // the next status replaces a dropped one
 		}
 	case j.Digest != nil:
 		i.handleDigest(body, j.Digest, now)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,10 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/operatorport"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // This file has the steps of a lifecycle that change keys.
@@ -181,10 +187,37 @@ func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
 				}
 			}
 			l.checkGateways()
-			l.startMembers()
+			l.checkGossipPort(l.machines[1])
 			l.first().confirmed = l.latest()
+			l.startMembers()
 			l.checkGateways()
 		})
+	}
+}
+
+// checkGossipPort checks that a member's gossip port admits only operators, and takes only revocations from them.
+func (l *lifecycle) checkGossipPort(m *testMachine) {
+	keys := scaffold.Dir("fleet").Keys()
+	roots, err := fleet.LoadRoots(keys.FleetCert())
+	l.must(err)
+	role, name := fleet.RoleRegion, m.region
+	if m.director != "" {
+		role, name = fleet.RoleDirector, m.director
+	}
+	connect := func(as, to string) *fleetstore.Store {
+		id, err := fleet.LoadIdentity(as+".pem", as+".key", roots, time.Now())
+		l.must(err)
+		return &fleetstore.Store{Signer: id, Client: adminclient.Over(operatorport.Transport(id, roots, role, to), m.addr.String()+":7946")}
+	}
+	ctx := l.t.Context()
+	if _, err := access.CreateKey(ctx, connect(keys.Operator(), name), keyring.Key{ID: "new"}); !adminclient.HasStatus(err, http.StatusForbidden) {
+		l.t.Errorf("creating a key: %v", err)
+	}
+	if _, err := connect(keys.Operator(), "another").Coverage(ctx); err == nil {
+		l.t.Error("the operator accepts another member than the one that it called")
+	}
+	if _, err := connect(filepath.Join(m.home, "member", m.region), name).Coverage(ctx); err == nil {
+		l.t.Error("a region passes for an operator")
 	}
 }
 
