@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -104,7 +105,7 @@ func memberFiles(dir string) []File {
 		patterns(Disposable, "", state, state+".changes"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
-		patterns(Setup, dir, scaffold.AdminTokenFile, "*.pem", "*.crt", "*.key"),
+		patterns(Setup, dir, scaffold.AdminTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),
 	)
 }
 
