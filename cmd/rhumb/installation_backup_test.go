@@ -72,6 +72,8 @@ func (i *testInstallation) expectText(got, want string) {
 
 func TestRestoreWithoutTheFormerDirectories(t *testing.T) {
 	withInstallation(t, "agent", standaloneAgent, func(i *testInstallation) {
+		i.halt()
+		i.mustFail("serve --config absent.yaml") // must not hide the agent
 		i.do("backup saved.zip")
 		i.loseAll()
 		i.expectText(i.do("restore saved.zip").stderr, "team.yaml is now "+absolute("state/keys.yaml"))
@@ -88,6 +90,16 @@ func TestRestoredGatewayIsClosedWithoutItsFlag(t *testing.T) {
 		i.rebuild()
 		i.kind = defaultServe
 		i.expectWhole()
+	})
+}
+
+func TestMissingKeysAreReported(t *testing.T) {
+	withInstallation(t, "serve", serveWithKeys, func(i *testInstallation) {
+		i.halt()
+		i.remove("etc")
+		i.expectText(i.do("backup saved.zip").stderr, ownKeysFile+" does not exist")
+		i.loseAll()
+		i.mustFail("restore saved.zip")
 	})
 }
 

@@ -212,7 +212,7 @@ func (r *renewal) save() error {
 	if err != nil {
 		return err
 	}
-	archive := filepath.Join(filepath.Dir(r.Cert), "replaced")
+	archive := scaffold.KeysOf(r.Cert).Path("replaced")
 	if err := os.MkdirAll(archive, 0o700); err != nil {
 		return err
 	}

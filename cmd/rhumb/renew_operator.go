@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -49,7 +50,7 @@ func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
 		verb = "expired"
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate %s at %s, and changes and overrides need it; run rhumb renew %s --dir %s\n",
-		verb, cert.NotAfter.UTC().Format(time.RFC3339), shellWord(filepath.Base(name)), shellWord(filepath.Dir(name)))
+		verb, cert.NotAfter.UTC().Format(time.RFC3339), shellWord(filepath.Base(name)), shellWord(string(scaffold.KeysOf(name))))
 }
 
 // renewOperator renews the operator's certificate of rhumb init if less than half a year is left, so that a yearly

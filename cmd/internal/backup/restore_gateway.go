@@ -2,6 +2,7 @@ package backup
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -69,7 +70,12 @@ func (r *Restore) Gateway(to *home.Installation) error {
 	if err := verify(to); err != nil {
 		return err
 	}
-	if home.IsAbsent(to.Keys) {
+	needsKeys := home.IsFile(to.Pepper) || r.origin.Gateway.Keys != home.ServeIn(r.origin.Gateway.Dir).Keys
+	switch {
+	case to.Keys == "", !home.IsAbsent(to.Keys):
+	case needsKeys && r.origin.Gateway.Keys != "":
+		return fmt.Errorf("the backup lacks %s, which the gateway needs; restore an earlier backup too, or create new keys", to.Keys)
+	default:
 		r.warnf("the backup has no API keys for this gateway")
 	}
 	r.warnOfMoves(to)

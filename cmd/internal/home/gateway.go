@@ -162,12 +162,17 @@ func idle() (all []Gateway) {
 	return lastStartedFirst(all)
 }
 
-// stopped is like [idle], but returns the files that each gateway has last used, and includes agents that have any.
+// stopped is like [idle], but returns the files that each gateway has last used, and includes agents. A gateway that has
+// stored nothing, as after a failed start, does not hide another in its directory.
 func stopped() (all []Gateway) {
 	for _, serve := range idle() {
-		all = append(all, gatewaysIn(serve.Dir)...)
+		used := slices.DeleteFunc(gatewaysIn(serve.Dir), func(g Gateway) bool { return len(g.mainFiles()) == 0 })
+		if len(used) == 0 {
+			used = gatewaysIn(serve.Dir)[:1]
+		}
+		all = append(all, used...)
 	}
-	return lastStartedFirst(slices.DeleteFunc(all, func(g Gateway) bool { return g.Command == Agent && len(g.mainFiles()) == 0 }))
+	return lastStartedFirst(all)
 }
 
 // mainFiles returns those of the gateway's keys, routes and usage files that exist.
