@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -139,20 +138,23 @@ func (all keyList) String() string {
 	if hasProviders {
 		header += "\tPROVIDERS"
 	}
+	hasTeams := slices.ContainsFunc(all, func(k keylist.Key) bool { return k.Team != "" })
+	if hasTeams {
+		header += "\tTEAM"
+	}
 	if all[0].Source != "" {
 		header += "\tSOURCE"
 	}
 	return textTable(header, all, func(k keylist.Key) []any {
-		var limits []string
-		for _, name := range slices.Sorted(maps.Keys(k.Limits)) {
-			limits = append(limits, name+"="+strconv.FormatFloat(k.Limits[name], 'f', -1, 64))
-		}
-		cells := []any{k.ID, k.State, formatExpiry(k.Expires), joinOr(k.Models, "all"), allowedRegions(&k), k.Priority, joinOr(limits, "none")}
+		cells := []any{k.ID, k.State, formatExpiry(k.Expires), joinOr(k.Models, "all"), allowedRegions(&k), k.Priority, formatLimits(k.Limits)}
 		if k.Priority == "" { // the key has no readable settings
 			cells = []any{k.ID, k.State, "", "", "", "", ""}
 		}
 		if hasProviders {
 			cells = append(cells, joinOr(k.Providers, "none"))
+		}
+		if hasTeams {
+			cells = append(cells, printable(cmp.Or(k.Team, noValue)))
 		}
 		if k.Source != "" {
 			cells = append(cells, k.Source)
@@ -161,15 +163,17 @@ func (all keyList) String() string {
 	})
 }
 
-// joinOr joins names with commas, or returns empty if there are none. It quotes a name that has
-// unprintable characters, which could otherwise control the terminal.
+// joinOr joins printable forms of names with commas, or returns empty if there are none.
 func joinOr[T ~string](names []T, empty string) string {
-	return cmp.Or(strings.Join(mapSlice(names, func(name T) string {
-		if strings.ContainsFunc(string(name), func(r rune) bool { return !strconv.IsPrint(r) }) {
-			return strconv.Quote(string(name))
-		}
-		return string(name)
-	}), ","), empty)
+	return cmp.Or(strings.Join(mapSlice(names, printable), ","), empty)
+}
+
+// printable quotes a name that has unprintable characters, which could otherwise control the terminal.
+func printable[T ~string](name T) string {
+	if strings.ContainsFunc(string(name), func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(string(name))
+	}
+	return string(name)
 }
 
 func formatExpiry(t time.Time) string {

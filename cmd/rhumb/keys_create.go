@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -32,12 +34,23 @@ func (f *keyFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.key.Providers, "provider", nil, "let the hosted provider of this `name` serve the key when the fleet cannot; can be repeated")
 	flags.Float64Var(&f.key.Rate, "rate", 0, "sustained limit in `requests` per second at each agent; 0 for no limit")
 	flags.IntVar(&f.key.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
-	flags.Int64Var(&f.key.Limits.RequestsPerMinute, "requests-per-minute", 0, "limit on `requests` per minute across the fleet; 0 for no limit")
-	flags.Int64Var(&f.key.Limits.ConcurrentStreams, "concurrent-streams", 0, "limit on `requests` in progress across the fleet; 0 for no limit")
-	flags.Int64Var(&f.key.Limits.TokensPerMinute, "tokens-per-minute", 0, "limit on input and output `tokens` per minute across the fleet; 0 for no limit")
-	flags.Int64Var(&f.key.Limits.TokensPerDay, "tokens-per-day", 0, "limit on input and output `tokens` per UTC day across the fleet; 0 for no limit")
+	addLimitFlags(flags, &f.key.Limits)
+	flags.Func("team", "`name` of the team whose limits the key shares, or none", f.setTeam)
 	flags.StringVar(&f.expires, "expires", "never", "`time` from which the key is refused: "+expirySyntax)
 	flags.StringVar(&f.priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
+}
+
+// setTeam refuses an empty name, which an unset variable would give, because it would free the key from a budget.
+func (f *keyFlags) setTeam(name string) error {
+	switch name {
+	case "":
+		return errors.New("name a team, or write none")
+	case noValue:
+		f.key.Team = ""
+		return nil
+	}
+	f.key.Team = name
+	return budget.CheckTeamName(name)
 }
 
 // parse returns the key that the flags describe, which has no hash yet.

@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 func newKeysImport(t *keyTarget) *cobra.Command {
@@ -45,6 +46,11 @@ func importKeys(c *changer, args []string) error {
 	if err := c.checkPepper(args[0]); err != nil {
 		return badInput{err}
 	}
+	warnings, err := access.CheckBudgets(c.cmd.Context(), c, keys...)
+	if err != nil {
+		return err
+	}
+	c.cmd.PrintErr(terminalWarnings(warnings))
 	count, d, err := c.Import(c.cmd.Context(), keys)
 	if err != nil {
 		return err

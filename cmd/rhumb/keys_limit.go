@@ -21,7 +21,7 @@ func newKeysLimit(t *keyTarget) *cobra.Command {
 		Use: "limit ID", Short: "Change the limits and permissions of an API key", Args: cobra.ExactArgs(1),
 		Long: `Change the settings that the flags name, and keep the token and all others. 0
 removes a limit, "all" a list of models, regions or geographies, and "none" the
-providers.`,
+providers, the team or the budget.`,
 		Example: "  rhumb keys limit alice --tokens-per-day 10M\n  rhumb keys limit ci --model all",
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
 			set, err := f.changes(s.cmd.Flags())
@@ -46,20 +46,20 @@ func (f *keyFlags) changes(flags *pflag.FlagSet) (func(*keyring.Key), error) {
 		return nil, err
 	}
 	setters := map[string]func(*keyring.Key){
-		"model":               func(k *keyring.Key) { k.Models = listUnless("all", given.Models) },
-		"region":              func(k *keyring.Key) { k.Regions = listUnless("all", given.Regions) },
-		"geography":           func(k *keyring.Key) { k.Geographies = listUnless("all", given.Geographies) },
-		"provider":            func(k *keyring.Key) { k.Providers = listUnless("none", given.Providers) },
-		"rate":                func(k *keyring.Key) { k.Rate = given.Rate },
-		"burst":               func(k *keyring.Key) { k.Burst = given.Burst },
-		"requests-per-minute": func(k *keyring.Key) { k.Limits.RequestsPerMinute = given.Limits.RequestsPerMinute },
-		"concurrent-streams":  func(k *keyring.Key) { k.Limits.ConcurrentStreams = given.Limits.ConcurrentStreams },
-		"tokens-per-minute":   func(k *keyring.Key) { k.Limits.TokensPerMinute = given.Limits.TokensPerMinute },
-		"tokens-per-day":      func(k *keyring.Key) { k.Limits.TokensPerDay = given.Limits.TokensPerDay },
-		"expires":             func(k *keyring.Key) { k.Expires = given.Expires },
-		"priority":            func(k *keyring.Key) { k.Class = given.Class },
+		"model":     func(k *keyring.Key) { k.Models = listUnless("all", given.Models) },
+		"region":    func(k *keyring.Key) { k.Regions = listUnless("all", given.Regions) },
+		"geography": func(k *keyring.Key) { k.Geographies = listUnless("all", given.Geographies) },
+		"provider":  func(k *keyring.Key) { k.Providers = listUnless(noValue, given.Providers) },
+		"rate":      func(k *keyring.Key) { k.Rate = given.Rate },
+		"burst":     func(k *keyring.Key) { k.Burst = given.Burst },
+		"team":      func(k *keyring.Key) { k.Team = given.Team },
+		"expires":   func(k *keyring.Key) { k.Expires = given.Expires },
+		"priority":  func(k *keyring.Key) { k.Class = given.Class },
 	}
 	maps.DeleteFunc(setters, func(name string, _ func(*keyring.Key)) bool { return !flags.Changed(name) })
+	for name, set := range limitSetters(flags, given.Limits) {
+		setters[name] = func(k *keyring.Key) { set(&k.Limits) }
+	}
 	if len(setters) == 0 {
 		return nil, errors.New("no setting to change; give one, like --tokens-per-day 5M")
 	}

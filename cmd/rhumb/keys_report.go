@@ -27,7 +27,7 @@ func (s store) reportKey(out keyChange, r *access.KeyResult) error {
 	s.cmd.PrintErr(terminalWarnings(r.Warnings))
 	out.ID, out.Expires = r.Key.ID, r.Key.Expires
 	out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
-	out.result += s.keyNotes(r)
+	out.result = withNotes(out.result, r.Notes) + s.keyNotes(r)
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)
 }
 
@@ -39,7 +39,7 @@ func (s store) reportToken(out apiKey, result string, r *access.KeyResult) error
 		out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
 		return errors.Join(show(s.cmd, out), r.Unconfirmed)
 	}
-	s.cmd.PrintErrln(result + "; the new token cannot be shown again" + s.keyNotes(r))
+	s.cmd.PrintErrln(withNotes(result+"; the new token cannot be shown again", r.Notes) + s.keyNotes(r))
 	return errors.Join(show(s.cmd, lines{r.Token}), r.Unconfirmed)
 }
 

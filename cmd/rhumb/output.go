@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -17,9 +18,14 @@ import (
 // writesCSV is the annotation of commands that accept --output csv.
 const writesCSV = "writes-csv"
 
+// outputFormat returns the value of -o. Its long name is --output, except where that is a price.
+func outputFormat(cmd *cobra.Command) string {
+	return cmp.Or(cmd.Flags().ShorthandLookup("o"), cmd.Flag("output")).Value.String()
+}
+
 // checkOutput validates the --output flag.
 func checkOutput(cmd *cobra.Command) error {
-	switch f, csv := cmd.Flag("output").Value.String(), cmd.Annotations[writesCSV] != ""; {
+	switch f, csv := outputFormat(cmd), cmd.Annotations[writesCSV] != ""; {
 	case f == "text", f == "json", f == "csv" && csv:
 		return nil
 	case csv:
@@ -30,7 +36,7 @@ func checkOutput(cmd *cobra.Command) error {
 }
 
 // wantsJSON reports whether --output selects JSON.
-func wantsJSON(cmd *cobra.Command) bool { return cmd.Flag("output").Value.String() == "json" }
+func wantsJSON(cmd *cobra.Command) bool { return outputFormat(cmd) == "json" }
 
 // show prints v as text or JSON, according to --output.
 func show(cmd *cobra.Command, v fmt.Stringer) error {

@@ -65,7 +65,7 @@ func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string
 			return f.runOn(target{Installation: &home.Installation{Kind: home.Fleet}}, do, cmd, args)
 		}
 		if t.Routes == "" {
-			return badInput{fmt.Errorf("there is no state directory for routes; set $%s", home.Variable)}
+			return badInput{fmt.Errorf("there is no state directory for %s; set $%s", cmd.Parent().Name(), home.Variable)}
 		}
 		t.warnOfOthers(cmd)
 		return f.runOn(t, do, cmd, args)
@@ -75,12 +75,15 @@ func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string
 // report prints the result of a change to a record, and where it is in effect.
 func (s store) report(result string, r access.Receipt) error {
 	s.cmd.PrintErr(terminalWarnings(r.Warnings))
+	result = withNotes(result, r.Notes)
 	var out fmt.Stringer = fleetChange{result, r.Delivery}
 	if r.Delivery == nil {
 		out = fileChange{Result: result, File: r.File, Applied: r.Applied, note: s.target.note(r.Applied)}
 	}
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)
 }
+
+func withNotes(result string, notes []string) string { return append(lines{result}, notes...).String() }
 
 // fileChange is the output of a command that changed the files of a gateway outside any fleet.
 type fileChange struct {

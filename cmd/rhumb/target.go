@@ -49,7 +49,7 @@ func (t target) warnOfOthers(cmd *cobra.Command) {
 
 // sayTarget tells a person what a command works on.
 func sayTarget(cmd *cobra.Command, what string) {
-	if cmd.Flag("output").Value.String() == "text" {
+	if outputFormat(cmd) == "text" {
 		cmd.PrintErrln("Target: " + what)
 	}
 }

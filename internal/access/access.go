@@ -36,6 +36,9 @@ type Store interface {
 // ErrNoGateway means that no running gateway is known to read a store.
 var ErrNoGateway = errors.New("no gateway can be asked")
 
+// ErrOnlyKeys means that a store is a keys file alone, so that the other records of its gateways are not known.
+var ErrOnlyKeys = errors.New("only the keys file is known")
+
 // Receipt tells where a saved change is in effect.
 type Receipt struct {
 	// Delivery is set by a fleet, and File otherwise.
@@ -45,7 +48,8 @@ type Receipt struct {
 	Applied bool
 	// Unconfirmed is set if a gateway should have applied the change by now, and has not.
 	Unconfirmed error
-	Warnings    []string
+	// Notes explain the effect of the change.
+	Notes, Warnings []string
 }
 
 // InputError is a failure that the operator's input or files have caused. Nothing has changed.
@@ -68,6 +72,8 @@ type Records map[string]gossip.Change
 // Decision gets the prevailing change of a record, or nil if there is none, and returns the new record, or nil to remove
 // it. It is called again if another operator was faster.
 type Decision func(current *gossip.Change) (record any, err error)
+
+func remove(*gossip.Change) (any, error) { return nil, nil } //nolint:nilnil // see Decision
 
 // Next returns the change that follows current, without its author and version.
 func (decide Decision) Next(kind, name string, current *gossip.Change) (gossip.Change, error) {

@@ -3,9 +3,11 @@ package access
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
 // KeyResult is a key as an operation has saved it.
@@ -22,6 +24,10 @@ func CreateKey(ctx context.Context, s Store, k keyring.Key) (r KeyResult, err er
 	if _, _, err := keyring.Make(nil, k); err != nil {
 		return r, Invalid(err)
 	}
+	warnings, err := CheckBudgets(ctx, s, k)
+	if err != nil {
+		return r, err
+	}
 	r.Token, r.Key, err = s.Mint(k)
 	if err != nil {
 		return KeyResult{}, err
@@ -30,20 +36,33 @@ func CreateKey(ctx context.Context, s Store, k keyring.Key) (r KeyResult, err er
 	if err != nil {
 		return KeyResult{}, err
 	}
-	r.Warnings = append(r.Warnings, unmatchedNames(ctx, s, &r.Key)...)
+	r.Warnings = slices.Concat(r.Warnings, warnings, unmatchedNames(ctx, s, &r.Key))
+	r.Notes = countingNotes(quota.Limits{}, k.Limits, time.Now())
 	return r, nil
 }
 
 // LimitKey changes some settings of a key, and keeps its token.
 func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (KeyResult, error) {
+	// Only the new settings are checked, so that a key can always be expired or leave its team.
+	var given, before keyring.Key
+	set(&given)
+	warnings, err := CheckBudgets(ctx, s, given)
+	if err != nil {
+		return KeyResult{}, err
+	}
 	r, err := updateKey(ctx, s, id, func(k *keyring.Key) error {
+		before = *k
 		set(k)
 		return nil
 	})
 	if err != nil {
 		return r, err
 	}
-	r.Warnings = append(r.Warnings, unmatchedNames(ctx, s, &r.Key)...)
+	r.Warnings = slices.Concat(r.Warnings, warnings, unmatchedNames(ctx, s, &r.Key))
+	r.Notes = countingNotes(before.Limits, r.Key.Limits, time.Now())
+	if before.Team != "" && before.Team != r.Key.Team {
+		r.Notes = append(r.Notes, fmt.Sprintf("%s has left the team %s, which keeps the key's use so far", id, before.Team))
+	}
 	return r, nil
 }
 

@@ -4,19 +4,30 @@ import (
 	"context"
 	"encoding/json"
 	"testing"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// cannedStore has no routes, and responds to each path with fixed JSON.
+// cannedStore has fixed teams and no other records, and responds to each path with fixed JSON.
 type cannedStore struct {
 	Store
 	bodies map[string]string
+	teams  Records
 }
 
-func (cannedStore) Records(context.Context, string) (Records, error) { return Records{}, nil }
+func (s cannedStore) Records(_ context.Context, kind string) (Records, error) {
+	if kind == gossip.TeamChange {
+		return s.teams, nil
+	}
+	return Records{}, nil
+}
+
+func (cannedStore) Keys(context.Context, time.Time) ([]keylist.Key, error) { return nil, nil }
 
 func (s cannedStore) Fetch(_ context.Context, path string, out any) error {
 	return json.Unmarshal([]byte(s.bodies[path]), out)

@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -17,9 +18,11 @@ const maxListed = 20_000
 
 // List is the response to GET /api/v1/keys.
 type List struct {
-	Keys     []Key    `json:"keys"`  // the first 20,000 by ID
-	Total    int      `json:"total"` // including those that are not listed
-	Warnings []string `json:"warnings,omitempty"`
+	Keys  []Key `json:"keys"`  // the first 20,000 by ID
+	Total int   `json:"total"` // including those that are not listed
+	// GrantTeams are the teams that the grants of issuers name.
+	GrantTeams []string `json:"grant_teams,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
 }
 
 // Key holds the settings of an API key, without its hashes.
@@ -52,6 +55,11 @@ func Describe(k *keyring.Key, now time.Time) Key {
 	}
 	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
 	return info
+}
+
+// DescribeLimits returns the limits that are set, as in [Key].
+func DescribeLimits(l quota.Limits) map[string]float64 {
+	return Describe(&keyring.Key{Limits: l}, time.Time{}).Limits
 }
 
 // Of lists the keys of a ring, which may be nil. If only is not empty, it lists just the key with that ID.

@@ -27,6 +27,7 @@ type access struct {
 	configuredRoutes []modelroute.Route
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
+	grantTeams       []string
 	audiencesDigest  uint64
 }
 
@@ -61,6 +62,7 @@ func (a *Agent) newAccess(o *Options) *access {
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
 		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
+		grantTeams: o.grantTeams(),
 	}
 	if a.gossip != nil {
 		x.policy.KeysPending = a.keysPending(x)
@@ -105,6 +107,18 @@ func (a *Agent) setPolicyLocked(x *access) {
 	p := x.policy
 	p.Routes = x.routes(a.catalog.Load().Synonyms)
 	a.gateway.SetPolicy(p)
+}
+
+// grantTeams returns the teams that the issuers' grants name.
+func (o *Options) grantTeams() (teams []string) {
+	for _, i := range o.Issuers {
+		for _, g := range i.Grants {
+			if team := g.Key.Team; team != "" && !slices.Contains(teams, team) {
+				teams = append(teams, team)
+			}
+		}
+	}
+	return teams
 }
 
 // accessDigest hashes the settings that decide who may send requests. It leaves out where an issuer's

@@ -65,6 +65,7 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 
 func (a *Agent) listKeys(f usage.Filter) any {
 	list := keylist.Of(a.access.Load().policy.Keys, f.Key, a.opts.Now())
+	list.GrantTeams = a.access.Load().grantTeams
 	if totals, err := a.records.totals(); err != nil {
 		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}
 	} else {

@@ -87,6 +87,9 @@ func (s *Store) RemoveKey(_ context.Context, id string) (access.Receipt, error) 
 
 // Records implements [access.Store].
 func (s *Store) Records(_ context.Context, kind string) (access.Records, error) {
+	if s.RecordsFile == "" {
+		return nil, access.ErrOnlyKeys
+	}
 	changes, err := routesfile.Load(s.RecordsFile)
 	all := access.Records{}
 	for _, c := range changes {

@@ -63,6 +63,9 @@ func (s *Store) get(ctx context.Context, query url.Values) (list operator.Change
 // Records implements [access.Store].
 func (s *Store) Records(ctx context.Context, kind string) (access.Records, error) {
 	all, _, err := s.list(ctx, kind)
+	if adminclient.HasStatus(err, http.StatusBadRequest) {
+		return nil, fmt.Errorf("the member at the admin address runs a release without %ss; upgrade it", kind)
+	}
 	records := access.Records{}
 	for name, current := range all {
 		if !current[0].Remove {
@@ -93,10 +96,10 @@ func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange} {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange} {
 		ofKind, from, err := s.list(ctx, kind)
-		if kind == gossip.GraceChange && adminclient.HasStatus(err, http.StatusBadRequest) {
-			break // a member of release 0.3.0
+		if kind != gossip.KeyChange && adminclient.HasStatus(err, http.StatusBadRequest) {
+			break // a member of an earlier release knows only the first kinds
 		} else if err != nil {
 			return nil, "", err
 		}

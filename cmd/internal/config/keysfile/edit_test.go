@@ -1,8 +1,14 @@
 package keysfile
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 func TestParseExpiry(t *testing.T) {
@@ -16,5 +22,25 @@ func TestParseExpiry(t *testing.T) {
 		if got, ok := ParseExpiry(text); ok {
 			t.Errorf("ParseExpiry(%q) = %v, want a refusal", text, got)
 		}
+	}
+}
+
+func TestUpdateKeepsCommentsAndOverridesInheritedSettings(t *testing.T) {
+	file, hash := filepath.Join(t.TempDir(), "keys.yaml"), strings.Repeat("ab", keyring.HashSize)
+	text := "keys:\n  - &first\n    id: a\n    hash: " + hash + "\n    rate: 5 # agreed with sales\n  - {<<: *first, id: b}\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	join := func(k *keyring.Key) error { k.Team = "lab"; return nil }
+	if Update(file, "a", join) == nil {
+		t.Error("the change was passed on to another key")
+	}
+	if err := errors.Join(Update(file, "b", func(k *keyring.Key) error { k.Rate = 0; return nil }), Update(file, "a", join)); err != nil {
+		t.Fatal(err)
+	}
+	keys, err := Load(file)
+	got, _ := os.ReadFile(file)
+	if err != nil || keys[0].Team != "lab" || keys[1].Rate != 0 || !strings.Contains(string(got), "# agreed with sales") {
+		t.Errorf("%v:\n%s", err, got)
 	}
 }

@@ -1,0 +1,86 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Price describes the cost of a million tokens to operators.
+type Price struct {
+	Model    regions.ModelName `json:"model"`
+	Provider string            `json:"provider,omitempty"`
+	Input    usage.Money       `json:"input"`
+	Cached   usage.Money       `json:"cached"`
+	Output   usage.Money       `json:"output"`
+	Origin
+}
+
+// SetPrice replaces the price of a model.
+func SetPrice(ctx context.Context, s Store, item budget.Item, price budget.Price) (Receipt, error) {
+	if err := cmp.Or(item.Validate(), price.Validate()); err != nil {
+		return Receipt{}, Invalid(err)
+	}
+	v, err := takeSurvey(ctx, s)
+	if err != nil {
+		return Receipt{}, err
+	}
+	r, err := s.Change(ctx, gossip.PriceChange, item.String(), func(*gossip.Change) (any, error) { return price, nil })
+	if err != nil {
+		return Receipt{}, err
+	}
+	if old, had := v.book.Prices[item]; had && old != price {
+		r.Notes = []string{"replaces " + DescribePrice(old) + "; earlier requests keep their cost"}
+	}
+	names := keyring.Key{Models: []regions.ModelName{item.Model}}
+	if item.Provider != "" {
+		names.Providers = []string{item.Provider}
+	}
+	r.Warnings = slices.Concat(r.Warnings, v.warnings, unmatchedNames(ctx, s, &names))
+	return r, nil
+}
+
+// DescribePrice returns the three amounts of a price. It spells out 0, which is also what a shell leaves of $10.
+func DescribePrice(p budget.Price) string {
+	amount := func(m usage.Money) string {
+		if m == 0 {
+			return "0 (free)"
+		}
+		return m.String()
+	}
+	return fmt.Sprintf("input %s, cached %s, output %s", amount(p.Input), amount(p.Cached), amount(p.Output))
+}
+
+// RemovePrice removes the price of a model.
+func RemovePrice(ctx context.Context, s Store, item budget.Item) (Receipt, error) {
+	prices, err := s.Records(ctx, gossip.PriceChange)
+	if err != nil {
+		return Receipt{}, err
+	}
+	if _, exists := prices[item.String()]; !exists {
+		return Receipt{}, Invalid(fmt.Errorf("%q has no price; see rhumb prices list", item))
+	}
+	r, err := s.Change(ctx, gossip.PriceChange, item.String(), remove)
+	r.Notes = []string{"unless it inherits another price, its requests now cost nothing, and get 403 under a budget"}
+	return r, err
+}
+
+// ListPrices describes all prices, sorted by model.
+func ListPrices(ctx context.Context, s Store) (all []Price, err error) {
+	prices, err := s.Records(ctx, gossip.PriceChange)
+	var book budget.Book
+	for _, name := range slices.Sorted(maps.Keys(prices)) {
+		origin, item := readInto(&book, prices[name]), budget.ParseItem(name)
+		p := book.Prices[item]
+		all = append(all, Price{item.Model, item.Provider, p.Input, p.Cached, p.Output, origin})
+	}
+	return all, err
+}

@@ -1,0 +1,78 @@
+package access
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+)
+
+var oneTeam = Records{"lab": {Kind: gossip.TeamChange, Name: "lab", Record: []byte("{}")}}
+
+// A write to the canned store would panic.
+func TestNothingChangesBesideAnOlderMember(t *testing.T) {
+	for overview, want := range map[string]string{
+		`{"standalone":true}`: "restart the running gateway",
+		`{"director":"ns1"}`:  "restart ns1",
+		`{"members":[{"name":"ns1","version":"v1"},{"name":"eu/a"}]}`:            "restart eu/a",
+		`{"members":[{"name":"ns1","version":"v1"},{"name":"ns2","down":true}]}`: "ns2; start or retire",
+		`unreadable`: "could not be checked",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: overview}}
+			_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
+			_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
+			_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
+			_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
+			for i, err := range []error{team, price, create, limit} {
+				if err == nil || !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: operation %d: %v, want %q", overview, i, err, want)
+				}
+			}
+		})
+	}
+}
+
+func TestAnOutageDoesNotBlockBudgetsThatAreInUse(t *testing.T) {
+	s := cannedStore{teams: oneTeam, bodies: map[string]string{overviewPath: `{"members":[
+		{"name":"eu/new","role":"agent","region":"eu","version":"v1"},
+		{"name":"eu/replaced","role":"agent","region":"eu","down":true},
+		{"name":"us/a","role":"agent","region":"us","down":true}]}`}}
+	warnings, err := CheckBudgets(t.Context(), s, keyring.Key{Team: "lab"})
+	if err != nil || len(warnings) != 1 || !strings.HasSuffix(warnings[0], ": us/a") {
+		t.Errorf("got %q, %v", warnings, err)
+	}
+}
+
+func TestATeamStaysWhileOnlyAGatewayKnowsItsCallers(t *testing.T) {
+	for list, want := range map[string]string{`{"keys":[{"id":"k","team":"lab"}]}`: "still has keys: k", `{"grant_teams":["lab"]}`: "a grant"} {
+		_, err := RemoveTeam(t.Context(), cannedStore{teams: oneTeam, bodies: map[string]string{"/api/v1/keys": list}}, "lab")
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", list, err)
+		}
+	}
+}
+
+func TestUnpricedModels(t *testing.T) {
+	v := survey{
+		book: budget.Book{Prices: map[budget.Item]budget.Price{{Model: "free"}: {}, {Model: "hosted", Provider: "acme"}: {}}},
+		overview: &adminapi.Overview{
+			Regions:   []adminapi.Region{{Models: []adminapi.Model{{Name: "free"}, {Name: "adapter"}, {Name: "other"}}}},
+			Aliases:   map[string]string{"adapter": "free"},
+			Providers: []backends.Backend{{Model: "hosted", Provider: "acme"}, {Model: "large", Provider: "acme"}},
+		},
+	}
+	if got := v.unpriced(nil); len(got) != 1 || !strings.Contains(got[0], ": large, other;") {
+		t.Errorf("for any key: %q", got)
+	}
+	if got := v.unpriced(&keyring.Key{Models: []regions.ModelName{"adapter"}}); got != nil {
+		t.Errorf("for a key whose models have prices: %q", got)
+	}
+}

@@ -1,0 +1,147 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/spelling"
+)
+
+// Team describes a team to operators.
+type Team struct {
+	Name   string             `json:"name"`
+	Limits map[string]float64 `json:"limits,omitempty"` // as in [keylist.Key]
+	Keys   []string           `json:"keys,omitempty"`
+	Origin
+}
+
+// Origin tells who has last set a record.
+type Origin struct {
+	By string    `json:"by"`
+	At time.Time `json:"at"`
+	// Unreadable is true if this release cannot read the record's settings.
+	Unreadable bool `json:"unreadable,omitempty"`
+}
+
+// SetTeam creates a team or changes some of its limits, and returns them all.
+func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits)) (quota.Limits, Receipt, error) {
+	if err := budget.CheckTeamName(name); err != nil {
+		return quota.Limits{}, Receipt{}, Invalid(err)
+	}
+	v, err := takeSurvey(ctx, s)
+	if err != nil {
+		return quota.Limits{}, Receipt{}, err
+	}
+	var before, after budget.Team
+	r, err := s.Change(ctx, gossip.TeamChange, name, func(current *gossip.Change) (any, error) {
+		before = budget.Team{}
+		if current != nil && !current.Remove {
+			if err := current.ReadRecord(&before); err != nil {
+				return nil, err
+			}
+		}
+		after = before
+		set(&after.Limits)
+		_, err := after.Limits.Validate()
+		return after, err
+	})
+	if err != nil {
+		return quota.Limits{}, Receipt{}, err
+	}
+	r.Notes = countingNotes(before.Limits, after.Limits, time.Now())
+	r.Warnings = append(r.Warnings, v.warnings...)
+	if after.Limits.Budget != 0 {
+		r.Warnings = append(r.Warnings, v.unpriced(nil)...)
+	}
+	return after.Limits, r, nil
+}
+
+// RemoveTeam removes a team that no key or grant names.
+func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
+	teams, err := s.Records(ctx, gossip.TeamChange)
+	if err != nil {
+		return Receipt{}, err
+	}
+	if _, exists := teams[name]; !exists {
+		return Receipt{}, Invalid(noSuchTeam(name, slices.Sorted(maps.Keys(teams))))
+	}
+	keys, err := storedKeys(ctx, s)
+	if err != nil {
+		return Receipt{}, err
+	}
+	// Only a gateway knows the grants, and in a fleet the keys of its own file.
+	var inEffect keylist.List
+	unasked := s.Fetch(ctx, "/api/v1/keys", &inEffect)
+	if ids := keysByTeam(slices.Concat(keys, inEffect.Keys))[name]; len(ids) > 0 {
+		return Receipt{}, Invalid(fmt.Errorf("the team %s still has keys: %s; revoke them, or use rhumb keys limit ID --team none", name, someOf(ids)))
+	}
+	if slices.Contains(inEffect.GrantTeams, name) {
+		return Receipt{}, Invalid(fmt.Errorf("a grant in agent.auth.issuers names the team %s; change that first", name))
+	}
+	r, err := s.Change(ctx, gossip.TeamChange, name, remove)
+	if unasked != nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the callers of any grant that names the team are now refused; grants were not checked, because %v", unasked))
+	}
+	return r, err
+}
+
+// ListTeams describes all teams, sorted by name.
+func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
+	teams, err := s.Records(ctx, gossip.TeamChange)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := storedKeys(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	byTeam := keysByTeam(keys)
+	var book budget.Book
+	for _, name := range slices.Sorted(maps.Keys(teams)) {
+		origin := readInto(&book, teams[name])
+		all = append(all, Team{name, keylist.DescribeLimits(book.Teams[name].Limits), byTeam[name], origin})
+	}
+	return all, nil
+}
+
+// readInto adds a team or a price to a book, unless it is unreadable.
+func readInto(book *budget.Book, c gossip.Change) Origin {
+	return Origin{By: c.By, At: c.At, Unreadable: book.Set(c.Kind, c.Name, c.ReadRecord) != nil}
+}
+
+// storedKeys is like [Store.Keys], but a keys file need not exist yet.
+func storedKeys(ctx context.Context, s Store) ([]keylist.Key, error) {
+	keys, err := s.Keys(ctx, time.Now())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return keys, err
+}
+
+// keysByTeam returns the IDs in each team. Of several keys with one ID, the first counts.
+func keysByTeam(keys []keylist.Key) map[string][]string {
+	byTeam, seen := map[string][]string{}, map[string]bool{}
+	for _, k := range keys {
+		if !seen[k.ID] {
+			byTeam[k.Team] = append(byTeam[k.Team], k.ID)
+		}
+		seen[k.ID] = true
+	}
+	return byTeam
+}
+
+func noSuchTeam(name string, known []string) error {
+	if near := spelling.Nearest(name, known); near != "" {
+		return fmt.Errorf("there is no team %q; did you mean %s?", name, near)
+	}
+	return fmt.Errorf("there is no team %q; see rhumb teams list, and create one with rhumb teams set", name)
+}
