@@ -3,7 +3,8 @@
 #   rhumb serve --config serve.yaml --require-keys
 #
 # It takes all settings of an agent outside a fleet; see docs/reference/config.md. Keys, routes and usage are kept in the
-# state directory. A change applies within three seconds, or at once on SIGHUP, except that listen needs a restart.
+# state directory. A change applies within three seconds, or at once on SIGHUP. Some settings, such as listen and
+# usage, need a restart, as does turning on TLS. After an edit, rhumb check config tells you.
 
 agent:
   listen: ["127.0.0.1:8400"]

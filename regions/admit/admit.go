@@ -32,6 +32,17 @@ func New(o Options) *Admission {
 	return &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
 }
 
+// SetLimits replaces Bound, Memory, MaxWait, LongestWait, StalledWait and Waits by those of o, and returns the options
+// that then apply. Queued requests keep their deadlines.
+func (a *Admission) SetLimits(o Options) Options {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	to := &a.lines.opts
+	to.Bound, to.Memory = o.Bound, o.Memory
+	to.MaxWait, to.LongestWait, to.StalledWait, to.Waits = o.MaxWait, o.LongestWait, o.StalledWait, o.Waits
+	return *to
+}
+
 // Enter claims a slot for a request that arrived at since, waiting if necessary. It returns a
 // [*RefusedError] or the cause of ctx if the request is not admitted.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {

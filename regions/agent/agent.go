@@ -76,7 +76,7 @@ type Agent struct {
 	tokens     *issuer.Verifier
 	access     atomic.Pointer[access]
 	extraPaths atomic.Pointer[[]string]
-	queueWaits atomic.Pointer[map[regions.ModelName]time.Duration]
+	balance    atomic.Pointer[string] // the default algorithm; written under podsMu
 
 	accessMu    sync.Mutex   // serializes changes of access; taken before podsMu
 	fleetAccess *fleetAccess // guarded by accessMu
@@ -125,7 +125,7 @@ func New(o Options) (*Agent, error) {
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.publishedEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
-	a.queueWaits.Store(&o.Admit.Waits)
+	a.balance.Store(&o.Balance)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	for _, step := range []func() error{a.openRecords, a.assemble, a.bind} {
 		if err := step(); err != nil {

@@ -83,7 +83,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	for name, m := range c.settings {
 		routes[name] = m.Route
 		if old, ok := last.settings[name]; !ok || old.Balance != m.Balance {
-			a.pool.AddModel(name, newSelector(cmp.Or(m.Balance, a.opts.Balance)))
+			a.pool.AddModel(name, newSelector(cmp.Or(m.Balance, *a.balance.Load())))
 		}
 	}
 	a.proxy.SetRoutes(routes)
@@ -143,9 +143,9 @@ func (a *Agent) affinity(name regions.ModelName) regions.Affinity {
 func (a *Agent) cacheAware(name regions.ModelName) bool {
 	c := a.catalog.Load()
 	if name != "" {
-		return cmp.Or(c.model(name).Balance, a.opts.Balance) == balance.CacheAwareName
+		return cmp.Or(c.model(name).Balance, *a.balance.Load()) == balance.CacheAwareName
 	}
-	return a.opts.Balance == balance.CacheAwareName ||
+	return *a.balance.Load() == balance.CacheAwareName ||
 		slices.ContainsFunc(c.configured, func(m Model) bool { return m.Balance == balance.CacheAwareName })
 }
 

@@ -18,7 +18,7 @@ func (o *Options) connections() guard.Limits {
 }
 
 // Reload applies new options without interrupting requests, which finish under
-// the settings they started with. It can change endpoints, models, upstream settings, providers,
+// the settings they started with. It can change endpoints, models, balancing, upstream settings, providers,
 // extra paths, trusted proxies, API keys, issuers, origins, routes, limits (except Limits.Dial and Head),
 // certificates, gossip keys, the admin token, Linger and Grace. If o is invalid
 // or differs in any other setting, Reload returns an error and changes nothing.
@@ -44,7 +44,7 @@ func (a *Agent) Reload(o Options) error {
 	a.reloadAccess(&o)
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
-	a.queueWaits.Store(&o.Admit.Waits)
+	a.proxy.SetQueueLimits(o.Admit)
 	a.guard.SetLimits(o.connections())
 	a.pool.SetLowShare(o.LowShare)
 	a.proxy.SetLimits(o.Limits)
@@ -71,7 +71,11 @@ func (a *Agent) reloadModels(o *Options) {
 	for _, m := range o.Models {
 		delete(a.removed, m.Name)
 	}
+	previous := *a.balance.Swap(&o.Balance)
 	a.applyLocked(slices.Clone(o.Models))
+	if previous != o.Balance {
+		a.applyDefaultBalanceLocked()
+	}
 	if o.SourcesKey != a.sourcesKey {
 		select {
 		case <-a.newSources: // discard an earlier reload's sources that have not started yet
@@ -79,6 +83,15 @@ func (a *Agent) reloadModels(o *Options) {
 		}
 		a.sourcesKey = o.SourcesKey
 		a.newSources <- o.Sources
+	}
+}
+
+// applyDefaultBalanceLocked gives the default algorithm to each model that has none of its own.
+func (a *Agent) applyDefaultBalanceLocked() {
+	for _, m := range a.pool.Models(a.opts.Now(), nil) {
+		if a.catalog.Load().model(m.Name).Balance == "" {
+			a.pool.AddModel(m.Name, newSelector(*a.balance.Load()))
+		}
 	}
 }
 
@@ -90,20 +103,18 @@ func (a *Agent) checkReloadable(o *Options) error {
 		names = a.opts.Gossip.Fixed(&o.Gossip)
 	}
 	for name, differs := range map[string]bool{
-		"the region":                      o.Region != a.opts.Region || o.Location != a.opts.Location,
-		"gateway listeners":               !slices.Equal(o.Listen, a.opts.Listen),
-		"the admin listener":              o.Admin.Listen != a.opts.Admin.Listen,
-		"standalone mode":                 o.Standalone != a.opts.Standalone,
-		"the default balancing algorithm": o.Balance != a.opts.Balance,
-		"request header limits":           o.Head != a.opts.Head,
-		"the connect timeout":             o.Limits.Dial != a.opts.Limits.Dial,
-		"queue limits":                    o.Admit.Bound != a.opts.Admit.Bound || o.Admit.MaxWait != a.opts.Admit.MaxWait,
-		"which pod ports use TLS":         (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
-		"the state file":                  o.StateFile != a.opts.StateFile,
-		"usage and tracing settings":      o.Usage != a.opts.Usage || o.Tracing != a.opts.Tracing,
-		"health checks":                   o.Probe != a.opts.Probe,
-		"canaries":                        o.Canary != a.opts.Canary,
-		"slot learning":                   o.FixedSlots != a.opts.FixedSlots,
+		"the region":                 o.Region != a.opts.Region || o.Location != a.opts.Location,
+		"gateway listeners":          !slices.Equal(o.Listen, a.opts.Listen),
+		"the admin listener":         o.Admin.Listen != a.opts.Admin.Listen,
+		"standalone mode":            o.Standalone != a.opts.Standalone,
+		"request header limits":      o.Head != a.opts.Head,
+		"the connect timeout":        o.Limits.Dial != a.opts.Limits.Dial,
+		"which pod ports use TLS":    (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
+		"the state file":             o.StateFile != a.opts.StateFile,
+		"usage and tracing settings": o.Usage != a.opts.Usage || o.Tracing != a.opts.Tracing,
+		"health checks":              o.Probe != a.opts.Probe,
+		"canaries":                   o.Canary != a.opts.Canary,
+		"slot learning":              o.FixedSlots != a.opts.FixedSlots,
 	} {
 		if differs {
 			names = append(names, name)

@@ -77,7 +77,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
 	pools.ReuseWithin = http1.SafeIdle
-	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(o.Balance) }
+	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
 	a.pool = pool.New(pools)
 	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
@@ -170,7 +170,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Admit = o.Admit
 	to.Now = o.Now
 	to.Admit.NewestFirst = func(m regions.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
-	to.Admit.CurrentWaits = func() map[regions.ModelName]time.Duration { return *a.queueWaits.Load() }
+	to.Admit.CurrentWaits = nil // Reload replaces Waits
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)

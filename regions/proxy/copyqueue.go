@@ -38,7 +38,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 	c.unstake()
 	for c.wanted.Err() == nil {
 		x.search.Begin(p.opts.Now())
-		if p.admission.Enter(c.wanted, x.search.QueuedCopy(p.opts.Admit.LongestWait), x.begun, c.try) != nil {
+		if p.admission.Enter(c.wanted, x.search.QueuedCopy(p.queueLimits.Load().LongestWait), x.begun, c.try) != nil {
 			wakeup.Sleep(c.wanted, copyPause)
 			continue
 		}

@@ -31,8 +31,8 @@ func (x *exchange) choose() (place.Place, error) {
 		x.try(now, admit.Line{})
 		return x.found()
 	}
-	x.search.BusyWait = x.proxy.opts.Admit.BusyWaitLimit(x.req)
-	queued := x.search.Queued(now, x.proxy.opts.Admit.WaitLimit(x.req))
+	x.search.BusyWait = x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
+	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
 	queued.BodyMemory = x.body.Memory()
 	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for it
 	skipsQueue := isLaterStep || x.search.Futile()

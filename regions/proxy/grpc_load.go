@@ -132,7 +132,7 @@ func (l *streamLoad) joinFirst() bool {
 // of rotation. The request is then sent anyway, because a refusal would end the whole stream.
 func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	p := l.a.x.proxy
-	ctx, cancel := context.WithTimeout(ctx, p.opts.Admit.WaitLimit(l.request))
+	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request))
 	defer cancel()
 	try := func(now time.Time, _ admit.Line) admit.Verdict {
 		var refusal pool.Refusal

@@ -179,9 +179,7 @@ func (o Options) withDefaults() Options {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Admit.MaxWait == 0 && o.Admit.StalledWait == 0 {
-		o.Admit = admit.DefaultOptions()
-	}
+	o.Admit = admitOrDefault(o.Admit)
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
 	if o.Observe == nil {
 		o.Observe = func(regions.Observation) {}
@@ -208,5 +206,12 @@ func (o Options) withDefaults() Options {
 		o.Dial = link.Dialer().DialContext
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return o
+}
+
+func admitOrDefault(o admit.Options) admit.Options {
+	if o.MaxWait == 0 && o.StalledWait == 0 {
+		return admit.DefaultOptions()
+	}
 	return o
 }

@@ -59,21 +59,22 @@ const (
 // Proxy forwards requests to the pods of one region. It is safe for concurrent
 // use.
 type Proxy struct {
-	opts      Options
-	limits    atomic.Pointer[Limits]
-	routes    atomic.Pointer[map[regions.ModelName]Route]
-	links     *link.Links
-	admission *admit.Admission
-	budgets   budget.Models
-	futility  retry.Futility
-	copies    evict.Budgets
-	suspects  suspect.Pods
-	killers   *killers
-	inFlight  inFlight
-	evicting  sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange
-	reviewed  time.Time    // when MoveStalled last ran; guarded by evicting
-	spilledIn place.Guests // counts requests from other regions that run on local pods
-	places    place.Places
+	opts        Options
+	limits      atomic.Pointer[Limits]
+	routes      atomic.Pointer[map[regions.ModelName]Route]
+	links       *link.Links
+	admission   *admit.Admission
+	queueLimits atomic.Pointer[admit.Options]
+	budgets     budget.Models
+	futility    retry.Futility
+	copies      evict.Budgets
+	suspects    suspect.Pods
+	killers     *killers
+	inFlight    inFlight
+	evicting    sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange
+	reviewed    time.Time    // when MoveStalled last ran; guarded by evicting
+	spilledIn   place.Guests // counts requests from other regions that run on local pods
+	places      place.Places
 	// emptying means that requests prefer other regions. The next two fields belong to MoveLeaving: since when they do,
 	// and when each draining pod was first seen.
 	emptying      atomic.Bool
@@ -109,7 +110,13 @@ func New(o Options) *Proxy {
 	p.notices = map[regions.Seat]time.Time{}
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
+	p.queueLimits.Store(&o.Admit)
 	return p
+}
+
+// SetQueueLimits replaces the limits of [Options.Admit]; see [admit.Admission.SetLimits]. It must not be called concurrently.
+func (p *Proxy) SetQueueLimits(o admit.Options) {
+	p.queueLimits.Store(new(p.admission.SetLimits(admitOrDefault(o))))
 }
 
 // Free signals to queued requests that a slot for the model may have become free.

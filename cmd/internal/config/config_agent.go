@@ -33,7 +33,7 @@ type Agent struct {
 	ACME ACME `mapstructure:"acme"`
 	// Pod selection: least-connections, cache-aware, round-robin, weighted, ip-hash, uri-hash, hash,
 	// peak-ewma or lanes.
-	Balance string `mapstructure:"balance" default:"least-connections" case:"lower"`
+	Balance string `mapstructure:"balance" default:"least-connections" case:"lower" reload:"live"`
 	// Finds a pod's slots (concurrent requests) from Triton's configuration or from measurements, if none
 	// are set or reported. With false, such a pod has 8.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
@@ -206,10 +206,10 @@ type Limits struct {
 	// Maximum time between two tokens from a pod.
 	ReadTimeout time.Duration `mapstructure:"read_timeout" default:"600s" reload:"live"`
 	// Requests per model that may wait for a slot.
-	Queue int `mapstructure:"queue" default:"10000"`
+	Queue int `mapstructure:"queue" default:"10000" reload:"live"`
 	// Time to wait for a slot, unless the request sets Rhumb-Max-Wait. 0s means 10 min while the model's pods are
 	// working, and 30 s while they are not.
-	QueueWait time.Duration `mapstructure:"queue_wait" default:"0s"`
+	QueueWait time.Duration `mapstructure:"queue_wait" default:"0s" reload:"live"`
 	// How full a pod may be for a request of low priority to start on it, if the model has had others in the last 15 min.
 	// 1 keeps no reserve, and counts low requests in the plan.
 	LowShare float64 `mapstructure:"low_share" default:"0.75" reload:"live"`

@@ -19,7 +19,7 @@ var live = []string{
 	"director.dns.why", "director.dns.cookie_file", "director.dns.update_keys_file", "director.dns.proxies", "director.dns.rate.answers", "director.dns.rate.denials", "director.dns.rate.slip",
 	"director.hold", "director.moves", "director.rollout", "director.redirect.location", "director.redirect.scheme", "director.redirect.port", "director.redirect.addresses",
 	"director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file", "director.geo.files", "director.geo.overrides", "director.geo.correct",
-	"agent.tls.cert_file", "agent.tls.key_file", "agent.linger",
+	"agent.tls.cert_file", "agent.tls.key_file", "agent.linger", "agent.balance", "agent.limits.queue", "agent.limits.queue_wait",
 	"agent.limits.body", "agent.limits.first_byte_timeout", "agent.limits.total_timeout", "agent.limits.read_timeout", "agent.limits.write_timeout", "agent.limits.stream_idle_timeout", "agent.limits.resume_wait", "agent.limits.pod_grace", "agent.limits.stream_keep_alive", "agent.limits.drain_timeout",
 	"agent.limits.low_share", "agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
