@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/probe"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 	"github.com/rhumb-lb/rhumb/regions/scale"
 	"github.com/rhumb-lb/rhumb/regions/signals"
@@ -56,6 +57,8 @@ type Agent struct {
 	tls      *livetls.Config
 	admin    *admin.Mux
 	records  records
+	files    stateFiles
+	overlap  overlapping
 	watchdog admin.Watchdog // watches the status loop
 
 	listeners     []net.Listener
@@ -120,6 +123,7 @@ func New(o Options) (*Agent, error) {
 		publishNow: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]peerReport{},
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
+	a.overlap.agent, a.overlap.replies = a, map[string][]quota.Message{}
 	a.drain.Store(&drain{})
 	a.health.Store(&regionHealth{})
 	a.configuredEndpoints.Store(&o.Endpoints)

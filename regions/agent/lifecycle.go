@@ -28,6 +28,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	defer a.closeListeners()
 	defer a.proxy.CloseIdle()
 	defer a.providers.CloseIdle()
+	a.startFiles()
 	// Components must outlive ctx, because they keep running during shutdown.
 	parts, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
@@ -46,11 +47,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.publish(parts) })
 	g.Go(func() error { return a.watchdog.Run(parts, a.log) })
 	g.Go(func() error { return a.guard.Run(parts) })
-	g.Go(func() error { return a.counts.Run(parts) })
 	g.Go(func() error { return a.tokens.Run(parts) })
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
-	g.Go(func() error { return a.records.run(parts) })
 	g.Go(func() error { return a.records.outages.Run(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
@@ -113,7 +112,10 @@ func (a *Agent) isKilled() bool {
 func (a *Agent) shutDown(ctx context.Context) error {
 	a.stopped.Store(a.opts.Now().UnixNano())
 	last := *a.shutdown.Load()
-	a.log.Info("stopping", "linger", last.linger, "grace", last.grace)
+	if a.overlap.retired.Load() {
+		last.linger = 0 // another process has the clients
+	}
+	a.log.Info("stopping", "requests", a.records.running.Load(), "linger", last.linger, "grace", last.grace)
 	a.requestPublish()
 	a.guard.LeaveAll(last.linger)
 	select {

@@ -56,6 +56,8 @@ type Options struct {
 	// Standalone runs the agent outside any fleet, without gossip or spillover.
 	// Gossip and Endpoints are not used.
 	Standalone bool
+	// Standby is for rhumb serve: another process still writes StateFile and Usage.File. See [Agent.Overlap].
+	Standby bool
 	// Listen lists the gateway's listen addresses, each as IP:port.
 	Listen []string
 	// Admin configures the admin API.

@@ -24,7 +24,7 @@ func (o *Options) connections() guard.Limits {
 // or differs in any other setting, Reload returns an error and changes nothing.
 //
 // Options that hold functions or stateful values are neither compared nor replaced: Sources (unless
-// SourcesKey has changed), SpillTLS, ListenStream, Dial, Intercept, Now, Logger, Registry, Version, DefaultKey,
+// SourcesKey has changed), SpillTLS, ListenStream, Dial, Intercept, Now, Logger, Registry, Version, DefaultKey, Standby,
 // and the fields that [gossip.Options.Fixed] ignores. Reload must not be called concurrently.
 func (a *Agent) Reload(o Options) error {
 	if err := errors.Join(o.complete(), a.checkReloadable(&o)); err != nil {

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strconv"
 	"sync/atomic"
@@ -40,11 +41,11 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger  *usage.Ledger   // nil with Usage.File; see totals
-	file    *usagefile.File // nil without Usage.File
-	tracer  *tracing.Tracer // nil without Tracing.Endpoint
+	ledger  *usage.Ledger     // nil with Usage.File; see totals
+	file    *usagefile.Shared // nil without Usage.File
+	tracer  *tracing.Tracer   // nil without Tracing.Endpoint
 	outages *outage.Watch
-	running atomic.Int64 // requests in progress; counted only if there is a file
+	running atomic.Int64 // requests in progress
 }
 
 // openRecords opens the usage file and starts the trace exporter, if they are configured. The caller
@@ -54,10 +55,12 @@ func (a *Agent) openRecords() (err error) {
 	if o.Usage.File == "" {
 		r.ledger = usage.NewLedger("")
 	} else {
-		r.file, err = usagefile.Open(usagefile.Options{
+		r.file = &usagefile.Shared{Options: usagefile.Options{
 			Path: o.Usage.File, MaxSize: o.Usage.MaxSize, MaxFiles: o.Usage.MaxFiles, Logger: a.log, Registry: o.Registry,
-		})
-		if err != nil {
+		}}
+	}
+	if r.file != nil && !o.Standby {
+		if err := r.file.Acquire(); err != nil {
 			return err
 		}
 	}
@@ -75,16 +78,23 @@ func (r *records) totals() (*usage.Ledger, error) {
 	if r.file == nil {
 		return r.ledger, nil
 	}
-	return r.file.Totals()
+	if f := r.file.File(); f != nil {
+		return f.Totals()
+	}
+	return nil, errors.New("another process of this gateway has the usage file; try again when the restart is complete")
+}
+
+func (r *records) add(record *usage.Record) {
+	if r.file != nil {
+		r.file.Add(record)
+	} else {
+		r.ledger.Add(record)
+	}
 }
 
 // connect makes a gateway with the given options send its records to r.
 func (r *records) connect(o *gateway.Options) {
-	if r.file != nil {
-		o.Record = r.file.Add
-	} else {
-		o.Record = r.ledger.Add
-	}
+	o.Record = r.add
 	r.outages = outage.NewWatch(o.Now)
 	o.Lost = r.outages.Lost
 	if r.tracer != nil {
@@ -94,9 +104,6 @@ func (r *records) connect(o *gateway.Options) {
 
 // track counts the requests in progress in h, so that closeRecords can wait for their records.
 func (r *records) track(h http.Handler) http.Handler {
-	if r.file == nil {
-		return h
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.running.Add(1)
 		defer r.running.Add(-1)
@@ -105,11 +112,10 @@ func (r *records) track(h http.Handler) http.Handler {
 }
 
 // run writes the usage file until ctx is canceled.
-func (r *records) run(ctx context.Context) error {
+func (r *records) run(ctx context.Context) {
 	if r.file != nil {
-		r.file.Run(ctx)
+		r.file.File().Run(ctx)
 	}
-	return nil
 }
 
 // closeTimeout bounds the wait for the last records and spans at shutdown.
@@ -118,25 +124,22 @@ const closeTimeout = 3 * time.Second
 // closeRecords writes the remaining records and spans. Streams that were cut off at shutdown produce
 // their records a moment after the server has closed, so it waits for those first. It fails if records
 // were lost.
-func (a *Agent) closeRecords() (lost error) {
+func (a *Agent) closeRecords() error {
 	r := &a.records
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	for r.running.Load() > 0 && ctx.Err() == nil {
+	for r.file != nil && r.running.Load() > 0 && ctx.Err() == nil {
 		wakeup.Sleep(ctx, 10*time.Millisecond)
 	}
 	if a.gateway != nil {
 		a.gateway.Close()
-	}
-	if r.file != nil {
-		lost = r.file.Close()
 	}
 	if r.tracer != nil {
 		if err := r.tracer.Close(ctx); err != nil {
 			a.log.Warn("failed to export the last traces", "error", err)
 		}
 	}
-	return lost
+	return a.closeFiles()
 }
 
 // adminUsage serves GET /api/v1/usage with the totals of this agent alone.

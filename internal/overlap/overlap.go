@@ -1,0 +1,59 @@
+// Package overlap describes what a restart needs from an agent while two processes run the same gateway.
+package overlap
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Gateway is an agent outside any fleet. Its methods are safe for concurrent use.
+type Gateway interface {
+	// Acquire reads the usage and limits files, and makes this process their writer. Until then, records wait in memory.
+	Acquire() error
+	// Release saves and closes those files. After an error, call Acquire.
+	Release() error
+
+	// Report returns what has changed since the last call. With whole, it adds all lasting counts.
+	Report(whole bool) Update
+	// TakeRecords removes the usage records that wait in memory.
+	TakeRecords() []usage.Record
+	// Merge applies the other process's update.
+	Merge(*Update)
+
+	// Retire makes each connection's next response its last.
+	Retire()
+	Activity() Activity
+	// BeforeClose sets a function that runs after the last request, while the files are open. Call it before the agent runs.
+	BeforeClose(func() error)
+}
+
+// Activity is what keeps a gateway from stopping.
+type Activity struct {
+	Requests, Connections int
+	Loads                 []regions.PodLoad
+	// Limit is how long a shutdown waits for them.
+	Limit time.Duration
+}
+
+// Update is what the two processes tell each other. They may be of different releases, so fields can only be added.
+type Update struct {
+	// Agent is the sender's name.
+	Agent string `json:"agent"`
+	// Counts holds the counts for limits, by ledger. Merging them twice changes nothing.
+	Counts map[string]Counts `json:"counts"`
+	// Serving is the number of pods that take requests, for each model that has any.
+	Serving map[regions.ModelName]int `json:"serving"`
+
+	// Only the old process sends these.
+	Loads   []regions.PodLoad `json:"loads,omitempty"`
+	Records []usage.Record    `json:"records,omitempty"`
+}
+
+// Counts is the news of one [quota.Ledger].
+type Counts struct {
+	Messages []quota.Message `json:"messages,omitempty"`
+	Lasting  []quota.Entry   `json:"lasting,omitempty"`
+}
