@@ -42,6 +42,7 @@ type checker struct {
 func (c *checker) all() {
 	if c.cfg.Agent == nil && c.cfg.Director == nil {
 		c.fail("", "neither an agent nor a director section", "add the section for the daemon to run")
+		return // which other settings are required depends on that
 	}
 	c.detectStandalone()
 	c.common()

@@ -101,6 +101,11 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 		doc.Fail(1, "", err.Error(), "fix the file")
 		return nil, doc.Err()
 	}
+	if cfg.Agent == nil && cfg.Director == nil {
+		if err := otherKind(name, data); err != nil {
+			return nil, err
+		}
+	}
 	foldCase(reflect.ValueOf(cfg), "")
 	cfg.loaded.geoCache, cfg.loaded.advertised = new(geoCache), new(netip.Addr)
 	if src.Previous != nil {
@@ -122,6 +127,22 @@ func Parse(name string, data []byte, src Source) (*Config, error) {
 		return nil, err
 	}
 	return cfg, nil
+}
+
+// otherKind returns an error if data is one of the files that a configuration refers to.
+func otherKind(name string, data []byte) error {
+	var lists struct {
+		Pods []struct{} `mapstructure:"pods"`
+		Keys []struct{} `mapstructure:"keys"`
+	}
+	read, doc := strict.Read(name, data, &lists), strict.New(name, reflect.TypeFor[Config]())
+	for _, kind := range [...]struct{ list, setting string }{{"pods", "agent.discovery"}, {"keys", "agent.auth.keys_file"}} {
+		if read.Has(kind.list) {
+			doc.Fail(read.Line(kind.list), "", "this is a list of "+kind.list+", not a configuration",
+				"give the configuration that names it in "+kind.setting+", which checks both")
+		}
+	}
+	return doc.Err()
 }
 
 // foldCase converts the strings in fields tagged case:"lower" or case:"upper" to that letter case, so that
