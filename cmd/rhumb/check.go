@@ -12,6 +12,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
 )
@@ -35,7 +37,10 @@ use is not detected.
 
 Prints "FILE: ok (agent)" on success. Otherwise prints every error with its line
 and a remedy, and exits with 2. Warns of likely mistakes and upcoming problems,
-such as a CNAME without its final dot or a certificate that expires soon.`,
+such as a CNAME without its final dot or a certificate that expires soon.
+
+If a daemon on this machine runs with FILE, also says whether it needs a restart
+to apply the edits.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := checkResult{File: args[0]}
@@ -48,6 +53,9 @@ such as a CNAME without its final dot or a certificate that expires soon.`,
 				return v.reportErrors(cmd, err)
 			}
 			v.OK, v.Roles = true, cfg.Roles()
+			if !src.SkipFiles {
+				v.Running = daemon.FindPending(cmd.Context(), v.File, cfg)
+			}
 			if prints {
 				v.Settings = cfg.Effective()
 			}
@@ -70,6 +78,7 @@ type checkResult struct {
 	Problems []config.Problem `json:"problems,omitempty"`
 	Warnings []config.Problem `json:"warnings,omitempty"`
 	Settings config.Values    `json:"settings,omitempty"`
+	Running  *daemon.Pending  `json:"running,omitempty"`
 }
 
 // String formats the result for a valid file, with any warnings first.
@@ -80,7 +89,24 @@ func (v checkResult) String() string {
 		b.WriteString(v.Settings.String() + "# ")
 	}
 	fmt.Fprintf(&b, "%s: ok (%s)", v.File, strings.Join(v.Roles, ", "))
+	if v.Running != nil {
+		fmt.Fprintf(&b, "; the running rhumb %s %s", v.Running.Command, describePending(v.Running))
+	}
 	return b.String()
+}
+
+func describePending(p *daemon.Pending) string {
+	needs := "needs a restart for " + strings.Join(p.NeedRestart, ", ")
+	switch {
+	case p.Error != "":
+		return "cannot load it: " + strings.ReplaceAll(p.Error, "\n", "; ")
+	case len(p.NeedRestart) == 0:
+		return "needs no restart"
+	case p.Command == home.Serve:
+		return needs + "; run rhumb restart"
+	default:
+		return needs
+	}
 }
 
 // reportErrors prints the warnings and, with -o json, the problems. It returns err as a usage

@@ -89,7 +89,7 @@ func newRoot() *cobra.Command {
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newRetire(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
-	root.AddCommand(newUsage(), newRequests(), newConnect())
+	root.AddCommand(newUsage(), newRequests(), newConnect(), newRestart())
 	root.AddCommand(newRoutes(), newTeams(), newPrices(), newChanges(), newBackup(), newRestore())
 	groupCommands(root)
 	addExamples(root)

@@ -15,6 +15,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "rhumb" { // see restartRig.install
+		main()
+	}
 	state, err := os.MkdirTemp("", "rhumb-home") // tests must not use the developer's keys and context
 	if err := errors.Join(err, os.Setenv(home.Variable, state)); err != nil {
 		panic(err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -51,7 +52,8 @@ routes and usage records are kept in the state directory, which is $RHUMB_HOME o
 
 --config takes an agent's settings, such as agent.backends, providers and timeouts.
 Flags override it. SIGHUP or a file change reloads it. SIGTERM or Ctrl-C lets
-running requests finish, and a second signal stops the gateway immediately.`,
+running requests finish, and a second signal stops the gateway immediately. For an
+upgrade use rhumb restart, which refuses no client.`,
 		Example: `  rhumb serve --backend http://localhost:8080,http://localhost:8081
   rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem
   rhumb serve --config serve.yaml --require-keys`,
@@ -132,7 +134,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	o := daemon.ServeOptions{
 		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,
 		Origins: f.pages.origins, PageRule: f.pages.rule,
-		State: state.Gateway, Claim: state.Claim, LoadKeys: state.LoadKeys,
+		State:  &state,
 		Stderr: cmd.ErrOrStderr(), TextLogger: newServeLogger,
 	}
 	if cmd.Flags().Changed("listen") {
@@ -149,7 +151,11 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	banner := newBanner(addr, s.AdminAddr(), &s.Initial, s.HasState())
 	cmd.PrintErr(listenNotice(addr, &s.Initial))
 	g, ctx := errgroup.WithContext(cmd.Context())
-	g.Go(func() error { return s.Run(ctx) })
+	ctx, stopped := context.WithCancel(ctx)
+	g.Go(func() error {
+		defer stopped()
+		return s.Run(ctx)
+	})
 	g.Go(func() error { return announce(ctx, cmd, s.Agent(), banner, s.HasKeys) })
 	return g.Wait()
 }

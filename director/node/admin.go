@@ -209,3 +209,6 @@ func (n *Node) adminPlan() adminapi.Plan {
 	}
 	return out
 }
+
+// Admin returns the admin API. Routes may be added to it until it starts to serve.
+func (n *Node) Admin() *admin.Mux { return n.admin }

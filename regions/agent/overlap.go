@@ -24,7 +24,7 @@ type overlapping struct {
 }
 
 func (o *overlapping) ledgers() map[string]*quota.Ledger {
-	return map[string]*quota.Ledger{"day": o.agent.counts.Ledger}
+	return map[string]*quota.Ledger{"day": o.agent.counts.Ledger, "month": o.agent.counts.Months}
 }
 
 func (o *overlapping) Acquire() error {
@@ -32,12 +32,12 @@ func (o *overlapping) Acquire() error {
 	a.files.mu.Lock()
 	defer a.files.mu.Unlock()
 	a.stopWritersLocked()
+	a.counts.Load()
 	if a.records.file != nil {
 		if err := a.records.file.Acquire(); err != nil {
 			return err
 		}
 	}
-	a.counts.Load()
 	a.startWritersLocked()
 	return nil
 }

@@ -3,6 +3,7 @@ package adminclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -38,6 +39,8 @@ type Options struct {
 	Token string
 	// CAFile contains the CA of the daemon's certificate. Empty uses the system roots.
 	CAFile string
+	// Timeout, unless it is zero, replaces the time limit for one call.
+	Timeout time.Duration
 }
 
 // Client calls the admin API of one daemon.
@@ -48,7 +51,7 @@ type Client struct {
 
 // New returns a client. It does not connect yet.
 func New(o Options) (*Client, error) {
-	c := &Client{base: strings.TrimSuffix(o.Address, "/"), token: strings.TrimSpace(o.Token), http: &http.Client{Timeout: timeout}}
+	c := &Client{base: strings.TrimSuffix(o.Address, "/"), token: strings.TrimSpace(o.Token), http: &http.Client{Timeout: cmp.Or(o.Timeout, timeout)}}
 	if !strings.Contains(c.base, "://") {
 		c.base = "http://" + c.base
 	}

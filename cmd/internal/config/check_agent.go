@@ -276,6 +276,9 @@ func (c *checker) auth(a *Auth) {
 	if len(a.Issuers) > 0 {
 		keygen = optional
 	}
+	if c.cfg.loaded.standalone && a.hasOnlyIssuers() {
+		pepper = optional
+	}
 	c.file("agent.auth.keys_file", &a.KeysFile, keygen)
 	c.file("agent.auth.pepper_file", &a.PepperFile, pepper)
 }

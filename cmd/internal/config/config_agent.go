@@ -249,9 +249,9 @@ type Limits struct {
 type Auth struct {
 	// Either none, or keys to require an API key or a token from one of the issuers.
 	Mode string `mapstructure:"mode" default:"none" case:"lower"`
-	// API key hashes, from `rhumb keygen key`. Optional if there are issuers.
+	// API key hashes, from `rhumb keygen key`. Optional if there are issuers; `rhumb serve` then keeps its own keys.
 	KeysFile string `mapstructure:"keys_file"`
-	// Hashing secret, from `rhumb keygen pepper`.
+	// Hashing secret, from `rhumb keygen pepper`. Outside a fleet, only `keys_file` needs it.
 	PepperFile string `mapstructure:"pepper_file"`
 	// OpenID Connect providers whose JSON Web Tokens are accepted.
 	Issuers []Issuer `mapstructure:"issuers"`

@@ -321,8 +321,13 @@ func (a Auth) keys() (*keyring.Ring, error) {
 	if a.Mode != "keys" {
 		return nil, nil //nolint:nilnil // nil means that authentication is off
 	}
+	if a.hasOnlyIssuers() && a.PepperFile == "" {
+		return keyring.New(make([]byte, keyring.HashSize), nil) // there is no key to hash
+	}
 	return a.LoadKeys()
 }
+
+func (a Auth) hasOnlyIssuers() bool { return a.KeysFile == "" && len(a.Issuers) > 0 }
 
 // LoadKeys reads the pepper and the API keys.
 func (a Auth) LoadKeys() (*keyring.Ring, error) {
@@ -330,7 +335,7 @@ func (a Auth) LoadKeys() (*keyring.Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent.auth.pepper_file: %w", err)
 	}
-	if a.KeysFile == "" && len(a.Issuers) > 0 {
+	if a.hasOnlyIssuers() {
 		return keyring.New(pepper, nil)
 	}
 	keys, err := keysfile.Load(a.KeysFile)

@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -22,12 +23,14 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
 // daemon is an agent or a director with options O.
 type daemon[O any] interface {
 	Run(ctx context.Context) error
 	Reload(o O) error
+	Admin() *admin.Mux
 }
 
 // daemonEnv holds a daemon's logger, metrics registry and build information.
@@ -89,6 +92,7 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	if err != nil {
 		return nil, err
 	}
+	mountPending(d.Admin(), w, file, cmp.Or(k.gateway.Command, r.name))
 	w.FilesAlways = k.gateway.Command != ""
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)

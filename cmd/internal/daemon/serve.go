@@ -6,27 +6,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/overlap"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // ServeAdmin is the default address of the admin API of rhumb serve.
@@ -48,11 +50,8 @@ type ServeOptions struct {
 	// PageRule returns the rule for web pages that applies while no key is required.
 	PageRule func(listen, origins []string) *localonly.Rule
 
-	// State names the files in the state directory, and Claim reserves it.
-	State home.Gateway
-	Claim func() (release func(), err error)
-	// LoadKeys returns the API keys of State, or nil if the gateway is open to everyone.
-	LoadKeys func() (*keyring.Ring, error)
+	// State is the state directory.
+	State *home.ServeState
 
 	Stderr     io.Writer
 	TextLogger func(io.Writer, slog.Leveler) *slog.Logger
@@ -65,21 +64,34 @@ type Server struct {
 
 	opts     ServeOptions
 	backends []string
-	release  func() // nil if another process has the state directory
 	serve    func(context.Context) error
+	env      *daemonEnv
+	process  *handover.Process
+	hasState bool // it has the state directory, or is next to have it
+	// nextLock is set while it waits for a draining process to leave the state directory.
+	nextLock atomic.Pointer[os.File]
 
 	adminListener net.Listener
+	adminMoved    bool // ServeAdmin was taken
 	gateway       standalone
+	overlap       overlap.Gateway
 	keyless       atomic.Pointer[localonly.Rule] // nil if clients need a key, which a web page lacks
+
+	mu        sync.Mutex
+	record    home.Gateway // what it announces
+	adminAddr string
 }
 
 // NewServer loads the configuration, claims the state directory and binds the ports. The caller must call Run.
 func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
-	release, err := o.Claim()
+	process, err := handover.New()
 	if err != nil {
-		fmt.Fprintf(o.Stderr, "Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
+		return nil, err
 	}
-	s := &Server{opts: o, release: release}
+	s := &Server{opts: o, process: process}
+	if err := s.claim(ctx); err != nil {
+		return nil, err
+	}
 	r := role[agent.Options]{name: "agent", start: s.start, certificates: agentCertificates, textLogger: o.TextLogger}
 	r.options = func(cfg *config.Config, k *daemonEnv) (agent.Options, error) { return s.options(ctx, cfg, k) }
 	r.watched = func(*config.Config, string) []string {
@@ -87,36 +99,41 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	}
 	s.serve, err = r.prepare(o.Stderr, o.File, o.Source)
 	if err != nil {
-		s.close()
+		s.close(err)
 		return nil, err
 	}
 	return s, nil
 }
 
-// Run serves until ctx is canceled and the running requests have finished.
+// Run serves until ctx is canceled or another process has replaced this one, and the running requests have finished.
 func (s *Server) Run(ctx context.Context) error {
-	defer s.close()
-	// The admin API stays up while requests finish.
+	defer s.close(nil)
 	running, stopped := context.WithCancel(context.WithoutCancel(ctx))
+	administered, closeAdmin := context.WithCancel(running) // the admin API stays up while requests finish
 	g, ctx := errgroup.WithContext(ctx)
+	ctx, stop := context.WithCancel(ctx)
+	serveAdmin := func(l net.Listener) { g.Go(func() error { return s.gateway.Admin().Serve(administered, l) }) }
+	s.allowRestarts(ctx, stop, closeAdmin)
+
+	var takeover sync.WaitGroup
+	takeover.Add(1)
+	s.overlap.BeforeClose(func() error {
+		stop()
+		takeover.Wait()
+		return s.process.Finish()
+	})
+	g.Go(func() error {
+		defer takeover.Done()
+		return s.takeOver(ctx, serveAdmin)
+	})
 	g.Go(func() error {
 		defer stopped()
 		return s.serve(ctx)
 	})
-	g.Go(func() error { return s.gateway.Admin().Serve(running, s.adminListener) })
-	g.Go(func() error {
-		<-ctx.Done()
-		reportDrain(running, s.opts.Stderr)
-		return nil
-	})
+	serveAdmin(s.adminListener)
+	<-ctx.Done()
+	s.reportDrain(running)
 	return g.Wait()
-}
-
-// reportDrain explains a shutdown that takes a while. running ends with the gateway.
-func reportDrain(running context.Context, w io.Writer) {
-	if wakeup.Sleep(running, time.Second) {
-		fmt.Fprintln(w, "Waiting for running requests to finish. Signal again to stop immediately.")
-	}
 }
 
 // Agent returns the gateway's agent.
@@ -126,7 +143,7 @@ func (s *Server) Agent() *agent.Agent { return s.gateway.Agent }
 func (s *Server) AdminAddr() string { return s.adminListener.Addr().String() }
 
 // HasState reports whether the gateway has claimed the state directory, in which commands find it.
-func (s *Server) HasState() bool { return s.release != nil }
+func (s *Server) HasState() bool { return s.hasState }
 
 // HasKeys reports whether the gateway runs, and requires API keys.
 func (s *Server) HasKeys() bool { return s.gateway.Agent != nil && s.keyless.Load() == nil }
@@ -140,13 +157,9 @@ func (s *Server) guard(o *agent.Options) {
 	}
 }
 
-func (s *Server) close() {
-	if s.adminListener != nil {
-		_ = s.adminListener.Close()
-	}
-	if s.release != nil && s.gateway.Agent == nil { // otherwise the gateway has released it
-		s.release()
-	}
+func (s *Server) close(failure error) {
+	s.process.Close(failure)
+	s.leaveLine()
 }
 
 // options returns those of the configuration, with the flags and the state directory applied.
@@ -157,7 +170,7 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		return o, err
 	case !o.Standalone:
 		return o, errors.New("it has settings of a fleet; use it with rhumb agent")
-	case o.Keys != nil && s.opts.KeysFile != "":
+	case cfg.Agent.Auth.KeysFile != "" && s.opts.KeysFile != "":
 		return o, errors.New("both --keys and agent.auth name the API keys; remove one")
 	}
 	if s.adminListener == nil {
@@ -169,16 +182,16 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	if err := s.applyFlags(&o); err != nil {
 		return o, err
 	}
-	if s.release != nil {
+	if s.hasState {
 		o.Usage.File = cmp.Or(o.Usage.File, s.opts.State.Usage)
 		o.StateFile = cmp.Or(cfg.Agent.StateFile, s.opts.State.Limits)
 	}
-	g := s.opts.State
+	g := s.opts.State.Gateway
 	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)
 	g.Admin, g.TokenFile = plainAdmin(cfg, s.adminListener.Addr().String()), absolute(cfg.Admin.TokenFile)
-	if o.Keys != nil {
-		g.Keys, g.Pepper = absolute(cfg.Agent.Auth.KeysFile), absolute(cfg.Agent.Auth.PepperFile)
-	} else if o.Keys, err = s.opts.LoadKeys(); err != nil {
+	if auth := &cfg.Agent.Auth; auth.KeysFile != "" {
+		g.Keys, g.Pepper = absolute(auth.KeysFile), absolute(auth.PepperFile)
+	} else if err := s.addOwnKeys(&o); err != nil {
 		return o, err
 	}
 	if o.Keys == nil && s.HasKeys() {
@@ -192,6 +205,15 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	s.backends, k.gateway = cfg.Agent.Backends, g
 	err = routesfile.Apply(g.Routes, &o)
 	return o, err
+}
+
+// addOwnKeys puts the keys of the state directory or of --keys into o. A gateway with issuers need not have any.
+func (s *Server) addOwnKeys(o *agent.Options) (err error) {
+	if _, absent := os.Lstat(s.opts.State.Keys); len(o.Issuers) > 0 && s.opts.KeysFile == "" && errors.Is(absent, fs.ErrNotExist) {
+		return nil
+	}
+	o.Keys, err = s.opts.State.LoadKeys()
+	return err
 }
 
 // applyFlags puts the flags that are not settings into o.
@@ -219,10 +241,15 @@ func (s *Server) listenAdmin(ctx context.Context, configured string) (net.Listen
 	if named {
 		address = s.opts.Admin
 	}
-	l, err := hostnet.Listen(ctx, "tcp", address)
-	if err != nil && !named && address == ServeAdmin {
-		l, err = hostnet.Listen(ctx, "tcp", "127.0.0.1:0")
+	bind := func(ctx context.Context, network, address string) (net.Listener, error) {
+		l, err := hostnet.Listen(ctx, network, address)
+		s.adminMoved = err != nil && !named && address == ServeAdmin
+		if s.adminMoved {
+			return hostnet.Listen(ctx, network, "127.0.0.1:0")
+		}
+		return l, err
 	}
+	l, err := s.process.ListenAdmin(bind)(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("--admin: %w; choose a free address", err)
 	}
@@ -232,9 +259,18 @@ func (s *Server) listenAdmin(ctx context.Context, configured string) (net.Listen
 // start creates the agent and binds its gateway.
 func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load) }
+	if o.ListenStream == nil {
+		o.ListenStream = hostnet.Listen
+	}
+	o.ListenStream = s.process.ListenGateway(o.ListenStream)
+	o.Standby = s.process.IsSuccessor() || s.isInLine()
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
-		return nil, fmt.Errorf("--listen %s: %w; choose a free HOST:PORT, such as 127.0.0.1:8401", o.Listen[0], cause.Err)
+		remedy := "choose a free HOST:PORT, such as 127.0.0.1:8401"
+		if s.process.IsSuccessor() {
+			remedy = "if the old process has that port, stop and start the gateway instead"
+		}
+		return nil, fmt.Errorf("--listen %s: %w; %s", o.Listen[0], cause.Err, remedy)
 	} else if err != nil {
 		return nil, err
 	}
@@ -242,7 +278,12 @@ func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], er
 		a.Kill()
 		return nil, err
 	}
-	s.gateway = newStandalone(a, k, s.release)
+	s.env, s.overlap, s.adminAddr = k, a.Overlap().(overlap.Gateway), s.AdminAddr()
+	reloadBoth := func(ctx context.Context) error {
+		own := k.reload(ctx)
+		return cmp.Or(s.process.ReloadOther(ctx), own)
+	}
+	s.gateway = newStandalone(a, k, reloadBoth, s.setRecord)
 	s.guard(&o)
 	s.Initial = o
 	return servedGateway{s.gateway, s}, nil

@@ -31,7 +31,8 @@ type standalone struct {
 	*agent.Agent
 	dashboard *node.Standalone
 	env       *daemonEnv
-	release   func() // nil unless it has claimed the state directory
+	announce  func(home.Gateway)
+	release   func() // frees the state directory after Run, unless it is nil
 }
 
 // newAgentDaemon creates an agent, with a dashboard if there is no director to serve one.
@@ -43,13 +44,16 @@ func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error
 	release, err := k.gateway.Claim()
 	if err != nil {
 		k.log.Info("rhumb keys and rhumb routes will not find this agent", "why", err)
+		return newStandalone(a, k, k.reload, func(home.Gateway) {}), nil
 	}
-	return newStandalone(a, k, release), nil
+	s := newStandalone(a, k, k.reload, k.announce)
+	s.release = release
+	return s, nil
 }
 
-func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
+func newStandalone(a *agent.Agent, k *daemonEnv, reloadNow func(context.Context) error, announce func(home.Gateway)) standalone {
 	a.Admin().Handle("POST "+ReloadPath, func(r *http.Request) (any, error) {
-		switch err := k.reload(r.Context()); {
+		switch err := reloadNow(r.Context()); {
 		case errors.Is(err, reload.ErrOnlyFiles):
 			return ReloadResult{[]string{err.Error()}}, nil
 		case err != nil:
@@ -58,10 +62,10 @@ func newStandalone(a *agent.Agent, k *daemonEnv, release func()) standalone {
 			return ReloadResult{}, nil
 		}
 	})
-	s := standalone{a, node.NewStandalone(a.Admin(), a.Status), k, release}
+	s := standalone{Agent: a, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, announce: announce}
 	s.dashboard.Backends = a.Backends
 	s.dashboard.Logger = k.log
-	s.announce()
+	s.announce(s.env.gateway)
 	return s
 }
 
@@ -97,12 +101,9 @@ func absolute(path string) string {
 	return path
 }
 
-func (s standalone) announce() {
-	if s.release == nil {
-		return
-	}
-	if err := s.env.gateway.Announce(); err != nil {
-		s.env.log.Warn("rhumb keys and rhumb routes may not find this gateway", "error", err)
+func (k *daemonEnv) announce(g home.Gateway) {
+	if err := g.Announce(); err != nil {
+		k.log.Warn("rhumb keys and rhumb routes may not find this gateway", "error", err)
 	}
 }
 
@@ -124,7 +125,7 @@ func (s standalone) Reload(o agent.Options) error {
 	err := s.Agent.Reload(o)
 	if err == nil {
 		s.dashboard.Reloaded(nil)
-		s.announce()
+		s.announce(s.env.gateway)
 	}
 	return err
 }

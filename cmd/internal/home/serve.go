@@ -72,10 +72,10 @@ func (s *ServeState) LoadKeys() (*keyring.Ring, error) {
 	}
 }
 
-// Claim reserves the state directory for this process's usage records and daily counts.
-func (s *ServeState) Claim() (release func(), err error) {
+// Lock reserves the state directory for this process's usage records and daily counts.
+func (s *ServeState) Lock() (*os.File, error) {
 	if s.unusable != nil {
 		return nil, s.unusable
 	}
-	return s.Gateway.Claim()
+	return s.Gateway.Lock()
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -42,11 +43,13 @@ type Watcher struct {
 	// Registry, if set, receives the reload metrics.
 	Registry *prometheus.Registry
 
-	path        string
-	others      []string          // files that Apply reads although the configuration does not name them
-	requests    chan chan<- error // from ReloadNow
-	stopped     chan struct{}     // closed when Run returns
-	source      config.Source
+	path     string
+	others   []string          // files that Apply reads although the configuration does not name them
+	requests chan chan<- error // from ReloadNow
+	stopped  chan struct{}     // closed when Run returns
+	source   config.Source
+
+	mu          sync.Mutex // keeps NeedRestart apart from polls and reloads
 	running     *config.Config
 	digestCache digestCache
 	references  references
@@ -120,6 +123,8 @@ func (w *Watcher) ReloadNow(ctx context.Context) error {
 
 // attempt reloads, and reports the result.
 func (w *Watcher) attempt(m *metrics) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	live, err := w.reload()
 	var later interface{ After() time.Duration }
 	if errors.As(err, &later) {
@@ -161,8 +166,8 @@ func (w *Watcher) reload() (live []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	live, restart := Diff(w.running, updated)
-	if restart = append(restart, changed(w.fixed, w.digestCache.contents(updated, false))...); len(restart) > 0 {
+	live, restart := w.compare(updated)
+	if len(restart) > 0 {
 		return nil, needRestart(restart)
 	}
 	contents := w.digestCache.contents(updated, true)
@@ -177,6 +182,8 @@ func (w *Watcher) reload() (live []string, err error) {
 // poll returns a digest of the configuration file and the files it references. If the file is
 // invalid, it uses the references of the running configuration.
 func (w *Watcher) poll() digest {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	file := w.digestCache.of(w.path)
 	if w.references.version != file || w.references.files == nil {
 		// Skip file checks: a newly referenced file must be watched even while it is invalid.

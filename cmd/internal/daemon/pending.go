@@ -1,0 +1,80 @@
+package daemon
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+)
+
+// pendingPath returns the [Pending] of any daemon.
+const pendingPath = "/api/v1/config/pending"
+
+// Pending is a running daemon's view of its configuration file.
+type Pending struct {
+	File string `json:"file"`
+	// Command is serve, agent or director.
+	Command string `json:"command"`
+	// NeedRestart lists the changed settings that it cannot reload.
+	NeedRestart []string `json:"need_restart"`
+	// Error is why it cannot load the file.
+	Error string `json:"error,omitempty"`
+}
+
+func mountPending(m *admin.Mux, w *reload.Watcher, file, command string) {
+	m.Handle("GET "+pendingPath, func(*http.Request) (any, error) {
+		settings, err := w.NeedRestart()
+		p := Pending{File: absolute(file), Command: command, NeedRestart: append([]string{}, settings...)}
+		if err != nil {
+			p.Error = err.Error()
+		}
+		return p, nil
+	})
+}
+
+// FindPending asks the daemon on this machine that runs with file, whose content is cfg. It returns nil if it finds none.
+func FindPending(ctx context.Context, file string, cfg *config.Config) *Pending {
+	checked, _ := os.Stat(file)
+	for _, o := range localAdmins(cfg) {
+		o.Timeout = askTimeout
+		var p Pending
+		if c, err := adminclient.New(o); err != nil || c.Get(ctx, pendingPath, &p) != nil {
+			continue
+		}
+		if running, _ := os.Stat(p.File); os.SameFile(checked, running) {
+			return &p
+		}
+	}
+	return nil
+}
+
+// localAdmins returns the admin APIs that the state directories record, and that of cfg if loopback reaches it.
+func localAdmins(cfg *config.Config) (all []adminclient.Options) {
+	for _, dir := range home.Searched() {
+		for _, command := range []string{home.Serve, home.Agent} {
+			if g, _ := home.Recorded(command, dir); g.Admin != "" {
+				all = append(all, adminclient.Options{Address: g.Admin, TokenFile: g.TokenFile})
+			}
+		}
+	}
+	host, port, err := net.SplitHostPort(cfg.Admin.Listen)
+	ip, _ := netip.ParseAddr(host)
+	if host == "" || ip.IsUnspecified() {
+		ip = loopback
+	}
+	if err != nil || !ip.IsLoopback() {
+		return all
+	}
+	own := adminclient.Options{Address: net.JoinHostPort(ip.String(), port), TokenFile: cfg.Admin.TokenFile, CAFile: cfg.Admin.TLS.CertFile}
+	if own.CAFile != "" {
+		own.Address = "https://" + own.Address
+	}
+	return append(all, own)
+}
