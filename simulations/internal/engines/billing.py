@@ -9,9 +9,11 @@ from collections import defaultdict
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+import prices
 from fleet import ADMIN_PORT, HERE, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
 from observe import wait_until
 from vllm_suite import launcher
@@ -87,10 +89,12 @@ class Engine:
 class Count:
     input: int = 0
     output: int = 0
+    cost: Decimal = Decimal(0)
 
     def add(self, other: "Count") -> None:
         self.input += other.input
         self.output += other.output
+        self.cost += other.cost
 
     def error(self, truth: "Count") -> float:
         return (self.input + self.output) / (truth.input + truth.output) - 1
@@ -98,7 +102,7 @@ class Count:
     def compare(self, truth: "Count") -> str:
         return (
             f"input {self.input:>6} of {truth.input:>6}, output {self.output:>5} of {truth.output:>5}, "
-            f"total {self.error(truth):+.1%}"
+            f"total {self.error(truth):+.1%}, cost {self.cost:.9f} of {truth.cost:.9f}"
         )
 
 
@@ -145,7 +149,10 @@ class Comparison:
         self.tokens = {"team": fleet.key, "batch": fleet.keygen("key", "batch", "--keys", "keys.yaml")["token"]}
         self.since = time.strftime("%Y-%m-%d", time.gmtime())
         self.prompts_read = 0  # by the engine, which reads a prompt once for each choice
+        fleet.start_directors(1, scheme="http")
         fleet.start_region("eu-west", "aws/eu-west-1", [self.host], [engine.pod], probe={"canary": "off"})
+        fleet.wait_for_routes(MODEL, 1)
+        prices.set_up(fleet, MODEL, self.tokens)
 
     def prompt_tokens(self, kind: Kind, prompt: str) -> int:
         """Asks the engine itself for the size of a prompt."""
@@ -154,10 +161,13 @@ class Comparison:
         self.prompts_read += size
         return size
 
+    def row(self, key: str) -> Any:
+        report = get_json(f"{http_url(self.host, ADMIN_PORT)}/api/v1/usage?by=key&key={key}&since={self.since}")
+        return defaultdict(int, *report["rows"])
+
     def totals(self, key: str) -> tuple[int, int, int, int]:
         """Returns the key's billed input, output and estimated tokens, and the engine's output."""
-        report = get_json(f"{http_url(self.host, ADMIN_PORT)}/api/v1/usage?by=key&key={key}&since={self.since}")
-        row = report["rows"][0] if report["rows"] else defaultdict(int)
+        row = self.row(key)
         generated = self.engine.generated(self.prompts_read)
         return row["input_tokens"], row["output_tokens"], row["estimated_tokens"], generated
 
@@ -173,6 +183,7 @@ class Comparison:
         """Returns what a batch of requests was billed, and what the engine counted."""
         size = self.prompt_tokens(kind, PROMPTS[key]) * kind.prompts * REPEATS
         before = self.settled_totals(key, 0.2)
+        first_row = self.row(key)
         with ThreadPoolExecutor(CLIENTS) as pool:
             list(pool.map(lambda _: send(http_url(self.host), self.tokens[key], kind, PROMPTS[key]), range(REPEATS)))
         self.prompts_read += size * kind.samples
@@ -180,7 +191,13 @@ class Comparison:
             wait_until(lambda: self.totals(key)[0] - before[0] >= size, "the background responses were billed")
         after = self.settled_totals(key, 1.5 if kind.stopped else 0.2)
         billed_input, billed_output, estimated, generated = (b - a for a, b in zip(before, after, strict=True))
-        billed, truth = Count(billed_input, billed_output), Count(size, generated)
+        last_row = self.row(key)
+        cost = Decimal(str(last_row["cost"])) - Decimal(str(first_row["cost"]))
+        cached = last_row["cached_tokens"] - first_row["cached_tokens"]  # metering.py checks these
+        billed = Count(billed_input, billed_output, cost)
+        truth = Count(size, generated, prices.cost_of(size, cached, generated))
+        if cost != prices.cost_of(billed_input, cached, billed_output):
+            raise Failure(f"{kind}: the cost is not that of the billed tokens: {billed}, with {cached} cached")
         if self.engine.reports(kind) and (estimated or not kind.stopped and billed != truth):
             raise Failure(f"{kind}: billed {billed.compare(truth)}, with {estimated} tokens estimated")
         return billed, truth

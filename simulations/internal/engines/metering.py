@@ -1,18 +1,21 @@
-"""Checks that recorded usage equals what clients were told, on llama-server with a pod kill and spillover."""
+"""Checks that usage and costs equal what clients were told, on llama-server with a pod kill and spillover."""
 
 import argparse
 import json
 import random
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+import prices
 from fleet import ADMIN_PORT, ROOT, Failure, Fleet, get_json, http_url, open_fleet
 
 MODEL = "smol"
@@ -149,7 +152,8 @@ def send_all(fleet: Fleet, client: Client, pods: dict[str, str], count: int) -> 
 
 
 def check_records(fleet: Fleet, results: list[Result]) -> None:
-    records = [json.loads(line) for file in fleet.folder.glob("*.jsonl") for line in file.read_text().splitlines()]
+    lines = [line for file in fleet.folder.glob("*.jsonl") for line in file.read_text().splitlines()]
+    records = [prices.load_exactly(line) for line in lines]
     counted = [record for record in records if "spilled_from" not in record]
     check(Counter(r["request_id"] for r in counted) == Counter(r.request_id for r in results), "want one record each")
     by_id = {record["request_id"]: record for record in counted}
@@ -157,6 +161,8 @@ def check_records(fleet: Fleet, results: list[Result]) -> None:
         record = by_id[result.request_id]
         got = record["input_tokens"], record["cached_tokens"], record["output_tokens"]
         check(got == result.told and not record["estimated"], f"a {result.kind} was told {result.told}, but: {record}")
+        cost = prices.cost_of(*result.told)
+        check(record["cost"] == cost and record["team"] == prices.TEAM, f"a {result.kind} costs {cost}, but: {record}")
     spilled, resumed = sum("spilled_to" in r for r in counted), sum(r["resumes"] for r in counted)
     check(spilled > 0 and resumed > 0, f"{spilled} requests spilled over and {resumed} resumed, want some of each")
     print(f"All {len(results)} records equal what the clients were told; {spilled} spilled over, {resumed} resumed.")
@@ -164,14 +170,32 @@ def check_records(fleet: Fleet, results: list[Result]) -> None:
 
 def check_totals(fleet: Fleet, source: str, args: list[str], results: list[Result]) -> None:
     command = [str(fleet.rhumb), "usage", "--by", "key", "-o", "json", *args]
-    report = json.loads(subprocess.check_output(command, cwd=fleet.folder))
-    got = {r["key"]: [r["requests"], r["input_tokens"], r["cached_tokens"], r["output_tokens"]] for r in report["rows"]}
+    report = prices.load_exactly(subprocess.check_output(command, cwd=fleet.folder))
+    columns = "requests", "input_tokens", "cached_tokens", "output_tokens", "cost"
+    got = {row["key"]: [row[column] for column in columns] for row in report["rows"]}
     want = {}
     for key in {result.key for result in results}:
         counts = [result.told for result in results if result.key == key]
-        want[key] = [len(counts), *map(sum, zip(*counts, strict=True))]
+        want[key] = [len(counts), *map(sum, zip(*counts, strict=True)), sum(prices.cost_of(*c) for c in counts)]
     check(got == want and "warnings" not in report, f"{source} reports {report}, want {want}")
     print(f"rhumb usage from {source} agrees: {got}")
+
+
+def check_budget(fleet: Fleet, client: Client, results: list[Result]) -> None:
+    """Checks that the budget has counted the same cost, and that it admits one more request if a millionth is left."""
+    cost, millionth = sum(prices.cost_of(*result.told) for result in results), Decimal("0.000001")
+    (team,) = get_json(http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/limits")["teams"]
+    spent = Decimal(team["limits"][0]["used"]) / 10**9
+    check(0 <= cost - spent < millionth, f"the budget counts {spent}, want {cost}")
+    prices.operate(fleet, "teams", "set", prices.TEAM, f"--budget={cost + millionth:f}")
+    client.send("chat", "team", "Write about money.", 5)
+    try:
+        client.send("chat", "batch", "Write about money.", 5)
+    except urllib.error.HTTPError as refusal:
+        check(refusal.headers["Rhumb-Reason"] == "limit-monthly", f"got {refusal}, want limit-monthly")
+        print(f"The budget counts {spent} of a bill of {cost}. Then: {json.load(refusal)['error']['message']}")
+    else:
+        raise Failure("a request was admitted beyond the budget")
 
 
 def run(fleet: Fleet, count: int) -> None:
@@ -179,7 +203,9 @@ def run(fleet: Fleet, count: int) -> None:
     since = ["--since", time.strftime("%Y-%m-%d", time.gmtime())]
     gateway = fleet.host(1, 1)
     client = Client(fleet, gateway)
-    results = send_all(fleet, client, start(fleet), count)
+    pods = start(fleet)
+    prices.set_up(fleet, MODEL, client.tokens)
+    results = send_all(fleet, client, pods, count)
     director = ["--admin", f"{fleet.directors[0]}:{ADMIN_PORT}", *since]
     time.sleep(1)  # the most that a kill may lose
     check_totals(fleet, "the director", director, results)
@@ -195,6 +221,7 @@ def run(fleet: Fleet, count: int) -> None:
     time.sleep(1)  # the director reuses its previous answer for this long
     fleet.wait_for(http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/usage", lambda page: "warnings" not in page)
     check_totals(fleet, "the director after the restart", director, results)
+    check_budget(fleet, client, results)
 
 
 def main() -> None:
