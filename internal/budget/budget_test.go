@@ -20,7 +20,7 @@ func TestParseMoney(t *testing.T) {
 	for cause, texts := range map[string][]string{
 		"comma": {"0,20", "1,000", "1.000,50"}, "currency sign": {"$5", "5 €"}, "negative": {"-5", "−0.2", "-$5"}, "empty": {""},
 		"not a plain": {"00", ".50", "bash.20", "1e3", "1/3", "NaN", "5 USD", "0x10", "1 000", "５"},
-		"decimals":    {"0.0000000001"}, "too large": {"9223372037"},
+		"decimals":    {"0.0000000001"}, "thousands": {"1.000", "2.500"}, "too large": {"9223372037"},
 	} {
 		for _, text := range texts {
 			if got, err := ParseMoney(text); err == nil || !strings.Contains(err.Error(), cause) {

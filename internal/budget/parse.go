@@ -14,6 +14,9 @@ import (
 // decimal matches a plain number. It excludes "00" and ".50", which is what a shell leaves of $500 and $1.50.
 var decimal = regexp.MustCompile(`^(0|[1-9]\d*)(\.\d+)?$`)
 
+// thousands matches a number such as 2.500, which in many countries is 2500.
+var thousands = regexp.MustCompile(`^[1-9]\d{0,2}\.\d\d0$`)
+
 // ParseMoney reads an amount such as 500 or 0.20 exactly. Its error has the form "problem; remedy".
 func ParseMoney(text string) (usage.Money, error) {
 	billionths, err := parseBillionths(strings.TrimSpace(text))
@@ -35,6 +38,8 @@ func parseBillionths(number string) (int64, error) {
 		return 0, errors.New("has a currency sign")
 	case strings.Contains(number, ","):
 		return 0, errors.New("has a comma, which can mark either decimals or thousands")
+	case thousands.MatchString(number):
+		return 0, errors.New("has a point that can mark either decimals or thousands (for decimals, drop the last zero)")
 	case !decimal.MatchString(number):
 		return 0, errors.New("is not a plain number")
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -73,35 +71,4 @@ func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
 		}
 	}
 	return f.SelectKeys(out)
-}
-
-// maxBudgetKeys bounds the keys in budgetUsed.
-const maxBudgetKeys = 100
-
-var budgetUsed = prometheus.NewDesc("rhumb_budget_used_ratio",
-	"Share of a monthly limit (budget or tokens_per_month) that the fleet has used, for each team and for the 100 fullest keys. kind is team or key.",
-	[]string{"kind", "name", "limit"}, nil)
-
-// budgetMetrics reads the monthly limits at each scrape, so that they fall to zero when the month ends.
-type budgetMetrics struct{ g *Gateway }
-
-func (budgetMetrics) Describe(to chan<- *prometheus.Desc) { to <- budgetUsed }
-
-func (m budgetMetrics) Collect(to chan<- prometheus.Metric) {
-	g, ratios := m.g, map[[3]string]float64{}
-	add := func(kind, name string, limits []usage.Limit) {
-		for _, l := range limits {
-			labels := [...]string{kind, name, l.Name}
-			ratios[labels] = max(ratios[labels], float64(l.Used)/float64(l.Limit))
-		}
-	}
-	for name, team := range g.policy.Load().book.Teams {
-		add("team", name, g.accounts.UsedThisMonth(g.opts.Now(), accounts.Account{Name: name, IsTeam: true, Limits: team.Limits}))
-	}
-	for _, k := range (usage.Filter{Limit: maxBudgetKeys}).SelectKeys(g.keyLimits("", nil, g.accounts.UsedThisMonth)) {
-		add("key", keyring.LabelOf(k.Key), k.Limits)
-	}
-	for labels, ratio := range ratios {
-		to <- prometheus.MustNewConstMetric(budgetUsed, prometheus.GaugeValue, ratio, labels[:]...)
-	}
 }
