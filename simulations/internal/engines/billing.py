@@ -149,10 +149,11 @@ class Comparison:
         self.tokens = {"team": fleet.key, "batch": fleet.keygen("key", "batch", "--keys", "keys.yaml")["token"]}
         self.since = time.strftime("%Y-%m-%d", time.gmtime())
         self.prompts_read = 0  # by the engine, which reads a prompt once for each choice
+        prices.join_team(fleet, self.tokens)
         fleet.start_directors(1, scheme="http")
         fleet.start_region("eu-west", "aws/eu-west-1", [self.host], [engine.pod], probe={"canary": "off"})
         fleet.wait_for_routes(MODEL, 1)
-        prices.set_up(fleet, MODEL, self.tokens)
+        prices.set_up(fleet, MODEL)
 
     def prompt_tokens(self, kind: Kind, prompt: str) -> int:
         """Asks the engine itself for the size of a prompt."""

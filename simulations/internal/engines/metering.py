@@ -203,8 +203,9 @@ def run(fleet: Fleet, count: int) -> None:
     since = ["--since", time.strftime("%Y-%m-%d", time.gmtime())]
     gateway = fleet.host(1, 1)
     client = Client(fleet, gateway)
+    prices.join_team(fleet, client.tokens)
     pods = start(fleet)
-    prices.set_up(fleet, MODEL, client.tokens)
+    prices.set_up(fleet, MODEL)
     results = send_all(fleet, client, pods, count)
     director = ["--admin", f"{fleet.directors[0]}:{ADMIN_PORT}", *since]
     time.sleep(1)  # the most that a kill may lose

@@ -27,10 +27,15 @@ def operate(fleet: Fleet, *args: str) -> None:
     subprocess.check_output(command, cwd=fleet.folder)
 
 
-def set_up(fleet: Fleet, model: str, keys: Iterable[str]) -> None:
-    """Prices the model, and puts the keys into a team with an ample budget."""
+def join_team(fleet: Fleet, keys: Iterable[str]) -> None:
+    """Edits the keys file. Call it before the agents start."""
+    for key in keys:
+        command = [str(fleet.rhumb), "keys", "limit", key, "--team", TEAM, "--keys", "keys.yaml"]
+        subprocess.check_output(command, cwd=fleet.folder)
+
+
+def set_up(fleet: Fleet, model: str) -> None:
+    """Prices the model, and gives the team an ample budget."""
     fleet.keygen("operator", "operator")
     operate(fleet, "prices", "set", model, f"--input={INPUT}", f"--cached={CACHED}", f"--output={OUTPUT}")
     operate(fleet, "teams", "set", TEAM, "--budget=500")
-    for key in keys:
-        operate(fleet, "keys", "limit", key, "--team", TEAM, "--keys", "keys.yaml")
