@@ -20,9 +20,16 @@ import (
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members
 // with the given role. Call it before Run. A custom transport delivers direct connections only
-// if it has the method HandleTLS(func(net.Conn)).
+// if it has the method HandleTLS(func(net.Conn)). A director can serve only other directors.
 func (n *Node) Serve(role fleet.Role) net.Listener {
-	return n.requireRole(n.listener.Open(), role)
+	switch {
+	case n.opts.role() != RoleDirector:
+		return n.requireRole(n.listener.Open(), role)
+	case role == fleet.RoleDirector:
+		return n.listener.Open() // the hub has authenticated them
+	default:
+		return n.listener // not open, so it accepts nothing
+	}
 }
 
 // ServeOperators returns the listener for operators' mutual TLS connections to this member's gossip port.
@@ -39,7 +46,7 @@ func (n *Node) requireRole(l net.Listener, role fleet.Role) net.Listener {
 
 // tlsHandler returns the handler for incoming TLS connections. On an agent
 // these are directors' queries; on a director they are links from agents that
-// it cannot dial. Operators connect to both.
+// it cannot dial, and other directors' queries. Operators connect to both.
 func (n *Node) tlsHandler() func(net.Conn) {
 	if n.opts.role() == RoleAgent {
 		return operatorport.Split(n.operators.Take, n.listener.Take)
@@ -62,7 +69,7 @@ func (n *Node) Dial(ctx context.Context, member string) (net.Conn, error) {
 	if to.Addr == nil { // a linked agent cannot accept connections, so it dials back
 		raw, err = n.links.Call(ctx, member)
 	} else {
-		raw, err = n.transport.DialAddressTimeout(to.FullAddress(), queryTimeout)
+		raw, err = n.transport.DialTimeout(to.Address(), queryTimeout)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", member, err)

@@ -59,6 +59,7 @@ func (r *retirement) retireRegion(name string) error {
 			return err
 		}
 	}
+	r.collectUsage(name)
 	if err := r.revoke(revocation); err != nil {
 		return err
 	}
@@ -67,6 +68,22 @@ func (r *retirement) retireRegion(name string) error {
 	}
 	r.out.next("stop its agents and pods, and remove them from Prometheus's targets")
 	return r.archive(name)
+}
+
+// collectUsage has the director read a region's totals for the last time, and advises on its usage files.
+func (r *retirement) collectUsage(region string) {
+	var report adminapi.Usage
+	// A director that does not save totals cannot group by month either.
+	err := r.client.Get(r.cmd.Context(), "/api/v1/usage?by=month", &report)
+	concernsRegion := func(warning string) bool {
+		return strings.Contains(warning, "agent "+region+"/") || strings.Contains(warning, "region "+region+" ")
+	}
+	if err != nil || slices.ContainsFunc(report.Warnings, concernsRegion) {
+		r.out.next("copy its agents' usage files and totals before you erase its disks: the directors may lack some of its usage")
+		return
+	}
+	r.out.done("collected its usage totals, which stay in rhumb usage")
+	r.out.next("copy its agents' usage files before you erase its disks, if you need the records of single requests")
 }
 
 // noteDirectorsIn tells the operator about a director that runs with a retired region.

@@ -1,16 +1,12 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/csv"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -22,38 +18,43 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/usagesum"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func newUsage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage [FILE...]",
-		Short: "Show the tokens used per key and model",
-		Long: "Show the tokens used per key and model. A director reports the whole fleet, and an agent reports its own clients.\n" +
-			"With FILE arguments, the command sums those usage files instead, for all days unless --since or --until is given.\n" +
-			"Days are in UTC. Besides text and json, --output accepts csv.\n\n" + targetHelp,
-		Example:     "  rhumb usage\n  rhumb usage --since 7d --by day,key -o csv\n  rhumb usage /var/lib/rhumb/usage*.jsonl",
+		Short: "Show the tokens used and their cost, per key, team or model",
+		Long: `Show the tokens used and their cost. A director reports the whole fleet, and an
+agent reports its own clients. Warnings name any usage that may be missing.
+
+With FILE arguments, the command sums those instead, by default for all days. They
+are usage files, .gz files or directories of them, or else saved totals. A record
+that is given twice counts once.
+
+Days and months are in UTC. Besides text and json, --output accepts csv.
+
+` + targetHelp,
+		Example:     "  rhumb usage --month 2026-12 --by team -o csv --strict\n  rhumb usage --since 7d --by day,key\n  rhumb usage /var/lib/rhumb archive/",
 		Annotations: map[string]string{writesCSV: "true"},
 	}
 	admin := addAdminFlags(cmd)
-	cmd.Flags().String("since", "", "first `day` to include: "+pastSyntax+" (default: the same as --until)")
+	cmd.Flags().String("month", "", "calendar `month` to report, like 2026-12")
+	cmd.Flags().String("since", "", "first `day` to include: "+daySyntax+" (default: the same as --until)")
 	cmd.Flags().String("until", "", "last `day` to include (default: today)")
-	cmd.Flags().String("by", "key,model", "`columns` to group by: any of day, key, model and region")
+	cmd.Flags().String("by", "key,model", "`columns` to group by: any of month, day, team, key, model and region")
+	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if any usage may be missing")
 	addFilterFlags(cmd, "key", "model")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
-		params := url.Values{}
-		for _, name := range []string{"since", "until", "by", "key", "model"} {
+		params, err := usageWindow(cmd.Flags(), time.Now())
+		if err != nil {
+			return badInput{err}
+		}
+		for _, name := range []string{"by", "key", "model"} {
 			if value := cmd.Flag(name).Value.String(); value != "" {
 				params.Set(name, value)
-			}
-		}
-		for _, name := range []string{"since", "until"} {
-			if params.Has(name) {
-				t, err := pastTime(cmd.Flag(name), time.Now())
-				if err != nil {
-					return err
-				}
-				params.Set(name, t.Format(time.DateOnly))
 			}
 		}
 		if len(files) > 0 && !params.Has("since") {
@@ -74,9 +75,14 @@ func newUsage() *cobra.Command {
 		}
 		fmt.Fprint(cmd.ErrOrStderr(), formatWarnings(table.Warnings))
 		if cmd.Flag("output").Value.String() == "csv" {
-			return table.writeCSV(cmd.OutOrStdout())
+			err = table.writeCSV(cmd.OutOrStdout())
+		} else {
+			err = show(cmd, table)
 		}
-		return show(cmd, table)
+		if err == nil && *strict && len(table.Warnings) > 0 {
+			return errors.New("the report may be incomplete; see the warnings")
+		}
+		return err
 	}
 	return cmd
 }
@@ -85,6 +91,9 @@ func newUsage() *cobra.Command {
 func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
 	t, name := findTarget(cmd, home.Selection{Purpose: home.ForState}), ""
 	files := slices.DeleteFunc(t.Paths(home.Records), func(file string) bool { return filepath.Ext(file) != filepath.Ext(t.Usage) })
+	if saved := totals.Series(t.Usage).Totals(); saved != "" {
+		files = []string{saved}
+	}
 	switch {
 	case t.Kind == home.Running && t.Admin != "" && !t.isExplicit:
 		t.warnOfOthers(cmd)
@@ -104,80 +113,13 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 	return report, err
 }
 
-// sumUsageFiles returns the report for the records in the given files.
+// sumUsageFiles returns the report for files and directories of records or totals.
 func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
-	var seen []os.FileInfo
-	var warnings []string
-	read := func(path string, found func(*usage.Record)) error {
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = f.Close() }()
-		info, err := f.Stat()
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(seen, func(other os.FileInfo) bool { return os.SameFile(info, other) }) {
-			return fmt.Errorf("%s is listed twice, which would count its requests twice", path)
-		}
-		seen = append(seen, info)
-		records, lost := 0, 0
-		in := bufio.NewReader(f)
-		head, _ := in.Peek(in.Size()) // ReadRecords meets the same error
-		head = bytes.Clone(head)
-		bad, first, err := usage.ReadRecords(in, func(r *usage.Record) {
-			records++
-			lost += r.Lost
-			found(r)
-		})
-		if lost > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s lacks %d records, which its agent lost while the file could not be written", path, lost))
-		}
-		if err == nil && bad > 0 && records == 0 {
-			return fmt.Errorf("%s has no request records; %s", path, diagnoseUsageFile(head))
-		}
-		if bad > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s:%d is not a request record; lines ignored in this file: %d", path, first, bad))
-		}
-		return err
+	report, err := usagesum.Report(q, paths, time.Now)
+	if err != nil {
+		return report, badInput{fmt.Errorf("rhumb usage: %w", err)}
 	}
-	var failed error
-	report := q.Sum(func(yield func(usage.Row) bool) {
-		for _, path := range paths {
-			failed = errors.Join(failed, read(path, func(r *usage.Record) {
-				if row, counts := r.Row(); counts {
-					yield(row) // Sum never stops early
-				}
-			}))
-		}
-	})
-	if failed != nil {
-		return report, badInput{fmt.Errorf("rhumb usage: %w", failed)}
-	}
-	report.Warnings = warnings
 	return report, nil
-}
-
-// diagnoseUsageFile returns why a file that begins with head has no records, and the remedy.
-func diagnoseUsageFile(head []byte) string {
-	line, _, _ := bytes.Cut(bytes.TrimSpace(head), []byte("\n"))
-	err := json.Unmarshal(line, new(usage.Record))
-	wrongType, isWrongType := errors.AsType[*json.UnmarshalTypeError](err)
-	switch {
-	case bytes.HasPrefix(line, []byte("[")):
-		return "it is a JSON array, so convert it to one record per line with jq -c '.[]'"
-	case bytes.Contains(line, []byte("}\r{")):
-		return `its lines end in carriage returns, so convert it with tr '\r' '\n'`
-	case !bytes.HasPrefix(line, []byte("{")):
-		return "pass uncompressed usage files (see agent.usage.file)"
-	case isWrongType:
-		return fmt.Sprintf("the field %s is a JSON %s, so write it as the agent does, with numbers unquoted", wrongType.Field, wrongType.Value)
-	case errors.As(err, new(*time.ParseError)):
-		return "write times like 2026-12-01T15:04:05Z"
-	default:
-		return "each line must be one JSON object with a time and an outcome (see agent.usage.file)"
-	}
 }
 
 // usageTable is a report with the columns that it is grouped by.
@@ -193,13 +135,21 @@ func (t usageTable) cells(text func(string) string) [][]string {
 		counts = append(counts, "provider_tokens")
 	}
 	all := [][]string{slices.Concat(t.by, counts)}
+	hasCost := slices.Contains(t.by, "team") || slices.ContainsFunc(t.Rows, func(r usage.Row) bool { return r.Cost > 0 })
+	if hasCost {
+		all[0] = append(all[0], "cost")
+	}
 	for _, r := range t.Rows {
 		var line []string
+		names := map[string]string{"month": r.Month, "day": r.Day, "team": r.Team, "key": r.Key, "model": r.Model, "region": r.Region}
 		for _, column := range t.by {
-			line = append(line, text(map[string]string{"day": r.Day, "key": r.Key, "model": r.Model, "region": r.Region}[column]))
+			line = append(line, text(names[column]))
 		}
 		for _, n := range []int64{r.Requests, r.Input, r.Cached, r.Output, r.Estimated, r.Hosted}[:len(counts)] {
 			line = append(line, strconv.FormatInt(n, 10))
+		}
+		if hasCost {
+			line = append(line, r.Cost.String())
 		}
 		all = append(all, line)
 	}

@@ -54,24 +54,35 @@ func TestUsageOfFiles(t *testing.T) {
 	if !strings.HasSuffix(out, "\n2026-03-02,2,10,0,4,0\n") || !strings.Contains(errs, file+":2 ") || !strings.Contains(errs, "lacks 3 records") || code != exitOK {
 		t.Errorf("got status %d, %q and %q", code, errs, out)
 	}
-	for _, args := range [][]string{{file, file}, {other}, {file + ".absent"}, {"--since", "monday", file}, {"--by", "pod", file}, {"-o", "xml", file}} {
+	for _, args := range [][]string{{other}, {file + ".absent"}, {"--since", "monday", file}, {"--by", "pod", file}, {"-o", "xml", file}} {
 		if out, _, code := runUsage(t, args...); code != exitUsage || out != "" {
 			t.Errorf("%q: got status %d and %q, want a usage error", args, code, out)
 		}
 	}
 }
 
-func TestUnreadableUsageFilesGetTheirCause(t *testing.T) {
-	const record = `{"time":"2026-12-01T10:00:00Z","outcome":"ok","input_tokens":5}`
-	for text, want := range map[string]string{
-		"[" + record + "]":                       "JSON array",
-		record + "\r" + record + "\r":            "carriage returns",
-		strings.Replace(record, "5}", `"5"}`, 1): "input_tokens is a JSON string",
-		strings.Replace(record, "T10", " 10", 1): "write times like",
-		"\x1f\x8b\x08":                           "uncompressed",
+func TestMonthlyBill(t *testing.T) {
+	record := func(at, seq string) string {
+		return `{"time":"2024-` + at + `Z","team":"=lab","pod":"p","outcome":"served","input_tokens":1,"cost":0.00000002,"run":"a","seq":` + seq + "}\n"
+	}
+	dir := t.TempDir()
+	text := record("01-31T23:59:59", "2") + record("02-01T00:00:00", "3") + record("02-29T23:59:59", "4") + record("03-01T00:00:00", "5")
+	if err := os.WriteFile(filepath.Join(dir, "usage.jsonl"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const want = "team,requests,input_tokens,cached_tokens,output_tokens,estimated_tokens,cost\n'=lab,2,2,0,0,0,0.00000004\n"
+	if out, errs, code := runUsage(t, "--month", "2024-02", "--by", "team", "-o", "csv", "--strict", dir); out != want || code != exitOK {
+		t.Errorf("got status %d, %q and\n%swant\n%s", code, errs, out, want)
+	}
+	if out, errs, code := runUsage(t, "--since", "2024-01", "--by", "month", "--strict", dir); !strings.Contains(out, "2024-03") || code != 1 {
+		t.Errorf("without the first record: got status %d, %q and %q, want the report and status 1", code, errs, out)
+	}
+	for _, window := range []string{
+		"--since 1m", "--since 2024-02-01T10:00:00Z", "--since 2024-02-01T00:00:00+01:00", "--until 2024-02",
+		"--month=", "--month 2024-02-01", "--month 2999-01", "--month 2024-02 --since 7d",
 	} {
-		if got := diagnoseUsageFile([]byte(text)); !strings.Contains(got, want) {
-			t.Errorf("%q: got %q, want %q", text, got, want)
+		if out, _, code := runUsage(t, append(strings.Fields(window), dir)...); code != exitUsage || out != "" {
+			t.Errorf("%s: got status %d and %q, want a usage error", window, code, out)
 		}
 	}
 }

@@ -49,7 +49,8 @@ agent:
         write_timeout: 30s
         drain_timeout: 600s
   # Has each agent write a file of usage records, named after its pod (docs/usage.md). The default
-  # volume survives a container's restart, but is deleted with the pod. For billing, use one that all
+  # volume survives a container's restart, but is deleted with the pod. Directors keep the totals for
+  # the bill. To keep the records of single requests too, use a volume that all
   # agents share, such as {persistentVolumeClaim: {claimName: rhumb-usage}} with the access mode
   # ReadWriteMany.
   usage: {enabled: true, volume: {}}

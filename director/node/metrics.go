@@ -59,7 +59,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		verdict: factory.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "rhumb_director_region_state", Help: "Health of a region: 1 for its current state, 0 for the others."}, []string{"region", "state"}),
 		unsaved: factory.NewCounter(prometheus.CounterOpts{
-			Name: "rhumb_director_state_saves_failed_total", Help: "Failed writes of the state file or journal, including decisions dropped from the journal."}),
+			Name: "rhumb_director_state_saves_failed_total", Help: "Failed writes of the state file, usage totals or journal, including decisions dropped from the journal."}),
 		probes: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (status signed by the region's agent), stranger (any other response), silence (no response).",
 		}, []string{"region", "reply"}),

@@ -31,6 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -52,6 +53,10 @@ type Node struct {
 	addresses *addresses.Monitor
 	census    *census.Reader
 	usage     *fleetusage.Collector
+
+	totals       *totals.Store
+	peerListener net.Listener // serves totals to the other directors
+
 	answerer  *answerer
 	acme      *acme.Book       // ACME challenge records
 	presented challenges.Table // the members' own ACME challenge records
@@ -129,7 +134,7 @@ func (n *Node) assemble() error {
 	o.Registry.MustRegister(accessMetrics{n.accessProblems})
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
-	n.usage = fleetusage.New(fleetusage.Options{Agents: n.usageAgents, Regions: n.usageRegions, Dial: node.Dial, Now: o.Now})
+	n.assembleUsage(!kept.Saved.IsZero(), counters.unsaved.Inc)
 	n.census.Recall(kept.Memory)
 	n.addresses = addresses.New(addresses.Options{
 		Snapshot: node.Snapshot, Grant: node.GrantOf, Check: o.endpointClient().check, Resolver: o.resolver(),
@@ -228,6 +233,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
+	g.Go(func() error { return n.serveTotals(parts) })
 	g.Go(func() error { return n.usage.WatchProviders(parts, n.dashboard.providers.Store) })
 	if n.shadow == nil {
 		g.Go(func() error { return n.dns.Run(parts) })

@@ -80,7 +80,7 @@ var operations = []operation{
 	{pattern: "GET /api/v1/clients", id: "getClients", summary: "Get request counts and measured RTTs of clients", response: adminapi.Clients{}},
 	{pattern: "GET /api/v1/usage", id: "getUsage", summary: "Get requests and tokens per API key in all regions", response: adminapi.Usage{}, params: []string{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
-		"by: The columns to group by, any of day,key,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
+		"by: The columns to group by, any of month,day,team,key,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",

@@ -2,23 +2,84 @@ package node
 
 import (
 	"context"
+	"errors"
+	"log/slog"
+	"net"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
+// assembleUsage creates the collector of the fleet's totals. hasRun says whether the director has run before.
+func (n *Node) assembleUsage(hasRun bool, countFailure func()) {
+	dir := ""
+	if n.opts.StateFile != "" {
+		dir = n.opts.StateFile + totals.DirectorSuffix
+	}
+	n.totals = totals.New(dir, n.opts.Now)
+	if hasRun {
+		n.totals.NoteEarlierUse()
+	}
+	n.peerListener = n.gossip.Serve(fleet.RoleDirector)
+	n.usage = fleetusage.New(n.totals, fleetusage.Options{
+		Agents: n.usageAgents, Directors: n.usagePeers, Regions: n.usageRegions, Dial: n.gossip.Dial, Now: n.opts.Now,
+		Saved: func(err error) {
+			trouble.Wrote(n.log, "the fleet's usage totals", err)
+			if err != nil {
+				countFailure()
+				n.log.Error("failed to save the usage totals; they stay in memory", "dir", dir, "error", err)
+			}
+		},
+	})
+}
+
+// usagePeers implements [fleetusage.Options.Directors].
+func (n *Node) usagePeers() (names []string) {
+	for _, m := range n.gossip.Members() {
+		if m.Role == gossip.RoleDirector && m.State == gossip.MemberAlive && m.Name != n.opts.Gossip.Name {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// serveTotals lets the other directors copy the totals until ctx is canceled.
+func (n *Node) serveTotals(ctx context.Context) error {
+	const timeout = 10 * time.Second
+	mux := http.NewServeMux()
+	mux.Handle("GET "+totals.Prefix, n.totals)
+	s := &http.Server{Handler: mux, ReadTimeout: timeout, WriteTimeout: timeout, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug)}
+	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
+	if err := s.Serve(n.peerListener); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
 // usageAgents returns the agents whose usage a report should include. Those that have left the fleet
 // are omitted, because they will have no more.
 func (n *Node) usageAgents() (out []fleetusage.Agent) {
+	statuses := map[string]*regions.Status{}
+	for _, r := range n.gossip.Snapshot().Reports {
+		statuses[string(r.Status.Agent)] = r.Status
+	}
 	for _, m := range n.gossip.Members() {
 		if m.Role == gossip.RoleAgent && (m.State == gossip.MemberAlive || m.State == gossip.MemberDead) {
-			out = append(out, fleetusage.Agent{Name: m.Name, Region: m.Region, Lost: m.State == gossip.MemberDead})
+			a := fleetusage.Agent{Name: m.Name, Region: m.Region, Lost: m.State == gossip.MemberDead}
+			if s := statuses[m.Name]; s != nil {
+				a.Epoch, a.Stopping, a.Drained = s.Epoch, s.Stopping, s.Draining
+			}
+			out = append(out, a)
 		}
 	}
 	return out
@@ -38,7 +99,11 @@ func (n *Node) adminUsage(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	return n.usage.Report(r.Context(), q), nil
+	report, err := n.usage.Report(r.Context(), q)
+	if err != nil {
+		return nil, admin.Invalid("%w", err)
+	}
+	return report, nil
 }
 
 // askAgents returns the handler of a route whose response is collected from the agents.

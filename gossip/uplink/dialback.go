@@ -110,7 +110,7 @@ func (h *Hub) connect(ctx context.Context, address string, dial Dialer) (*tls.Co
 	}
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	p := Peer{Addr: addrOf(conn)}
-	secure := tls.Client(conn, h.tls(fleet.RoleDirector, &p.Cert))
+	secure := tls.Client(conn, h.tls(&p.Cert, fleet.RoleDirector))
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return nil, Peer{}, errors.Join(err, conn.Close())
 	}

@@ -75,7 +75,8 @@ type Options struct {
 	Opened func(Peer)
 	Closed func(name string)
 	Take   func(message []byte)
-	// Serve receives each dial-back connection on the agent; see [Hub.Call].
+	// Serve receives each dial-back connection on the agent; see [Hub.Call]. On a director, it receives the
+	// authenticated connections of other directors.
 	Serve func(net.Conn)
 }
 
@@ -135,10 +136,10 @@ func (h *Hub) Close() {
 }
 
 // tls returns the TLS configuration for either side. The handshake stores the other side's certificate in peer.
-func (h *Hub) tls(want fleet.Role, peer **fleet.Cert) *tls.Config {
+func (h *Hub) tls(peer **fleet.Cert, want ...fleet.Role) *tls.Config {
 	return fleet.Mutual(h.opts.Identity, h.opts.Roots, h.opts.Now, func(cert *fleet.Cert) error {
-		if cert.Role != want {
-			return fmt.Errorf("%w: peer is %s %q, want role %s", fleet.ErrRefused, cert.Role, cert.Name, want)
+		if !slices.Contains(want, cert.Role) {
+			return fmt.Errorf("%w: peer is %s %q, want role %s", fleet.ErrRefused, cert.Role, cert.Name, want[0])
 		}
 		*peer = cert
 		return nil
@@ -153,12 +154,19 @@ func (h *Hub) Accept(conn net.Conn) {
 	}
 }
 
-// accept serves conn and reports whether ownership passed to Call.
+// accept serves conn and reports whether ownership passed to Call or Serve.
 func (h *Hub) accept(conn net.Conn) bool {
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	p := Peer{Addr: addrOf(conn)}
-	secure := tls.Server(conn, h.tls(fleet.RoleRegion, &p.Cert))
-	first, err := readFrame(secure, len(dialBackMarker)+wire.MaxOrigin) // the first read does the handshake
+	secure := tls.Server(conn, h.tls(&p.Cert, fleet.RoleRegion, fleet.RoleDirector))
+	if secure.HandshakeContext(context.Background()) == nil && p.Cert.Role == fleet.RoleDirector {
+		if h.opts.Serve == nil {
+			return false
+		}
+		h.opts.Serve(secure)
+		return true
+	}
+	first, err := readFrame(secure, len(dialBackMarker)+wire.MaxOrigin) // fails if the handshake did
 	name, second := strings.CutPrefix(string(first), dialBackMarker)
 	if err == nil && !p.Cert.Owns(name) {
 		err = fmt.Errorf("%w: name %q is not covered by the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)

@@ -251,6 +251,32 @@ func TestLinkAuthentication(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFleetsDirectorsCanQueryADirector(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := authority(t)
+		for caller, want := range map[*end]bool{
+			newEnd(t, a, a, fleet.RoleDirector, "ns2", "ns2"):            true,
+			newEnd(t, authority(t), a, fleet.RoleDirector, "ns3", "ns3"): false,
+			newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a"):              false,
+			newEnd(t, a, a, fleet.RoleOperator, "operator", "operator"):  false,
+		} {
+			d := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1")
+			d.opts.Serve = func(conn net.Conn) {
+				d.record("served")
+				_ = conn.Close()
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { _ = caller.open(ctx, "ns1:7946", pipe(t, d.Accept, &wg, func() bool { return false })) })
+			if got := d.takeEvents() == "served;"; got != want {
+				t.Errorf("%s: served is %v", caller.opts.Name, got)
+			}
+			cancel()
+			wg.Wait()
+		}
+	})
+}
+
 // TestDuplicateDirectorSharesStream opens no second stream.
 func TestDuplicateDirectorSharesStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

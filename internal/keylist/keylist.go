@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // maxListed keeps a [List] within a few megabytes.
@@ -77,15 +77,13 @@ func Of(ring *keyring.Ring, only string, now time.Time) List {
 	return list
 }
 
-// SetLastUse advances each key's LastUsed to its last day in the ledgers.
-func (l *List) SetLastUse(ledgers ...*usage.Ledger) {
-	last := map[string]string{}
-	for _, ledger := range ledgers {
-		for _, row := range ledger.All().Rows {
-			last[row.Key] = max(last[row.Key], row.Day)
-		}
-	}
+// SetLastUse advances each key's LastUsed to its last day in the totals.
+func (l *List) SetLastUse(store *totals.Store) {
+	ids := make([]string, len(l.Keys))
 	for i, k := range l.Keys {
-		l.Keys[i].LastUsed = max(k.LastUsed, last[k.ID])
+		ids[i] = k.ID
+	}
+	for i, day := range store.LastUse(ids) {
+		l.Keys[i].LastUsed = max(l.Keys[i].LastUsed, day)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -23,10 +24,13 @@ func TestList(t *testing.T) {
 	if all := Of(ring, "", now); len(all.Keys) != maxListed || all.Total != len(keys) {
 		t.Errorf("listed %d of %d keys", len(all.Keys), all.Total)
 	}
-	ledger := usage.NewLedger("")
-	ledger.Merge(usage.Page{Rows: []usage.Row{{Day: "2026-01-01", Key: "k20000"}, {Day: "2025-12-24", Key: "k20000"}, {Day: "2026-01-02", Key: "other"}}})
+	store := totals.New("", time.Now)
+	store.Begin("")
+	for daysAgo, key := range map[int]string{1: "k20000", 9: "k20000", 0: "other"} {
+		store.Add(&usage.Record{Time: now.AddDate(0, 0, -daysAgo), Key: key, Pod: "p", Outcome: usage.Served})
+	}
 	one := Of(ring, "k20000", now)
-	one.SetLastUse(ledger)
+	one.SetLastUse(store)
 	got, _ := json.Marshal([]List{one, Of(nil, "", now)})
 	const want = `[{"keys":[{"id":"k20000","state":"expired","expires":"2026-01-02T00:00:00Z","priority":"normal","limits":{"rate":2},` +
 		`"last_used":"2026-01-01"}],"total":20001},{"keys":[],"total":0}]`

@@ -43,7 +43,7 @@ func TestEachModelOnAStreamIsChecked(t *testing.T) {
 				if c.refusal == "" {
 					want["mistral"] = 3
 				}
-				for _, row := range s.records.ledger.All().Rows {
+				for _, row := range s.usageRows() {
 					if row.Output > 0 {
 						got[row.Model] += row.Output
 					}

@@ -21,7 +21,7 @@ var errKilled = errors.New("the agent was killed")
 // Run runs the agent until ctx is canceled or a component fails. On
 // cancellation it shuts down gracefully: it announces that it is stopping,
 // keeps serving for Linger while asking clients to disconnect, stops accepting
-// requests, waits up to Grace for open streams, and leaves the gossip cluster.
+// requests, waits up to Grace for open streams, lets directors save its totals, and leaves the gossip cluster.
 // It also fails if request records could not be written to the usage file.
 func (a *Agent) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, a.closeRecords()) }()
@@ -41,6 +41,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		g.Go(func() error { return a.share(parts) })
 		g.Go(func() error { return a.followChanges(parts) })
 		g.Go(func() error { return a.serveClientStats(parts) })
+		g.Go(func() error { return a.sightPeers(parts) })
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.checkSuspicions(parts) })
@@ -50,6 +51,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.tokens.Run(parts) })
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
+	g.Go(func() error { return a.maintainTotals(parts) })
 	g.Go(func() error { return a.records.outages.Run(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
@@ -64,6 +66,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		defer stop(nil)
 		select {
 		case <-ctx.Done():
+			defer a.deliverFinalCount(parts)
 			return a.shutDown(parts)
 		case <-a.killed:
 			stop(errKilled)

@@ -119,7 +119,7 @@ func TestProviderModelIsListedAndItsThinkingCounts(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		rows, state := s.records.ledger.All().Rows, s.Backends().Providers()[0].State
+		rows, state := s.usageRows(), s.Backends().Providers()[0].State
 		if len(rows) != 1 || rows[0].Output != 1010 || rows[0].Hosted != 1020 || state != backends.Capped {
 			s.t.Errorf("the provider is %s after %+v", state, rows)
 		}

@@ -52,9 +52,9 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 	if totals, err := a.records.totals(); err != nil {
 		out.Warnings = []string{"keys may be missing: " + err.Error()}
 	} else if f.Key == "" {
-		now := a.opts.Now()
-		today := now.UTC().Format(time.DateOnly)
-		for _, row := range (usage.Query{Since: today, Until: today, By: []string{"key"}}).Report(now, totals).Rows {
+		today := a.opts.Now().UTC().Format(time.DateOnly)
+		report, _ := totals.Report(usage.Query{Since: today, Until: today, By: []string{"key"}}) // today is always kept
+		for _, row := range report.Rows {
 			ids = append(ids, row.Key)
 		}
 	}

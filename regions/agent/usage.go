@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -41,22 +41,30 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger  *usage.Ledger     // nil with Usage.File; see totals
-	file    *usagefile.Shared // nil without Usage.File
-	tracer  *tracing.Tracer   // nil without Tracing.Endpoint
-	outages *outage.Watch
-	running atomic.Int64 // requests in progress
+	ledger   *totals.Store     // nil with Usage.File; see totals
+	file     *usagefile.Shared // nil without Usage.File
+	tracer   *tracing.Tracer   // nil without Tracing.Endpoint
+	outages  *outage.Watch
+	running  atomic.Int64 // requests in progress
+	receipts atomic.Int64 // directors that have saved the final count
 }
 
 // openRecords opens the usage file and starts the trace exporter, if they are configured. The caller
 // must call closeRecords, even after an error.
 func (a *Agent) openRecords() (err error) {
 	o, r := &a.opts, &a.records
+	name := o.Gossip.Name
+	if o.Standalone {
+		name = ""
+	}
 	if o.Usage.File == "" {
-		r.ledger = usage.NewLedger("")
+		r.ledger = totals.New("", o.Now)
+		r.ledger.NoteEarlierUse()
+		r.ledger.Begin(name)
 	} else {
 		r.file = &usagefile.Shared{Options: usagefile.Options{
-			Path: o.Usage.File, MaxSize: o.Usage.MaxSize, MaxFiles: o.Usage.MaxFiles, Logger: a.log, Registry: o.Registry,
+			Path: o.Usage.File, MaxSize: o.Usage.MaxSize, MaxFiles: o.Usage.MaxFiles,
+			Agent: name, Now: o.Now, Logger: a.log, Registry: o.Registry,
 		}}
 	}
 	if r.file != nil && !o.Standby {
@@ -74,7 +82,7 @@ func (a *Agent) openRecords() (err error) {
 }
 
 // totals returns the agent's totals, or an error while they cannot be restored from the usage file.
-func (r *records) totals() (*usage.Ledger, error) {
+func (r *records) totals() (*totals.Store, error) {
 	if r.file == nil {
 		return r.ledger, nil
 	}
@@ -121,19 +129,30 @@ func (r *records) run(ctx context.Context) {
 // closeTimeout bounds the wait for the last records and spans at shutdown.
 const closeTimeout = 3 * time.Second
 
-// closeRecords writes the remaining records and spans. Streams that were cut off at shutdown produce
-// their records a moment after the server has closed, so it waits for those first. It fails if records
-// were lost.
-func (a *Agent) closeRecords() error {
-	r := &a.records
+// awaitRecords waits for the last records. Streams that were cut off at shutdown produce theirs a moment after the
+// server has closed.
+func (a *Agent) awaitRecords() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	for r.file != nil && r.running.Load() > 0 && ctx.Err() == nil {
+	for a.records.running.Load() > 0 && ctx.Err() == nil {
 		wakeup.Sleep(ctx, 10*time.Millisecond)
+	}
+	if a.records.running.Load() > 0 {
+		if store, err := a.records.totals(); err == nil {
+			store.NoteUncounted(a.opts.Now())
+		}
 	}
 	if a.gateway != nil {
 		a.gateway.Close()
 	}
+}
+
+// closeRecords writes the remaining records and spans. It fails if records were lost.
+func (a *Agent) closeRecords() error {
+	r := &a.records
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	a.awaitRecords()
 	if r.tracer != nil {
 		if err := r.tracer.Close(ctx); err != nil {
 			a.log.Warn("failed to export the last traces", "error", err)
@@ -148,11 +167,15 @@ func (a *Agent) adminUsage(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	totals, err := a.records.totals()
+	store, err := a.records.totals()
 	if err != nil {
 		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: err}
 	}
-	return q.Report(a.opts.Now(), totals), nil
+	report, err := store.Report(q)
+	if err != nil {
+		return nil, admin.Invalid("%w", err)
+	}
+	return report, nil
 }
 
 // withUsagePages adds the routes from which directors collect this agent's totals, pods and recent requests to h.
@@ -168,15 +191,8 @@ func (a *Agent) withUsagePages(h http.Handler) http.Handler {
 			}
 		})
 	})
-	mux.HandleFunc("GET "+usage.PagePath, func(w http.ResponseWriter, r *http.Request) {
-		totals, err := a.records.totals()
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64) // an invalid version gets the first page
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(totals.Since(r.FormValue("run"), version)) // the reader detects a truncated response
-	})
+	mux.HandleFunc("GET "+usage.PagePath, a.serveTotals)
+	mux.HandleFunc("GET "+totals.Prefix, a.serveTotals)
+	mux.HandleFunc("POST "+totals.ReceiptPath, func(http.ResponseWriter, *http.Request) { a.records.receipts.Add(1) })
 	return mux
 }

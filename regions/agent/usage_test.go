@@ -67,7 +67,7 @@ func TestUsageSurvivesRestart(t *testing.T) {
 func billed(sites ...*site) (sum usage.Row) {
 	synctest.Wait()
 	for _, s := range sites {
-		for _, row := range s.records.ledger.All().Rows {
+		for _, row := range s.usageRows() {
 			sum.Requests, sum.Input, sum.Output = sum.Requests+row.Requests, sum.Input+row.Input, sum.Output+row.Output
 		}
 	}
@@ -163,4 +163,10 @@ func tensorRequests(t *testing.T) map[string]func(*site) {
 			}
 		},
 	}
+}
+
+// usageRows returns all totals of the site.
+func (s *site) usageRows() []usage.Row {
+	report, _ := s.records.ledger.Report(usage.Query{Since: "1970-01-01", Until: "2999-12-31", By: []string{"day", "team", "key", "model", "region"}})
+	return report.Rows
 }

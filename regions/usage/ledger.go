@@ -38,7 +38,8 @@ type Page struct {
 	More    bool   `json:"more,omitempty"` // another page follows
 }
 
-// Ledger holds one agent's totals per day, key and model. It is safe for concurrent use.
+// Ledger holds one agent's totals per day, key and model. It is safe for concurrent use. Daemons up to release
+// 0.4.0 use it; later ones keep their totals on disk.
 type Ledger struct {
 	id, run string
 

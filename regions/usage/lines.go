@@ -23,7 +23,7 @@ func ReadRecords(r io.Reader, found func(*Record)) (bad, firstBad int, err error
 			_, err = in.ReadSlice('\n')
 		}
 		var rec Record
-		switch line = bytes.TrimSpace(line); {
+		switch line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff"))); {
 		case !long && len(line) == 0:
 		case !long && json.Unmarshal(line, &rec) == nil && rec.valid():
 			found(&rec)

@@ -15,7 +15,7 @@ type Money int64
 const moneyDecimals = 9
 
 // Plus returns the sum of m and n, or the largest amount if the sum is larger.
-func (m Money) Plus(n Money) Money { return m + min(n, math.MaxInt64-m) }
+func (m Money) Plus(n Money) Money { return Money(plus(int64(m), int64(n))) }
 
 // String returns the exact amount in whole units, without trailing zeros, such as 0.0000002 or 500.
 func (m Money) String() string {

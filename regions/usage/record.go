@@ -86,6 +86,9 @@ type Record struct {
 	Skipped int `json:"skipped,omitempty"`
 	// Lost is the number of records before this one that the usage file lacks, because it could not be written.
 	Lost int `json:"lost,omitempty"`
+	// Run identifies one start of the agent, and Seq numbers its records from 1. Only the usage file has them.
+	Run string `json:"run,omitempty"`
+	Seq int64  `json:"seq,omitempty"`
 }
 
 // Duration is a [time.Duration] that JSON represents in milliseconds.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,7 +14,8 @@ import (
 // Row is the usage of one key and model on one day in one region, or a sum of such rows. A sum leaves
 // out the columns that it was not grouped by.
 type Row struct {
-	Day    string `json:"day,omitempty"` // in UTC, as 2006-01-02
+	Month  string `json:"month,omitempty"` // as 2006-01; only in a sum by month
+	Day    string `json:"day,omitempty"`   // in UTC, as 2006-01-02
 	Team   string `json:"team,omitempty"`
 	Key    string `json:"key,omitempty"`
 	Model  string `json:"model,omitempty"`
@@ -36,14 +38,17 @@ type group struct{ day, team, key, model, region string }
 func (r *Row) group() group { return group{r.Day, r.Team, r.Key, r.Model, r.Region} }
 
 func (r *Row) add(s Row) {
-	r.Requests += s.Requests
-	r.Input += s.Input
-	r.Cached += s.Cached
-	r.Output += s.Output
-	r.Estimated += s.Estimated
-	r.Hosted += s.Hosted
+	r.Requests = plus(r.Requests, s.Requests)
+	r.Input = plus(r.Input, s.Input)
+	r.Cached = plus(r.Cached, s.Cached)
+	r.Output = plus(r.Output, s.Output)
+	r.Estimated = plus(r.Estimated, s.Estimated)
+	r.Hosted = plus(r.Hosted, s.Hosted)
 	r.Cost = r.Cost.Plus(s.Cost)
 }
+
+// plus returns the sum of two counts, or the largest count if the sum is larger.
+func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-max(0, a)) }
 
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
@@ -88,7 +93,7 @@ type Query struct {
 }
 
 // columns lists the columns that a query can group by, in the order in which rows are sorted.
-var columns = []string{"day", "key", "model", "region"}
+var columns = []string{"month", "day", "team", "key", "model", "region"}
 
 // ParseQuery reads the parameters since, until, by, key and model. By default, a query covers the day
 // of now and groups by key and model.
@@ -115,29 +120,34 @@ func ParseQuery(v url.Values, now time.Time) (Query, error) {
 
 // Sum returns the report for the rows that q selects.
 func (q Query) Sum(rows iter.Seq[Row]) Report {
-	keep := func(column, value string) string {
-		if slices.Contains(q.By, column) {
-			return value
-		}
-		return ""
-	}
+	by := func(column string) bool { return slices.Contains(q.By, column) }
+	byMonth, byDay, byTeam, byKey, byModel, byRegion := by("month"), by("day"), by("team"), by("key"), by("model"), by("region")
 	report := Report{Since: q.Since, Until: q.Until, Rows: []Row{}}
 	index := map[group]int{}
 	for r := range rows {
 		if r.Day < q.Since || r.Day > q.Until || q.Key != "" && r.Key != q.Key || q.Model != "" && r.Model != q.Model {
 			continue
 		}
-		r.Day, r.Key, r.Model, r.Region = keep("day", r.Day), keep("key", r.Key), keep("model", r.Model), keep("region", r.Region)
-		r.Team = keep("team", r.Team)
-		if at, ok := index[r.group()]; ok {
-			report.Rows[at].add(r)
-		} else {
-			index[r.group()] = len(report.Rows)
-			report.Rows = append(report.Rows, r)
+		month, day := keep(byMonth, r.Day[:min(len(r.Day), len("2006-01"))]), keep(byDay, r.Day)
+		g := group{cmp.Or(day, month), keep(byTeam, r.Team), keep(byKey, r.Key), keep(byModel, r.Model), keep(byRegion, r.Region)}
+		at, ok := index[g]
+		if !ok { // the names may be parts of a large buffer
+			g = group{g.day, strings.Clone(g.team), strings.Clone(g.key), strings.Clone(g.model), strings.Clone(g.region)}
+			at = len(report.Rows)
+			index[g] = at
+			report.Rows = append(report.Rows, Row{Month: month, Day: day, Team: g.team, Key: g.key, Model: g.model, Region: g.region})
 		}
+		report.Rows[at].add(r)
 	}
 	slices.SortFunc(report.Rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Model, b.Model), cmp.Compare(a.Region, b.Region))
+		return slices.Compare([]string{a.Month, a.Day, a.Team, a.Key, a.Model, a.Region}, []string{b.Month, b.Day, b.Team, b.Key, b.Model, b.Region})
 	})
 	return report
+}
+
+func keep(wanted bool, value string) string {
+	if wanted {
+		return value
+	}
+	return ""
 }

@@ -37,9 +37,15 @@ func TestReport(t *testing.T) {
 		l.Add(r)
 	}
 	for query, want := range map[string][]Row{
-		"":                                     {{"", "", "a", "m", "", 1, 11, 4, 4, 2, 0, 0}, {"", "", "b", "m", "", 1, 10, 4, 2, 0, 0, 0}},
-		"until=2026-03-09&by=region":           {{"", "", "", "", "eu", 1, 10, 4, 1, 0, 0, 0}},
-		"since=2025-01-01&by=key,day&key=a":    {{"2026-03-09", "", "a", "", "", 1, 10, 4, 1, 0, 0, 0}, {"2026-03-10", "", "a", "", "", 1, 11, 4, 4, 2, 0, 0}},
+		"": {
+			{Key: "a", Model: "m", Requests: 1, Input: 11, Cached: 4, Output: 4, Estimated: 2},
+			{Key: "b", Model: "m", Requests: 1, Input: 10, Cached: 4, Output: 2},
+		},
+		"until=2026-03-09&by=region": {{Region: "eu", Requests: 1, Input: 10, Cached: 4, Output: 1}},
+		"since=2025-01-01&by=key,day&key=a": {
+			{Day: "2026-03-09", Key: "a", Requests: 1, Input: 10, Cached: 4, Output: 1},
+			{Day: "2026-03-10", Key: "a", Requests: 1, Input: 11, Cached: 4, Output: 4, Estimated: 2},
+		},
 		"since=2026-03-01&by=model&model=none": {},
 	} {
 		got := report(t, l, query)
@@ -86,7 +92,8 @@ func TestFullLedger(t *testing.T) {
 		l.Add(served(0, key, 1))
 	}
 	got := report(t, l, "since=2026-03-09&by=key")
-	if want := []Row{{"", "", otherKey, "", "", 2, 20, 8, 2, 0, 0, 0}, {"", "", "b", "", "", 1, 10, 4, 1, 0, 0, 0}}; !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) != 1 {
+	want := []Row{{Key: otherKey, Requests: 2, Input: 20, Cached: 8, Output: 2}, {Key: "b", Requests: 1, Input: 10, Cached: 4, Output: 1}}
+	if !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) != 1 {
 		t.Errorf("got %+v, want rows %+v and a warning", got, want)
 	}
 }

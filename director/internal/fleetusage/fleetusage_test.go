@@ -1,103 +1,146 @@
 package fleetusage
 
 import (
-	"context"
 	"encoding/json"
-	"net"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestReportSurvivesRestartsAndLosses(t *testing.T) {
-	var seconds atomic.Int64
-	now := func() time.Time { return time.Unix(1e9+seconds.Load(), 0) }
-	var ledger atomic.Pointer[usage.Ledger] // nil for an agent that is too old to count usage
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64)
-		if l := ledger.Load(); l != nil {
-			_ = json.NewEncoder(w).Encode(l.Since(r.FormValue("run"), version))
-		} else {
-			http.NotFound(w, r)
-		}
-	}))
-	defer server.Close()
-	var lost atomic.Bool
-	c := New(Options{
-		Now:     now,
-		Regions: func() ([]regions.ID, bool) { return []regions.ID{"eu"}, true },
-		Agents:  func() []Agent { return []Agent{{"eu/a", "eu", lost.Load()}} },
-		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", server.Listener.Addr().String())
+func TestReportIsWholeOrNamesTheGap(t *testing.T) {
+	for name, scenario := range map[string]func(*world, *testAgent){
+		"cut off": func(w *world, a *testAgent) {
+			w.cutOff = "eu"
+			w.serve(a, usage.Record{})
+			w.want(1, "eu/a after 2026-11-01T01:00:32Z is missing: it is unreachable")
+			w.cutOff = ""
+			w.want(2, "")
 		},
+		"killed": func(w *world, a *testAgent) {
+			w.kill(a)
+			w.start("eu/b", "")
+			w.want(1, "eu/a from 2026-11-01T01:00:32Z to 2026-11-01T01:01:03Z may be missing")
+			w.pass(24 * time.Hour)
+			w.want(0, "")
+		},
+		"never reached": func(w *world, _ *testAgent) {
+			w.cutOff = "eu"
+			w.stop(w.start("eu/brief", ""))
+			w.cutOff = ""
+			w.want(1, "agent eu/brief from")
+		},
+		"revoked without a drain": func(w *world, a *testAgent) {
+			w.kill(a)
+			w.watch()
+			w.want(1, "no final count")
+		},
+		"restored": func(w *world, a *testAgent) {
+			backup := w.copyOf(a.dir)
+			w.serve(a, usage.Record{})
+			w.stop(a)
+			w.serve(w.start(a.Name, backup), usage.Record{})
+			w.want(3, "")
+		},
+		"disk moved to another region": func(w *world, a *testAgent) {
+			w.stop(a)
+			w.serve(w.start("us/a", a.dir), usage.Record{})
+			w.want(2, "")
+		},
+		"agent's totals deleted": func(w *world, a *testAgent) {
+			w.stop(a)
+			w.must(os.RemoveAll(a.file() + totals.DirSuffix))
+			w.must(os.Remove(a.file() + totals.LedgerSuffix))
+			w.start(a.Name, a.dir)
+			w.want(1, "")
+		},
+		"director's disk lost": func(w *world, _ *testAgent) {
+			w.directors[0].dir = w.t.TempDir()
+			w.startDirector(w.directors[0])
+			w.want(1, "usage before 2026-11-01T01:00:32Z may be missing")
+		},
+		"director's sheet damaged": func(w *world, _ *testAgent) {
+			w.must(w.directors[0].store.Save())
+			sheets, _ := filepath.Glob(filepath.Join(w.directors[0].dir, "*.gz"))
+			w.must(os.Truncate(sheets[0], 30))
+			w.want(0, "it is damaged")
+			w.want(1, "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, "ns1")
+				a := w.start("eu/a", t.TempDir())
+				w.serve(a, usage.Record{})
+				w.want(1, "")
+				scenario(w, a)
+			})
+		})
+	}
+}
+
+func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "ns1")
+		routes := http.NewServeMux()
+		old := &testAgent{Agent: Agent{Name: "eu/a", Region: "eu"}, dir: t.TempDir(), handler: routes}
+		w.agents = []*testAgent{old}
+		w.want(0, "does not count usage")
+
+		ledger := usage.NewLedger("")
+		routes.HandleFunc(usage.PagePath, func(out http.ResponseWriter, r *http.Request) {
+			version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64)
+			_ = json.NewEncoder(out).Encode(ledger.Since(r.FormValue("run"), version))
+		})
+		serve := func(region string) {
+			ledger.Add(&usage.Record{Time: w.time, Region: region, Pod: "p", Outcome: usage.Served})
+		}
+		serve("former-name")
+		w.want(1, "")
+		ledger = usage.NewLedger("") // a restart without a file
+		serve("former-name")
+		serve("eu")
+		w.want(3, "no final count")
+
+		w.pass(24 * time.Hour)
+		serve("eu")
+		w.want(1, "")
+		serve("eu")
+		saved, _ := json.Marshal(map[string]any{"format": 1, "ledger": ledger.All().Ledger, "rows": ledger.All().Rows})
+		w.must(os.WriteFile(old.file()+totals.LedgerSuffix, saved, 0o600))
+		w.kill(old)
+		upgraded := w.start(old.Name, old.dir)
+		w.serve(upgraded, usage.Record{})
+		w.want(3, "")
+
+		w.stop(upgraded)
+		w.agents = []*testAgent{old}
+		serve("eu") // it reads the upgraded agent's record
+		w.want(3, "rolled back")
 	})
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { _ = c.Run(ctx) })
-	defer running.Wait()
-	defer stop()
-
-	check := func(step string, requests int64, warning string) {
-		t.Helper()
-		seconds.Add(2)
-		q, _ := usage.ParseQuery(map[string][]string{"by": {"region"}}, now())
-		got := c.Report(ctx, q)
-		if requests > 0 && (len(got.Rows) != 1 || got.Rows[0] != usage.Row{Region: "eu", Requests: requests}) {
-			t.Errorf("%s: got %+v, want %d requests in eu", step, got.Rows, requests)
-		}
-		if all := strings.Join(got.Warnings, "\n"); !strings.Contains(all, warning) || warning == "" && all != "" {
-			t.Errorf("%s: got warnings %q, want %q", step, all, warning)
-		}
-	}
-	serve := func() {
-		ledger.Load().Add(&usage.Record{Time: now(), Region: "forged", Pod: "p", Outcome: usage.Served})
-	}
-
-	check("old agent", 0, "does not count usage")
-	ledger.Store(usage.NewLedger(""))
-	serve()
-	check("first request", 1, "")
-	serve()
-	check("second request", 2, "")
-
-	saved := ledger.Load().All()
-	ledger.Store(usage.NewLedger(saved.Ledger))
-	ledger.Load().Merge(saved)
-	serve()
-	check("restart with a file", 3, "")
-
-	ledger.Store(usage.NewLedger(""))
-	serve()
-	check("restart without a file", 4, "")
-
-	ledger.Load().Add(&usage.Record{Time: now(), Region: "eu", Pod: "p", Outcome: usage.Served})
-	check("another name of the region", 5, "")
-
-	lost.Store(true)
-	check("lost agent", 5, "eu/a after 2001-09-09T01:46:52Z is missing")
 }
 
 func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
-	for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
-		c := New(Options{Now: time.Now, Agents: func() []Agent { return nil }, Regions: func() ([]regions.ID, bool) { return known, true }})
-		c.poll(t.Context())
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel() // nothing would answer a request for another poll
-		q, _ := usage.ParseQuery(nil, time.Now())
-		if got := c.Report(ctx, q).Warnings; len(got) != 1 || !strings.Contains(got[0], want) {
-			t.Errorf("got warnings %q, want %q", got, want)
+	synctest.Test(t, func(t *testing.T) {
+		for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
+			c, _ := fakeFleet(nil, known...)
+			c.poll(t.Context())
+			q, _ := usage.ParseQuery(nil, time.Now())
+			if got, _ := c.Report(t.Context(), q); len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], want) {
+				t.Errorf("got warnings %q, want %q", got.Warnings, want)
+			}
 		}
-	}
+	})
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -19,13 +19,9 @@ func (c *Collector) Keys(ctx context.Context, f usage.Filter) keylist.List {
 	var list keylist.List
 	var reading sync.WaitGroup
 	reading.Go(func() { list = c.readKeys(ctx, f) })
-	today, _ := usage.ParseQuery(nil, c.opts.Now()) // the defaults are valid
-	missing := c.Report(ctx, today).Warnings        // also brings the ledgers up to date
+	_, missing := c.refresh(ctx, c.opts.Now().UTC().Format(time.DateOnly))
 	reading.Wait()
-	c.mu.Lock()
-	ledgers := slices.Collect(maps.Values(c.ledgers))
-	c.mu.Unlock()
-	list.SetLastUse(ledgers...)
+	list.SetLastUse(c.store)
 	list.Warnings = append(list.Warnings, missing...)
 	return list
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -34,7 +35,15 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 	requests := new(atomic.Int64)
 	respond := func(conn net.Conn, response any) {
 		defer conn.Close()
-		_, _ = http.ReadRequest(bufio.NewReader(conn))
+		r, err := http.ReadRequest(bufio.NewReader(conn))
+		_, isPage := response.(usage.Page)
+		switch { // they serve their totals as release 0.4.0 does
+		case err != nil || response == hangs{}:
+		case strings.HasPrefix(r.URL.Path, totals.Prefix):
+			response = notFound{}
+		case r.URL.Path == usage.PagePath && !isPage:
+			response = usage.Page{Ledger: "empty"}
+		}
 		requests.Add(1)
 		switch response.(type) {
 		case hangs:
@@ -46,13 +55,14 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 			_ = json.NewEncoder(conn).Encode(response)
 		}
 	}
-	return New(Options{
+	return New(totals.New("", time.Now), Options{
+		Directors: func() []string { return nil }, Saved: func(error) {},
 		Now:     time.Now,
 		Regions: func() ([]regions.ID, bool) { return known, true },
 		Agents: func() (all []Agent) {
 			for name, response := range responses {
 				region, _, _ := strings.Cut(name, "/")
-				all = append(all, Agent{name, regions.ID(region), response == nil})
+				all = append(all, Agent{Name: name, Region: regions.ID(region), Lost: response == nil})
 			}
 			slices.SortFunc(all, func(a, b Agent) int { return strings.Compare(a.Name, b.Name) })
 			return all

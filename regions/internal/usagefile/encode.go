@@ -47,6 +47,10 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	if r.Lost != 0 {
 		b = appendInt(b, `,"lost":`, r.Lost)
 	}
+	b = appendOptional(b, `,"run":`, r.Run)
+	if r.Seq != 0 {
+		b = appendInt(b, `,"seq":`, r.Seq)
+	}
 	return append(b, "}\n"...)
 }
 

@@ -21,7 +21,7 @@ func TestReleasedFilesOpen(t *testing.T) {
 				Day: "2024-01-01", Key: "key", Model: "llama", Region: "eu",
 				Requests: 2, Input: 200, Cached: 40, Output: 14, Estimated: 214,
 			}}
-			if got := f.ledger.All().Rows; !slices.Equal(got, want) {
+			if got := rows(t, f); !slices.Equal(got, want) {
 				t.Errorf("totals = %+v, want %+v", got, want)
 			}
 

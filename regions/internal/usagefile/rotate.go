@@ -5,54 +5,20 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/usage"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 )
 
-// totalsFormat is incremented when an older version could misread the totals file.
-const totalsFormat = 1
-
-// savedTotals is the content of the totals file.
-type savedTotals struct {
-	Format int `json:"format"`
-	// Through is the number of the last rotated file whose records the totals include.
-	Through int `json:"through"`
-	usage.Page
-}
-
-func (f *File) totalsPath() string { return f.opts.Path + ".totals" }
+func (f *File) series() totals.Series { return totals.Series(f.opts.Path) }
 
 // rotatedPath returns the path of the rotated file with the given number.
-func (f *File) rotatedPath(number int) string {
-	ext := filepath.Ext(f.opts.Path)
-	return fmt.Sprintf("%s-%08d%s", strings.TrimSuffix(f.opts.Path, ext), number, ext)
-}
+func (f *File) rotatedPath(number int) string { return f.series().Rotated(number) }
 
-// rotatedNumbers returns the numbers of the rotated files that exist, in ascending order.
-func (f *File) rotatedNumbers() (numbers []int, err error) {
-	entries, err := os.ReadDir(filepath.Dir(f.opts.Path))
-	for _, e := range entries {
-		stem := strings.TrimSuffix(e.Name(), filepath.Ext(f.opts.Path))
-		if n, _ := strconv.Atoi(stem[strings.LastIndexByte(stem, '-')+1:]); e.Name() == filepath.Base(f.rotatedPath(n)) {
-			numbers = append(numbers, n)
-		}
-	}
-	slices.Sort(numbers)
-	return numbers, err
-}
-
-// rotate renames the current file, saves totals, which must include exactly the records written so
-// far, and deletes old files. After a crash between these steps, restore reads the renamed file again.
-func (f *File) rotate(totals usage.Page) error {
+// rotate renames the current file, saves the totals and deletes old files. After a crash between these steps, restore
+// reads the renamed file again.
+func (f *File) rotate() error {
 	empty := f.size == 0
 	if err := f.closeFile(); err != nil {
 		return err
@@ -63,98 +29,37 @@ func (f *File) rotate(totals usage.Page) error {
 		}
 		f.rotated++
 	}
-	if err := errors.Join(f.reopen(), f.saveTotals(totals)); err != nil {
+	f.stale = false
+	if err := errors.Join(f.reopen(), f.ledger.Checkpoint(f.rotated)); err != nil {
 		return err
 	}
-	f.stale = false
-	numbers, err := f.rotatedNumbers()
+	numbers, err := f.series().Numbers()
 	for ; f.opts.MaxFiles > 0 && len(numbers) > f.opts.MaxFiles; numbers = numbers[1:] {
 		err = errors.Join(err, os.Remove(f.rotatedPath(numbers[0])))
 	}
 	return err
 }
 
-// saveTotals replaces the totals file atomically.
-func (f *File) saveTotals(totals usage.Page) error {
-	totals.Run, totals.Version = "", 0 // these do not survive a restart
-	return atomicfile.SaveFunc(f.totalsPath(), 0o640, func(w io.Writer) error {
-		return json.NewEncoder(w).Encode(savedTotals{totalsFormat, f.rotated, totals})
-	})
-}
-
-// restore loads the saved totals and adds the records that were written after them.
+// restore recovers the totals and begins a run.
 func (f *File) restore() error {
 	if info, err := os.Stat(f.opts.Path); err == nil && !info.Mode().IsRegular() {
 		return misconfigured{fmt.Errorf("%s is not a regular file", f.opts.Path)}
 	}
-	saved, err := f.loadTotals()
+	// The lock of the file also guards the totals. Those on a read-only disk are still worth reading.
+	if err := f.reopen(); errors.As(err, new(misconfigured)) {
+		return err
+	}
+	store, rotated, err := totals.Recover(f.series(), f.opts.Now, f.opts.Logger)
+	if errors.Is(err, totals.ErrNewer) {
+		err = misconfigured{err}
+	}
 	if err != nil {
-		return err
+		return errors.Join(err, f.closeFile())
 	}
-	numbers, err := f.rotatedNumbers()
-	if err != nil {
-		return err
-	}
-	ledger := usage.NewLedger(saved.Ledger)
-	ledger.Merge(saved.Page)
-	f.rotated = saved.Through
-	if saved.Ledger == "" {
-		// Saving makes the ledger keep its ID from now on. If that fails, the next flush saves it.
-		f.stale = f.saveTotals(ledger.All()) != nil
-	}
-	for _, n := range numbers {
-		if n > saved.Through {
-			f.rotated = n
-			if err := f.replay(f.rotatedPath(n), ledger); err != nil {
-				return err
-			}
-		}
-	}
-	if err := f.replay(f.opts.Path, ledger); err != nil {
-		return err
-	}
-	f.setTotals(ledger)
-	return nil
-}
-
-// loadTotals returns the saved totals, which are zero if there are none. It sets a damaged file aside.
-func (f *File) loadTotals() (savedTotals, error) {
-	text, err := os.ReadFile(f.totalsPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return savedTotals{}, nil
-	} else if err != nil {
-		return savedTotals{}, err
-	}
-	var saved savedTotals
-	err = json.Unmarshal(text, &saved)
-	switch {
-	case saved.Format > totalsFormat:
-		return savedTotals{}, misconfigured{fmt.Errorf("%s is from a newer version; move it away to rebuild the totals from the record files", f.totalsPath())}
-	case err == nil && saved.Format == totalsFormat && saved.Ledger != "":
-		return saved, nil
-	}
-	kept, err := userfile.SetAside(f.totalsPath())
-	if err != nil {
-		return savedTotals{}, err
-	}
-	f.opts.Logger.Warn("the saved usage totals are damaged; rebuilding them from the record files, which directors count twice until they restart",
-		"file", f.totalsPath(), "kept_as", kept)
-	return savedTotals{}, nil
-}
-
-// replay adds the records of a file to ledger. A missing file has none.
-func (f *File) replay(path string, ledger *usage.Ledger) error {
-	in, err := os.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	bad, first, err := usage.ReadRecords(in, ledger.Add)
-	if bad > 0 {
-		f.opts.Logger.Warn("ignored lines of the usage file that are not records", "file", path, "lines", bad, "first_line", first)
-	}
-	return errors.Join(err, in.Close())
+	f.rotated = rotated
+	store.Begin(f.opts.Agent)
+	f.setTotals(store)
+	return store.Save()
 }
 
 // recordStart is how every record begins.

@@ -1,9 +1,11 @@
 package usagefile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -28,6 +30,8 @@ type Shared struct {
 	file *File // nil while another process has it
 	held []usage.Record
 	lost int
+	// lostSince is the time of the first lost record that the totals do not know of.
+	lostSince time.Time
 }
 
 // File returns the open file, or nil.
@@ -48,9 +52,17 @@ func (s *Shared) Add(r *usage.Record) {
 		s.held = append(s.held, *r)
 	default:
 		s.lost++
+		s.lostSince = cmp.Or(s.lostSince, r.Time)
 		if s.lost == 1 {
 			s.Options.Logger.Error("dropping usage records, because too many wait for the other process of this gateway; stop the older one", "waiting", maxHeld)
 		}
+	}
+}
+
+// CountFailure counts a failed attempt to save the totals. It is safe for concurrent use.
+func (s *Shared) CountFailure() {
+	if f := s.File(); f != nil {
+		f.failed.Inc()
 	}
 }
 
@@ -108,6 +120,10 @@ func (s *Shared) setFile(f *File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.file = f
+	if f != nil && !s.lostSince.IsZero() {
+		f.noteUncounted(s.lostSince)
+		s.lostSince = time.Time{}
+	}
 }
 
 // Close is like [File.Close].

@@ -2,7 +2,7 @@
 // totals from that file after a restart.
 //
 // For the file usage.jsonl, rotated files are named usage-00000001.jsonl and so on. Each rotation
-// also saves the totals so far in usage.jsonl.totals, so a restart reads only the current file.
+// also saves the totals so far in usage.jsonl.totals.d, so a restart reads only the current file.
 package usagefile
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -35,10 +36,13 @@ const (
 // Options configures a [File].
 type Options struct {
 	Path string
+	// Agent is the name by which reports refer to the writer. It is empty outside a fleet.
+	Agent string
 	// MaxSize is the size in bytes at which the file is rotated.
 	MaxSize int64
 	// MaxFiles is the number of rotated files to keep. Zero keeps all.
 	MaxFiles int
+	Now      func() time.Time // nil means time.Now
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 }
@@ -51,19 +55,20 @@ type File struct {
 	failed  prometheus.Counter
 	failing bool // the latest flush failed, which has been logged
 
-	mu      sync.Mutex     // also orders changes of ledger, so that saved totals match the rotated files
-	ledger  *usage.Ledger  // the totals of all records, including those from before a restart; nil until restored
+	mu      sync.Mutex     // also keeps the records in the order of their numbers
+	ledger  *totals.Store  // the totals of all records, including those from before a restart; nil until restored
 	early   []usage.Record // the pending records, while ledger is nil
 	pending []byte
 	added   bool // Add has been called
 	// lost is the number of records that were dropped, and unnoted the part of them that no later record mentions.
 	lost, unnoted int
+	uncounted     time.Time // of the first record that was dropped while ledger was nil
 
 	disk    userfile.Disk // runs all operations on the files and on the fields below
 	out     *os.File      // nil after a rotation, until the next write
 	size    int64
 	rotated int  // number of the latest rotated file
-	stale   bool // the saved totals and the file no longer add up, as after another program has changed the file
+	stale   bool // another program has changed the file, so only the totals have all its records
 	backlog bool // the latest write failed
 }
 
@@ -73,6 +78,9 @@ type misconfigured struct{ error }
 // Open restores the totals and opens or creates the file. It fails only if the path is not this agent's to
 // write. If the disk is read-only, full or hung, records wait in memory and [File.Run] keeps trying.
 func Open(o Options) (*File, error) {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	f := &File{opts: o, dropped: newDroppedCounter(o.Registry), failed: newFailedCounter(o.Registry)}
 	err := f.disk.Do(f.open)
 	if errors.As(err, new(misconfigured)) {
@@ -95,9 +103,8 @@ func (f *File) open() error {
 	return f.reopen()
 }
 
-// Totals returns the totals of all records. It fails until those from before a restart have been read,
-// because directors would count records twice if the ledger changed its ID later.
-func (f *File) Totals() (*usage.Ledger, error) {
+// Totals returns the totals of all records. It fails until those from before a restart have been read.
+func (f *File) Totals() (*totals.Store, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ledger == nil {
@@ -107,36 +114,56 @@ func (f *File) Totals() (*usage.Ledger, error) {
 }
 
 // setTotals starts to use restored totals, and adds the records that arrived meanwhile.
-func (f *File) setTotals(ledger *usage.Ledger) {
+func (f *File) setTotals(ledger *totals.Store) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for i := range f.early {
-		ledger.Add(&f.early[i])
+	f.pending = nil
+	for _, r := range f.early {
+		r.Run, r.Seq = ledger.Add(&r)
+		f.pending = appendRecord(f.pending, &r)
 	}
+	if !f.uncounted.IsZero() {
+		ledger.NoteUncounted(f.uncounted)
+	}
+	f.uncounted = time.Time{}
 	f.ledger = ledger
 	f.early = nil
+}
+
+// noteUncounted makes reports warn that some records since the given time were never added.
+func (f *File) noteUncounted(since time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.ledger == nil {
+		f.uncounted = since
+		return
+	}
+	f.ledger.NoteUncounted(since)
 }
 
 // Add queues a record for writing and adds it to the totals.
 func (f *File) Add(r *usage.Record) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ledger != nil {
-		f.ledger.Add(r)
-	}
 	f.added = true
 	before := len(f.pending)
 	line := *r
 	line.Lost = f.unnoted
+	if f.ledger != nil {
+		line.Run, line.Seq = f.ledger.Add(r)
+	}
 	if f.pending = appendRecord(f.pending, &line); len(f.pending) > maxPending {
 		f.pending = f.pending[:before]
 		f.lost++
 		f.unnoted++
 		f.dropped.Inc()
+		if f.ledger == nil && f.uncounted.IsZero() {
+			f.uncounted = r.Time
+		}
 		return
 	}
 	if f.unnoted = 0; f.ledger == nil {
-		f.early = append(f.early, *r)
+		f.early = append(f.early, line)
 	}
 }
 
@@ -164,7 +191,7 @@ func (f *File) report(err error) {
 
 // Close writes the remaining records and closes the file. It fails if the file lacks any record that was added.
 func (f *File) Close() error {
-	err := f.disk.Do(func() error { return errors.Join(f.flush(), f.closeFile()) })
+	err := f.disk.Do(func() error { return errors.Join(f.flush(), f.finish(), f.closeFile()) })
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch lost := f.lost + bytes.Count(f.pending, []byte("\n")); {
@@ -175,6 +202,14 @@ func (f *File) Close() error {
 	default:
 		return nil
 	}
+}
+
+// finish ends the run and saves its totals.
+func (f *File) finish() error {
+	if f.ledger == nil {
+		return nil
+	}
+	return errors.Join(f.ledger.Finish(), f.ledger.Close())
 }
 
 func (f *File) closeFile() error {
@@ -201,10 +236,6 @@ func (f *File) flush() error {
 	if !f.backlog { // or else lines is large, and is likely to be put back
 		f.pending = make([]byte, 0, len(lines)+len(lines)/8) // growing it would copy the records again and again
 	}
-	var totals *usage.Page
-	if f.stale || f.size+int64(len(lines)) >= f.opts.MaxSize {
-		totals = new(f.ledger.All())
-	}
 	f.mu.Unlock()
 	err := f.write(lines)
 	f.backlog = err != nil
@@ -214,10 +245,10 @@ func (f *File) flush() error {
 		f.pending = append(lines, f.pending...)
 		return err
 	}
-	if totals == nil {
+	if !f.stale && f.size < f.opts.MaxSize {
 		return nil
 	}
-	return f.rotate(*totals)
+	return f.rotate()
 }
 
 // write appends either all of lines to the file or none, so that a retry duplicates no record.
@@ -239,14 +270,25 @@ func (f *File) intact() bool {
 	return errOpen == nil && errNamed == nil && os.SameFile(open, named) && open.Size() >= f.size
 }
 
+// lock takes the lock of a file, and reports false if another agent has it. It outwaits rhumb usage, which tests the lock.
+func lock(file *os.File) bool {
+	for range 5 {
+		// File systems without locks return other errors, which are ignored.
+		if !errors.Is(syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+			return true
+		}
+		wakeup.Sleep(context.Background(), 10*time.Millisecond)
+	}
+	return false
+}
+
 // reopen opens the current file for appending.
 func (f *File) reopen() error {
 	out, err := os.OpenFile(f.opts.Path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
 		return err
 	}
-	// File systems without locks return other errors, which are ignored.
-	if errors.Is(syscall.Flock(int(out.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+	if !lock(out) {
 		return errors.Join(misconfigured{fmt.Errorf("another agent is writing %s; give each agent its own file", f.opts.Path)}, out.Close())
 	}
 	if f.size, err = endLastLine(out); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -36,6 +37,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
+func rows(t *testing.T, f *File) []usage.Row {
+	t.Helper()
+	report, err := f.ledger.Report(usage.Query{Since: "1970-01-01", Until: "2999-12-31", By: []string{"day", "key", "model", "region"}})
+	must(t, err)
+	return report.Rows
+}
+
+func (f *File) totalsPath() string { return filepath.Join(f.opts.Path+totals.DirSuffix, "index.json") }
+
 // open opens the file in dir and checks how many requests its totals have.
 func open(t *testing.T, dir string, want int64) *File {
 	t.Helper()
@@ -43,7 +53,7 @@ func open(t *testing.T, dir string, want int64) *File {
 	must(t, err)
 	t.Cleanup(func() { _ = f.closeFile() })
 	var got int64
-	for _, row := range f.ledger.All().Rows {
+	for _, row := range rows(t, f) {
 		got += row.Requests
 	}
 	if got != want {
@@ -57,7 +67,7 @@ func restart(t *testing.T, f *File, want int64) *File {
 	t.Helper()
 	must(t, f.closeFile())
 	again := open(t, filepath.Dir(f.opts.Path), want)
-	if again.ledger.All().Ledger != f.ledger.All().Ledger {
+	if again.ledger.Ledger != f.ledger.Ledger {
 		t.Error("the ledger's ID has changed")
 	}
 	return again
@@ -191,9 +201,7 @@ func TestOpenOutlastsAnUnreadableDisk(t *testing.T) {
 	}
 	must(t, os.Rename(dir+".away", dir))
 	must(t, f.flush())
-	totals, err := f.Totals()
-	must(t, err)
-	if all := totals.All(); all.Ledger != before.ledger.All().Ledger || all.Rows[0].Requests != 3 {
+	if all := rows(t, f); f.ledger.Ledger != before.ledger.Ledger || all[0].Requests != 3 {
 		t.Errorf("got %+v, want the earlier ledger with 3 requests", all)
 	}
 	restart(t, f, 3)

@@ -59,6 +59,7 @@ func TestKubernetes(t *testing.T) {
 
 	t.Run("dry-run", func(t *testing.T) { testDryRun(t, clusters[2]) })
 	t.Run("quiet", func(t *testing.T) { testQuiet(t, monitor) })
+	t.Run("usage", func(t *testing.T) { testUsage(t, monitor) }) // before the first release leaves a gap
 	t.Run("upgrade", func(t *testing.T) { testUpgrade(t, monitor) })
 	t.Run("director-restart", testDirectorRestart)
 	t.Run("renew-and-rotate", func(t *testing.T) { testRenewAndRotate(t, monitor) })
@@ -233,6 +234,9 @@ func testDirectorRestart(t *testing.T) {
 	load.finish(t, regions...)
 }
 
+// A user would see kubectl report that it is forwarding before typing the next command.
+const awaitForward = "timeout 60 sh -c 'until curl -sk -o /dev/null https://127.0.0.1:8088/healthz; do sleep 1; done'\n"
+
 const memberExpiry = `rhumb_certificate_expiry_timestamp_seconds{certificate="member"}`
 
 // testRenewAndRotate replaces all fleet certificates and the gossip key under load.
@@ -246,8 +250,6 @@ func testRenewAndRotate(t *testing.T, monitor prometheus) {
 	}
 	began, load := time.Now(), startSteadyLoad(t)
 	blocks := documented(t, "Renew and rotate")
-	// A user would see kubectl report that it is forwarding before typing the next command.
-	const awaitForward = "timeout 60 sh -c 'until curl -sk -o /dev/null https://127.0.0.1:8088/healthz; do sleep 1; done'\n"
 	run(t, blocks[0], awaitForward, blocks[1])
 
 	monitor.await(t, time.Minute, fmt.Sprintf(`count(%s > %s) == count(up)`, memberExpiry, expiry[0].value()))

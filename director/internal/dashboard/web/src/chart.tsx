@@ -68,7 +68,7 @@ export function Chart<T>({ spec, series: { times, points, isDaily } }: { spec: C
     const axis: uPlot.Axis = {
       stroke: cssColor("--muted"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false }, grid: { stroke: cssColor("--line"), width: 1 },
     };
-    const latest = isDaily ? "today" : "";
+    const latest = isDaily ? "on the last day" : "";
     const chart = new uPlot({
       width, height,
       padding: [10, 16, 0, 0],

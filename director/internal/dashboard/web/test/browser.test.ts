@@ -139,6 +139,19 @@ await describe("rhumb serve", () => {
     await page.unrouteAll({ behavior: "wait" });
   });
 
+  void it("bills a calendar month by team", async () => {
+    const rows = [{ team: "research", requests: 1, input_tokens: 2, cached_tokens: 0, output_tokens: 0, estimated_tokens: 0, cost: 0.00000004 }];
+    await page.route(/usage.*by=team$/, (route) => route.fulfill({ json: { since: "2026-01-01", until: "2026-01-31", rows } }));
+    await page.getByRole("combobox", { name: "Grouping" }).selectOption("team");
+    const asked = page.waitForRequest(/since=(\d+-\d+)-01&until=\1-(28|29|30|31)&by=team$/);
+    await page.getByRole("combobox", { name: "Period" }).selectOption({ index: 4 }); // the previous month
+    await asked;
+    await page.getByRole("row", { name: /^research .*< 0\.01/ }).waitFor();
+    await photograph("standalone-usage-month");
+    assert.match(await exportCSV(), /team,.*,cost\r\n"research",1,2,0,0,0,0,"0\.00000004"\r\n$/);
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
   void it("shows errors and their key on a phone", async () => {
     assert.equal((await gateway.sendAsAlice("unknown")).ok, false);
     await display("requests", "light", phone);

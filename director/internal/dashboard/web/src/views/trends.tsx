@@ -2,7 +2,7 @@
 import { useResource, withQuery } from "../api";
 import { Chart, type ChartSpec, byDay, lastHour } from "../chart";
 import { tokensOf } from "../fleet";
-import { dayBefore, decimal, shortCount } from "../format";
+import { decimal, shortCount } from "../format";
 import type { History, Point, UsageReport, UsageRow } from "../schema";
 import { Card, Progress } from "../widgets";
 
@@ -36,8 +36,8 @@ export function FleetHour({ model, now }: { model: string; now: string }) {
   );
 }
 
-export function UsageOverTime({ days, now }: { days: number; now: string }) {
-  const usage = useResource<UsageReport>(withQuery("usage", { since: dayBefore(now, days - 1), by: "day" }), { every: 10_000 });
+export function UsageOverTime({ days, every, now }: { days: { since: string; until: string }; every: number; now: string }) {
+  const usage = useResource<UsageReport>(withQuery("usage", { ...days, by: "day" }), { every });
   const history = useHistory("");
   const series = usage.data && byDay(usage.data);
   return (

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"os/signal"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// TestBillOutlivesMachines follows the usage of real daemons from rhumb serve into a fleet, whose disks are then lost.
+func TestBillOutlivesMachines(t *testing.T) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // as in TestKeyLifecycle
+	defer signal.Reset(syscall.SIGPIPE)
+	t.Setenv("RHUMB_AGENT_LINGER", "0s")
+	gossiptest.InBubble(t, func(t *testing.T) {
+		l := newLifecycle(t, 1)
+		us, eu, jp := l.machines[0], l.machines[1], l.machines[2]
+		eu.director, jp.director = "ns2", ""
+		token := regexp.MustCompile(`\S{40,}`).FindString(l.mustRun(us, "keys create alice").stdout)
+		var served int64
+		start := func(machines ...*testMachine) {
+			for _, m := range machines {
+				l.start(m)
+			}
+			<-time.After(5 * time.Second)
+			for _, m := range l.running() {
+				client := l.clientOn(m)
+				if got := l.tryToken(client, token); got.status != http.StatusOK {
+					t.Fatalf("%s responds with %d", m.region, got.status)
+				}
+				client.CloseIdleConnections()
+				served++
+			}
+		}
+		check := func(when string, wantCode int) {
+			t.Helper()
+			r := l.run(us, "usage --by key --strict -o json --month "+time.Now().UTC().Format(monthLayout))
+			var report usage.Report
+			if json.Unmarshal([]byte(r.stdout), &report) != nil || len(report.Rows) != 1 || report.Rows[0].Requests != served || r.code != wantCode {
+				t.Fatalf("%s: want %d requests and status %d, got %v", when, served, wantCode, r)
+			}
+		}
+
+		start(us)
+		l.stop(us)
+		check("of a stopped gateway", exitOK)
+
+		l.admit("init --invite --zone inference.test"+us.initFlags()+eu.initFlags()+jp.initFlags(), l.machines...)
+		l.members, l.founded = l.machines, time.Now()
+		start(us, eu, jp)
+		l.stop(us)
+		l.loseDisks(jp)
+		l.admit("invite jp", jp)
+		start(us, jp)
+		check("after an agent was replaced while the director was down", exitOK)
+
+		if r := l.mustRun(us, "retire region jp --force"); !strings.Contains(r.stdout, "collected its usage") {
+			t.Errorf("retire region: %v", r)
+		}
+		l.loseDisks(jp)
+		<-time.After(5 * time.Second)
+		check("after a retirement", exitOK)
+
+		<-time.After(time.Second)
+		l.mustRun(us, "backup fleet.zip")
+		l.loseDisks(us, eu)
+		l.admit("restore fleet.zip", us, eu)
+		l.start(us)
+		<-time.After(time.Second)
+		check("after a restore", 1) // the time since the backup is named
+	})
+}

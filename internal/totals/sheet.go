@@ -1,0 +1,210 @@
+package totals
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+const (
+	// format is incremented when an older version could misread a sheet or the index.
+	format = 1
+	// maxRows and maxText bound the rows of a sheet and the bytes of their names. Further keys are counted under otherKey.
+	maxRows  = 500_000
+	maxText  = 64 << 20
+	otherKey = "_other"
+	// MaxSheet bounds the bytes of a sheet, compressed or not.
+	MaxSheet = 128 << 20
+)
+
+var errDamaged = errors.New("it is damaged")
+
+// header is the first line of a sheet, in JSON. Each row follows as four strings, preceded by their lengths, and seven
+// counts. Lengths and counts are unsigned varints. The whole is compressed with gzip, whose checksum detects damage.
+type header struct {
+	Format int    `json:"format"`
+	Run    string `json:"run"`
+	Period period `json:"period"`
+	// Weight is the sum of all requests and tokens. It orders the copies of a sheet.
+	Weight int64 `json:"weight"`
+	// Through is the sequence number of the last record that the sheet includes.
+	Through int64 `json:"through,omitempty"`
+}
+
+func (h *header) fileName() string { return string(h.Period) + "." + h.Run + ".gz" }
+
+// sheet is one version of a run's totals for one period. The store's lock guards data and saved.
+type sheet struct {
+	header
+	version uint64 // the store's version when it got the sheet
+	data    []byte // nil if it is only on disk
+	saved   bool
+}
+
+// plus returns the sum of two counts, or the largest count if the sum is larger.
+func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+
+// Weight returns the sum of a row's requests and tokens.
+func Weight(r usage.Row) int64 { return plus(r.Requests, plus(r.Input, r.Output)) }
+
+type (
+	names  [4]string // team, key, model and region
+	counts [7]int64
+)
+
+func split(r usage.Row) (names, counts) {
+	return names{r.Team, r.Key, r.Model, r.Region}, counts{r.Requests, r.Input, r.Cached, r.Output, r.Estimated, r.Hosted, int64(r.Cost)}
+}
+
+func join(n names, c counts) usage.Row {
+	return usage.Row{
+		Team: n[0], Key: n[1], Model: n[2], Region: n[3],
+		Requests: c[0], Input: c[1], Cached: c[2], Output: c[3], Estimated: c[4], Hosted: c[5], Cost: usage.Money(c[6]),
+	}
+}
+
+// table holds the rows of a sheet while they change. The zero value is empty.
+type table struct {
+	rows    map[names]*counts
+	text    int
+	through int64
+}
+
+func (t *table) add(r usage.Row) { t.combine(r, plus) }
+
+// combine sets each count of the row with r's names to f of it and r's count.
+func (t *table) combine(r usage.Row, f func(a, b int64) int64) {
+	n, c := split(r)
+	row := t.rows[n]
+	if isFull := len(t.rows) >= maxRows || t.text >= maxText; row == nil && isFull {
+		r.Key = otherKey
+		n, _ = split(r)
+		row = t.rows[n]
+	}
+	if row == nil {
+		row = t.insert(n)
+	}
+	for i := range row {
+		row[i] = f(row[i], max(0, c[i]))
+	}
+}
+
+func (t *table) insert(n names) *counts {
+	if t.rows == nil {
+		t.rows = map[names]*counts{}
+	}
+	for i := range n {
+		n[i] = strings.Clone(n[i]) // it may be part of a request's head or of a whole sheet
+		t.text += len(n[i])
+	}
+	row := new(counts)
+	t.rows[n] = row
+	return row
+}
+
+func (t *table) addTable(u *table) {
+	for n, c := range u.rows {
+		t.add(join(n, *c))
+	}
+	t.through = max(t.through, u.through)
+}
+
+func (t *table) weight() (sum int64) {
+	for n, c := range t.rows {
+		sum = plus(sum, Weight(join(n, *c)))
+	}
+	return sum
+}
+
+func (t *table) encode(run string, p period) *sheet {
+	h := header{Format: format, Run: run, Period: p, Weight: t.weight(), Through: t.through}
+	plain, _ := json.Marshal(h) // has only strings and numbers
+	plain = append(plain, '\n')
+	for n, c := range t.rows {
+		for _, name := range n {
+			plain = append(binary.AppendUvarint(plain, uint64(len(name))), name...)
+		}
+		for _, count := range c {
+			plain = binary.AppendUvarint(plain, uint64(count))
+		}
+	}
+	return &sheet{header: h, data: compress(plain)}
+}
+
+func compress(plain []byte) []byte {
+	var out bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // the level is valid, and writing to memory does not fail
+	_, _ = w.Write(plain)
+	_ = w.Close()
+	return bytes.Clone(out.Bytes())
+}
+
+// decodeHeader returns the header of a sheet, and a reader of its rows.
+func decodeHeader(data []byte) (h header, rows io.Reader, err error) {
+	plain, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return h, nil, errDamaged
+	}
+	in := bufio.NewReader(plain)
+	line, err := in.ReadSlice('\n')
+	if err != nil || json.Unmarshal(line, &h) != nil {
+		return h, nil, errDamaged
+	}
+	if h.Format > format {
+		return h, nil, fmt.Errorf("a sheet %w", ErrNewer)
+	}
+	if h.Format != format || !validID.MatchString(h.Run) || !h.Period.valid() || h.Weight < 0 {
+		return h, nil, errDamaged
+	}
+	return h, in, nil
+}
+
+// decode calls found for each row of a sheet, after verifying the checksum. The rows have no day.
+func decode(data []byte, found func(usage.Row)) (header, error) {
+	h, rows, err := decodeHeader(data)
+	if err != nil {
+		return h, err
+	}
+	plain, err := io.ReadAll(io.LimitReader(rows, MaxSheet))
+	if err != nil || len(plain) == MaxSheet {
+		return h, errDamaged
+	}
+	text := string(plain)
+	var weight int64
+	for at := 0; at < len(plain); {
+		var n names
+		var c counts
+		for i := range n {
+			length, size := binary.Uvarint(plain[at:])
+			if size <= 0 || length > uint64(len(plain)-at-size) {
+				return h, errDamaged
+			}
+			n[i] = text[at+size:][:length]
+			at += size + int(length)
+		}
+		for i := range c {
+			count, size := binary.Uvarint(plain[at:])
+			if size <= 0 || count > math.MaxInt64 {
+				return h, errDamaged
+			}
+			c[i] = int64(count)
+			at += size
+		}
+		row := join(n, c)
+		weight = plus(weight, Weight(row))
+		found(row)
+	}
+	if weight != h.Weight {
+		return h, errDamaged
+	}
+	return h, nil
+}

@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
+)
+
+const (
+	// saveInterval is how often the totals are saved. After a crash, the usage file has the rest.
+	saveInterval = 30 * time.Second
+	// sightInterval is how often an agent notes which others of its region are alive.
+	sightInterval = 5 * time.Second
+	// receiptWait bounds the wait for directors to save the final count.
+	receiptWait = 3 * time.Second
+)
+
+// maintainTotals saves the totals regularly until ctx is canceled.
+func (a *Agent) maintainTotals(ctx context.Context) error {
+	for wakeup.Sleep(ctx, saveInterval) {
+		if store, err := a.records.totals(); err == nil {
+			a.noteTotalsSaved(store.Maintain())
+		}
+	}
+	return nil
+}
+
+func (a *Agent) noteTotalsSaved(err error) {
+	trouble.Wrote(a.log, "the usage totals", err)
+	if err != nil && a.records.file != nil {
+		a.records.file.CountFailure()
+		a.log.Error("failed to save the usage totals; they stay in memory", "dir", a.opts.Usage.File+totals.DirSuffix, "error", err)
+	}
+}
+
+// sightPeers notes the region's agents until ctx is canceled, so that directors learn of those that they never reached.
+func (a *Agent) sightPeers(ctx context.Context) error {
+	for wakeup.Sleep(ctx, sightInterval) {
+		store, err := a.records.totals()
+		for _, m := range a.gossip.Members() {
+			if err == nil && m.Region == a.opts.Region && m.State == gossip.MemberAlive {
+				store.Sight(m.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// serveTotals lets a director copy the agent's totals.
+func (a *Agent) serveTotals(w http.ResponseWriter, r *http.Request) {
+	store, err := a.records.totals()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	store.ServeHTTP(w, r)
+}
+
+// deliverFinalCount ends the run after the last request, and waits until the directors have saved its totals, because the
+// agent's disk may vanish with it.
+func (a *Agent) deliverFinalCount(ctx context.Context) {
+	store, err := a.records.totals()
+	if err != nil || a.opts.Standalone || a.isKilled() || !store.IsCollected() {
+		return
+	}
+	a.awaitRecords()
+	if store.Finish() != nil { // closing the usage file reports it
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, receiptWait)
+	defer cancel()
+	for a.records.receipts.Load() < a.countDirectors() && !a.isKilled() && ctx.Err() == nil {
+		wakeup.Sleep(ctx, 20*time.Millisecond)
+	}
+}
+
+// countDirectors returns the number of directors that are alive.
+func (a *Agent) countDirectors() (n int64) {
+	for _, m := range a.gossip.Members() {
+		if m.Role == gossip.RoleDirector && m.State == gossip.MemberAlive {
+			n++
+		}
+	}
+	return n
+}
