@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -80,7 +81,7 @@ func gatewayFiles(g *Gateway) []File {
 func usageFiles(name, file string) []File {
 	return []File{
 		{Records, name, file, nil},
-		{Totals, name + ".totals.d", file + ".totals.d", nil},
+		{Totals, name + ".totals.d", file + totals.DirSuffix, nil},
 	}
 }
 
@@ -100,7 +101,7 @@ func memberFiles(dir string) []File {
 		[]File{
 			{Counts, "member/usage.jsonl.limits", a.CountsFile(), nil},
 			{Counts, "member/director.state.limits", state + ".limits", nil},
-			{FleetTotals, "member/director.state.usage", state + ".usage", nil},
+			{FleetTotals, "member/director.state.usage", state + totals.DirectorSuffix, nil},
 		},
 		patterns(Disposable, "", state, state+".changes"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json"),
