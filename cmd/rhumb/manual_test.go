@@ -5,7 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"log"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v3" //nolint:depguard // it only edits examples, which the gateway then reads strictly
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
@@ -112,7 +112,7 @@ func (s *exampleSite) startEngine(withTLS bool) *httptest.Server {
 		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
 	}
 	server := httptest.NewUnstartedServer(routes)
-	server.Config.ErrorLog = log.New(s.t.Output(), "", 0)
+	server.Config.ErrorLog = slog.NewLogLogger(slog.NewTextHandler(s.t.Output(), nil), slog.LevelInfo)
 	if withTLS {
 		server.StartTLS()
 	} else {
