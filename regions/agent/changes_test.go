@@ -2,6 +2,7 @@ package agent
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -105,20 +107,28 @@ func TestChangesOverrideFiles(t *testing.T) {
 	})
 }
 
-func TestAgentWithoutStateJudgesNoKey(t *testing.T) { testAgentWithoutState(t, time.Hour, 503) }
+func TestAgentWithoutStateJudgesNoKey(t *testing.T) {
+	testAgentWithoutState(t, fleetstage.Established, 0, 503)
+}
 
-func TestAgentOfANewFleetUsesItsFileButIsNotReady(t *testing.T) { testAgentWithoutState(t, 0, 200) }
+func TestAgentOfANewFleetUsesItsFileButIsNotReady(t *testing.T) {
+	testAgentWithoutState(t, fleetstage.New, time.Hour, 200)
+}
 
-// testAgentWithoutState checks an agent of a fleet of the given age. waiting is the status for the keys of its file.
-func testAgentWithoutState(t *testing.T, age time.Duration, waiting int) {
+// testAgentWithoutState checks an agent of a fleet of the given stage and age. waiting is the status for the keys of its file.
+func testAgentWithoutState(t *testing.T, stage fleetstage.Stage, age time.Duration, waiting int) {
 	t.Helper()
+	stageFile := filepath.Join(t.TempDir(), fleetstage.Name)
+	if err := os.WriteFile(stageFile, stage.Text(), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	inFleetOfAge(t, age, func(m *members) {
 		m.count = 1
 		m.change(gossip.KeyChange, "leaked", nil)
 		var reachable atomic.Bool
 		o, pods := m.options("eu-west", "v1")
 		seeds := o.Gossip.Seeds()
-		o.Gossip.RequireChanges = true
+		o.Gossip.RequireChanges, o.Gossip.StageFile = true, stageFile
 		o.Gossip.Seeds = func() []string {
 			if reachable.Load() {
 				return seeds
