@@ -168,7 +168,7 @@ def check_records(fleet: Fleet, results: list[Result]) -> None:
     print(f"All {len(results)} records equal what the clients were told; {spilled} spilled over, {resumed} resumed.")
 
 
-def check_totals(fleet: Fleet, source: str, args: list[str], results: list[Result]) -> None:
+def check_totals(fleet: Fleet, source: str, args: list[str], results: list[Result], *, kills: int = 0) -> None:
     command = [str(fleet.rhumb), "usage", "--by", "key", "-o", "json", *args]
     report = prices.load_exactly(subprocess.check_output(command, cwd=fleet.folder))
     columns = "requests", "input_tokens", "cached_tokens", "output_tokens", "cost"
@@ -177,7 +177,9 @@ def check_totals(fleet: Fleet, source: str, args: list[str], results: list[Resul
     for key in {result.key for result in results}:
         counts = [result.told for result in results if result.key == key]
         want[key] = [len(counts), *map(sum, zip(*counts, strict=True)), sum(prices.cost_of(*c) for c in counts)]
-    check(got == want and "warnings" not in report, f"{source} reports {report}, want {want}")
+    check(got == want, f"{source} reports {report}, want {want}")
+    named = ["agent eu-west/" in warning for warning in report.get("warnings", [])]
+    check(named == [True] * kills, f"{source} reports {report}, want a warning for each of {kills} kills")
     print(f"rhumb usage from {source} agrees: {got}")
 
 
@@ -215,13 +217,13 @@ def run(fleet: Fleet, count: int) -> None:
     fleet.kill(agent)
     print(f"kill -9 {agent}")
     check_records(fleet, results)
-    check_totals(fleet, "the files", [file.name for file in fleet.folder.glob("*.jsonl")], results)
+    check_totals(fleet, "the files", [file.name for file in fleet.folder.glob("*.jsonl")], results, kills=1)
     fleet.start(agent, fleet.rhumb, "agent", "--config", f"{agent}.yaml")
     fleet.wait_for(http_url(gateway, ADMIN_PORT) + "/api/v1/pods")
-    check_totals(fleet, "the restarted agent", ["--admin", f"{gateway}:{ADMIN_PORT}", *since], results)
+    check_totals(fleet, "the restarted agent", ["--admin", f"{gateway}:{ADMIN_PORT}", *since], results, kills=1)
     time.sleep(1)  # the director reuses its previous answer for this long
-    fleet.wait_for(http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/usage", lambda page: "warnings" not in page)
-    check_totals(fleet, "the director after the restart", director, results)
+    fleet.wait_for(http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/usage", lambda page: "no final count" in str(page))
+    check_totals(fleet, "the director after the restart", director, results, kills=1)
     check_budget(fleet, client, results)
 
 
