@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -230,6 +231,27 @@ func TestRestartEndsWhenTheNewProcessDies(t *testing.T) {
 	r.awaitExit() // so that systemd starts the service again
 	if !strings.Contains(r.logged(), "may lack a record") {
 		t.Error("the stream's record was not logged")
+	}
+}
+
+func TestUsageWarnsOnlyIfTheOldProcessIsKilled(t *testing.T) {
+	for _, isKilled := range []bool{false, true} {
+		backend, r := newHoldingBackend(t), newRestartRig(t)
+		r.configure("backends: [" + backend.url + "]")
+		r.start()
+		if isKilled {
+			backend.stream(t, r.URL, "")
+		}
+		result := r.restart()
+		if isKilled {
+			failOn(t, syscall.Kill(result.Old.PID, syscall.SIGKILL))
+		}
+		failOn(t, syscall.Kill(result.New.PID, syscall.SIGTERM))
+		r.awaitExit()
+		_, errs, code := runUsage(t, "--since", "1d", "--strict", os.Getenv(home.Variable))
+		if (code != exitOK) != isKilled || strings.Contains(errs, "not all of it was kept") != isKilled {
+			t.Errorf("killed is %t: got status %d and %q", isKilled, code, errs)
+		}
 	}
 }
 

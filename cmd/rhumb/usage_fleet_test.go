@@ -52,6 +52,12 @@ func TestBillOutlivesMachines(t *testing.T) {
 		start(us)
 		l.stop(us)
 		check("of a stopped gateway", exitOK)
+		l.mustRun(us, "backup gateway.zip")
+		l.mustRun(us, "restore gateway.zip")
+		check("after a restore that changed nothing", exitOK)
+		l.loseDisks(us)
+		l.mustRun(us, "restore gateway.zip")
+		check("of a restored gateway", 1)
 
 		l.admit("init --invite --zone inference.test"+us.initFlags()+eu.initFlags()+jp.initFlags(), l.machines...)
 		l.members, l.founded = l.machines, time.Now()

@@ -20,6 +20,8 @@ type Gateway interface {
 	Report(whole bool) Update
 	// TakeRecords removes the usage records that wait in memory.
 	TakeRecords() []usage.Record
+	// NoteLostRecords makes usage reports warn that the other process has not sent all its records since that time.
+	NoteLostRecords(since time.Time)
 	// Merge applies the other process's update.
 	Merge(*Update)
 

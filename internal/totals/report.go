@@ -86,6 +86,11 @@ func (s *Store) gapsLocked(q usage.Query, members []string) (gaps []string) {
 	if s.History.Partial && q.Since <= dayOf(s.History.Since) {
 		gaps = append(gaps, fmt.Sprintf("usage before %s may be missing: the totals from before then were not saved, or are lost", stamp(s.History.Since)))
 	}
+	for _, gap := range s.Restored {
+		if gap.overlaps(q.Since, q.Until) {
+			gaps = append(gaps, fmt.Sprintf("usage %s may be missing: the totals were restored from a backup", gap))
+		}
+	}
 	for id, r := range s.runs {
 		isWatched := id == s.own || slices.Contains(members, r.Agent)
 		gaps = append(gaps, r.gaps(q, isWatched)...)

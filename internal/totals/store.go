@@ -42,6 +42,8 @@ type facts struct {
 	History history `json:"history"`
 	// Expired is the latest month that has been deleted because of its age.
 	Expired period `json:"expired,omitempty"`
+	// Restored lists the times between backups and their restores. Other stores may have that usage, so it is not copied.
+	Restored []span `json:"restored,omitempty"`
 
 	// The remaining fields are an agent's.
 

@@ -3,6 +3,7 @@ package agent
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/overlap"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -104,6 +105,8 @@ func (o *overlapping) Merge(u *overlap.Update) {
 		}
 	}
 }
+
+func (o *overlapping) NoteLostRecords(since time.Time) { o.agent.records.noteLost(since) }
 
 func (o *overlapping) Retire() {
 	o.retired.Store(true)

@@ -16,8 +16,10 @@ const (
 	saveInterval = 30 * time.Second
 	// sightInterval is how often an agent notes which others of its region are alive.
 	sightInterval = 5 * time.Second
-	// receiptWait bounds the wait for directors to save the final count.
-	receiptWait = 3 * time.Second
+	// receiptWait bounds the wait for all directors to save the final count. firstReceiptWait bounds that for one, from
+	// which the others can copy it, and fits within the chart's grace period.
+	receiptWait      = 3 * time.Second
+	firstReceiptWait = 20 * time.Second
 )
 
 // maintainTotals saves the totals regularly until ctx is canceled.
@@ -35,6 +37,13 @@ func (a *Agent) noteTotalsSaved(err error) {
 	if err != nil && a.records.file != nil {
 		a.records.file.CountFailure()
 		a.log.Error("failed to save the usage totals; they stay in memory", "dir", a.opts.Usage.File+totals.DirSuffix, "error", err)
+	}
+}
+
+// noteLost makes reports warn that some requests since the given time have no record.
+func (r *records) noteLost(since time.Time) {
+	if store, err := r.totals(); err == nil {
+		store.NoteUncounted(since)
 	}
 }
 
@@ -72,11 +81,21 @@ func (a *Agent) deliverFinalCount(ctx context.Context) {
 	if store.Finish() != nil { // closing the usage file reports it
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, receiptWait)
-	defer cancel()
-	for a.records.receipts.Load() < a.countDirectors() && !a.isKilled() && ctx.Err() == nil {
-		wakeup.Sleep(ctx, 20*time.Millisecond)
+	began, linger := time.Now(), a.shutdown.Load().linger
+	for awaitsReceipt(a.records.receipts.Load(), a.countDirectors(), time.Since(began), linger) {
+		if a.isKilled() || !wakeup.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
 	}
+}
+
+// awaitsReceipt reports whether a stopping agent goes on waiting. A short linger asks for a quick stop.
+func awaitsReceipt(receipts, directors int64, waited, linger time.Duration) bool {
+	limit := receiptWait
+	if receipts == 0 {
+		limit = max(limit, min(linger, firstReceiptWait))
+	}
+	return receipts < directors && waited < limit
 }
 
 // countDirectors returns the number of directors that are alive.

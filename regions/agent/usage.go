@@ -138,9 +138,7 @@ func (a *Agent) awaitRecords() {
 		wakeup.Sleep(ctx, 10*time.Millisecond)
 	}
 	if a.records.running.Load() > 0 {
-		if store, err := a.records.totals(); err == nil {
-			store.NoteUncounted(a.opts.Now())
-		}
+		a.records.noteLost(a.opts.Now())
 	}
 	if a.gateway != nil {
 		a.gateway.Close()

@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -103,7 +105,7 @@ func (r *Restore) restoreState(to *home.Installation, again string) error {
 		case !home.IsAbsent(file):
 			r.Notes = append(r.Notes, "kept "+file)
 		default:
-			return home.CopyFile(r.saved, entry, file)
+			return r.copyState(entry, file, role)
 		}
 		return nil
 	})
@@ -112,6 +114,16 @@ func (r *Restore) restoreState(to *home.Installation, again string) error {
 			"to read the saved records, unzip the backup and give them to rhumb usage", to.Dir, again)
 	}
 	return err
+}
+
+func (r *Restore) copyState(entry, file string, role home.Role) error {
+	if err := home.CopyFile(r.saved, entry, file); err != nil {
+		return err
+	}
+	if role == home.Totals || role == home.FleetTotals {
+		return totals.NoteRestored(file, time.Now())
+	}
+	return nil
 }
 
 // place returns the path and role for a file of the backup's state. One that is not among files goes to dir.

@@ -34,8 +34,9 @@ const (
 	callUpdate  = "update"
 	callAcquire = "acquire"
 	callAccept  = "accept"
-	callReload  = "reload" // in both directions
-	callStop    = "stop"   // from the new process
+	callGoodbye = "goodbye" // after the last record
+	callReload  = "reload"  // in both directions
+	callStop    = "stop"    // from the new process
 )
 
 // replyTimeout is how long the other process may take for a call after the handover.
@@ -72,6 +73,8 @@ type Process struct {
 	turn       chan struct{} // closed when it may accept connections
 	finished   chan struct{} // closed after its last request
 	adminConns atomic.Int64
+
+	hasAllRecords atomic.Bool // the previous process has said goodbye
 
 	restarting sync.Mutex     // held during Restart
 	retiring   errgroup.Group // runs once it is replaced

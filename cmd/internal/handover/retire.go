@@ -69,6 +69,7 @@ func (p *Process) forward(ctx context.Context, next *link) error {
 			return p.abandon(u.Records, fmt.Errorf("the new process %d has failed: %w", next.pid, err))
 		}
 		if isFinished && len(u.Records) == 0 {
+			_ = next.call(ctx, callGoodbye, nil, nil) // without it, usage reports warn
 			return nil
 		}
 		select {

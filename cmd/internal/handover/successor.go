@@ -14,6 +14,13 @@ import (
 func (p *Process) succeed(ctx context.Context) {
 	p.previous.start(func(call string, body []byte) (any, error) { return p.answerPrevious(ctx, call, body) })
 	p.previous.tasks.Go(func() {
+		began := time.Now()
+		<-p.previous.done
+		if !p.hasAllRecords.Load() {
+			p.host.Gateway.NoteLostRecords(began)
+		}
+	})
+	p.previous.tasks.Go(func() {
 		select {
 		case <-p.previous.done:
 		case <-ctx.Done():
@@ -42,6 +49,8 @@ func (p *Process) answerPrevious(ctx context.Context, call string, body []byte) 
 		err = p.host.Gateway.Acquire()
 	case callReload:
 		err = p.host.Reload(ctx)
+	case callGoodbye:
+		p.hasAllRecords.Store(true)
 	case callAccept:
 		p.enter(serving, p.previous)
 		close(p.turn)

@@ -36,6 +36,15 @@ func TestReportIsWholeOrNamesTheGap(t *testing.T) {
 			w.pass(24 * time.Hour)
 			w.want(0, "")
 		},
+		"slow while it stops": func(w *world, a *testAgent) {
+			a.handler = http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+				<-time.After(3 * time.Second)
+				a.store.ServeHTTP(out, r)
+			})
+			w.serve(a, usage.Record{})
+			w.stop(a)
+			w.want(2, "")
+		},
 		"never reached": func(w *world, _ *testAgent) {
 			w.cutOff = "eu"
 			w.stop(w.start("eu/brief", ""))

@@ -20,7 +20,7 @@ const (
 	// pollInterval is how often agents are read when no report is requested. It bounds the usage that
 	// is missing from reports after an agent is lost.
 	pollInterval = 30 * time.Second
-	// watchInterval is how often agents that start or stop are read. One that stops waits 3 s for that.
+	// watchInterval is how often agents that start or stop are read. One that stops waits for that.
 	watchInterval = 500 * time.Millisecond
 	// A member has responseTimeout to begin its first response, so that one that hangs does not delay a
 	// report, and readTimeout to send everything.
@@ -212,6 +212,9 @@ func (c *Collector) copy(ctx context.Context, a Agent, at *totals.Cursor) error 
 	defer giveUp(nil)
 	silent := time.AfterFunc(responseTimeout, func() { giveUp(errSilent) })
 	defer silent.Stop()
+	if a.Stopping { // its final count is worth waiting for
+		silent.Stop()
+	}
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { silent.Stop() }})
 	transport := c.transport(a)
 	defer transport.CloseIdleConnections()
