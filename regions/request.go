@@ -16,6 +16,8 @@ type Request struct {
 	Affinity string
 	// PromptBytes is the size of all text that the model reads, or 0 if unknown.
 	PromptBytes int
+	// MaxTokens is the client's limit on the output, or 0 if there is none or it is unknown.
+	MaxTokens int64
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model
 	// uses cache-aware balancing.
 	Prefix []uint64

@@ -451,6 +451,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 	}
 	return regions.Request{
 		PromptBytes: v.promptBytes,
+		MaxTokens:   v.fields.MaxTokens(),
 		Prefix:      cached,
 		Blocks:      blocks,
 		State:       state,

@@ -132,6 +132,7 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 	}
 	s.step(now, outlier.Tick, &p.options)
 	l.claimedAt = now
+	l.size = sizeOf(req)
 	l.unseen = max(1, l.uncached)
 	if req.Prefix == nil || !req.Streams {
 		l.unseen = s.unseenBytes(req)

@@ -34,6 +34,7 @@ type Lease struct {
 	low         *reserve // counts its slots; nil unless the request has low priority
 
 	claimedAt time.Time
+	size      requestSize
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
 	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
 
@@ -289,6 +290,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		s.fullUntil, s.refusesIdle = time.Time{}, false
 		s.served++
 		s.model.completions++
+		s.model.largest.include(l.size)
 		l.measure(now, out)
 		l.learnRetention(now, out)
 		l.recordConnection(now)

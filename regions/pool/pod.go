@@ -104,6 +104,7 @@ type model struct {
 	lastBusy    time.Time // when a tick last found a pod at work; see Pool.LastBusy
 	arrivals    uint64
 	completions uint64
+	largest     requestSize // among those
 	residence   balance.Mean[regions.Micros]
 	service     steadyService
 	ttft        balance.Mean[regions.Micros] // streamed responses only

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
@@ -14,13 +15,40 @@ const (
 	slowPrefill = 1000
 	// smallPrompt is the size in bytes below which a prompt hardly affects a request's duration.
 	smallPrompt = 1024
+	// usualIfUnprecedented is the least usual wait of a request that is much larger than any served. Smaller ones say little
+	// about it, so it is overdue only after two minutes.
+	usualIfUnprecedented = 2 * time.Minute / evict.OverdueFactor
 )
+
+// requestSize holds the bytes of a prompt, and the most tokens that the response may have.
+type requestSize struct{ prompt, output int64 }
+
+func sizeOf(req *regions.Request) requestSize {
+	return requestSize{prompt: int64(req.PromptBytes), output: cmp.Or(req.MaxTokens, math.MaxInt64)}
+}
+
+func (s *requestSize) include(other requestSize) {
+	s.prompt = max(s.prompt, other.prompt)
+	s.output = max(s.output, other.output)
+}
 
 // Usual returns how long the model's requests with a prompt of so many bytes wait for output, or 0 if that is unknown.
 // firstToken means that a token would end the wait, and not only the whole response.
 func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
+	usual, largest := l.measuredWait(now, prompt, firstToken), l.backend.model.largest
+	showsTokens := firstToken || l.backend.countsTokens(now)
+	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
+	writesMore := !showsTokens && l.size.output/2 > largest.output
+	if isUnprecedented := readsMore || writesMore; isUnprecedented && usual > 0 {
+		return max(usual, usualIfUnprecedented)
+	}
+	return usual
+}
+
+// measuredWait estimates the wait for output from the requests that the model has served.
+func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
 	s, m := l.backend, l.backend.model
 	missedCanary := s.stall.timedOut.After(s.stall.lastOutput)
 	reading := m.baseline.usualTTFT(prompt)
