@@ -6,6 +6,9 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 var paritySeeds = flag.Uint64("parity-seeds", 100, "the number of workloads that TestUntunedPoolKeepsUp generates")
@@ -103,5 +106,38 @@ func TestUnderstatedBatchIsCorrected(t *testing.T) {
 		if got, want := pooled.run(job), plain.run(job); got > want*11/10 {
 			t.Errorf("%v: took %v, and %v with least connections", tells, got, want)
 		}
+	}
+}
+
+// Of two equal pods with one slot, one lets two requests pass its queue. It must not seem to run the whole queue at once,
+// and then get all of the next job.
+func TestPassingAQueueProvesNoSize(t *testing.T) {
+	p, now := inferring("a=llama b=llama"), epoch
+	type running struct {
+		lease *pool.Lease
+		sent  time.Time
+	}
+	queues := map[regions.PodID][]running{}
+	offerJob := func() {
+		for range 100 {
+			now = now.Add(8 * time.Millisecond)
+			if l, _ := p.Claim(now, regions.Request{Model: "llama"}); l != nil {
+				queues[l.Pod().ID] = append(queues[l.Pod().ID], running{l, now})
+			}
+		}
+	}
+	offerJob()
+	queues["b"] = slices.Concat(queues["b"][:1], queues["b"][48:], queues["b"][1:48])
+	for i := range 50 {
+		now = epoch.Add(time.Duration(i+1) * time.Second)
+		for _, pod := range []regions.PodID{"a", "b"} {
+			r := queues[pod][i]
+			r.lease.Done(now, regions.Outcome{End: regions.EndServed, TTFT: now.Sub(r.sent), Took: now.Sub(r.sent)})
+		}
+	}
+	clear(queues)
+	offerJob()
+	if a, b := len(queues["a"]), len(queues["b"]); b > 2*a || a > 2*b {
+		t.Errorf("the pods got %d and %d requests", a, b)
 	}
 }

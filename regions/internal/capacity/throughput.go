@@ -1,6 +1,9 @@
 package capacity
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // overload is the multiple of its knee that a pod must hold to be found full. It spans more than two levels of the
 // curve, so a workload that only slows down at a constant concurrency does not reach it.
@@ -9,12 +12,13 @@ const overload = 3
 // throughput finds the concurrency beyond which a pod completes no more requests, from their latency and order.
 //
 // The two complement each other. If requests are of similar length, latency is exact. If they are not, short ones
-// overtake the others on a pod that runs them side by side, but never in a queue.
+// overtake the others on a pod that runs them side by side, but rarely in a queue.
 type throughput struct {
-	curve    curve
-	parallel recentMax // requests that may have run side by side
-	together together
-	proven   int // the most requests known to have run side by side
+	curve      curve
+	parallel   recentMax // requests that may have run side by side
+	together   together
+	overtaking overtaking
+	proven     int // the most requests known to have run side by side
 
 	found   int  // the knee of a pod that was found full; otherwise 0
 	refuted bool // a trial has shown that the last limit, measured or configured, was too low
@@ -38,10 +42,14 @@ func (t *throughput) admits(limit int) int {
 }
 
 func (t *throughput) add(now time.Time, s Sample, batch int) {
+	confirmed := t.overtaking.add(s)
+	sideBySide := max(confirmed+1, t.together.add(now, s))
+	t.parallel.add(max(sideBySide, s.MayHaveOvertaken+1), max(s.Position, 2*minRound))
+	if mayHavePassedQueue := s.Overtook > 2*confirmed+minRound; mayHavePassedQueue {
+		return
+	}
 	top := levelOf(s.Position)
 	t.curve[top].add(s, max(s.Position/2, minRound)) // a load that rises through the level renews it
-	sideBySide := max(s.Overtook+1, t.together.add(now, s))
-	t.parallel.add(max(sideBySide, s.MayHaveOvertaken+1), max(s.Position, 2*minRound))
 	t.proven = max(t.proven, sideBySide)
 
 	knee, rises := t.curve.knee(top)
@@ -63,6 +71,22 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	default:
 		t.refuted = t.trial.refutes(withNextBatch(known), s)
 	}
+}
+
+// witnesses is how many recent requests must have overtaken as many others. A semaphore that is not fair lets the odd
+// request pass a whole queue.
+const witnesses = 3
+
+// overtaking holds how many others each of the latest requests has overtaken.
+type overtaking [minRound]int
+
+// add records a request, and returns the largest number that has enough witnesses.
+func (o *overtaking) add(s Sample) int {
+	copy(o[1:], o[:])
+	o[0] = s.Overtook
+	sorted := *o
+	slices.Sort(sorted[:])
+	return sorted[len(sorted)-witnesses]
 }
 
 // together counts requests that end at nearly the same time, as those of one batch do.
