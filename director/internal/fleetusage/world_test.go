@@ -123,7 +123,7 @@ func (w *world) dial(_ context.Context, name string) (net.Conn, error) {
 		if r, err := http.ReadRequest(bufio.NewReader(server)); err == nil {
 			response := httptest.NewRecorder()
 			handler.ServeHTTP(response, r)
-			_ = response.Result().Write(server) //nolint:bodyclose // Write closes it
+			_ = response.Result().Write(server)
 		}
 	}()
 	return client, nil
