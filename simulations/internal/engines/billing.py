@@ -246,7 +246,8 @@ def start_llama(fleet: Fleet) -> Engine:
     def generated(prompts_read: int) -> int:
         # The metrics leave out canceled requests. The log has each slot's tokens, without the last one.
         sizes = re.findall(r"stop processing: n_tokens = (\d+)", (fleet.folder / "llama.log").read_text("latin-1"))
-        return sum(int(size) + 1 for size in sizes) - prompts_read
+        # A size of 1 is a canary, which the agent sends when a busy machine makes the pod look stalled.
+        return sum(int(size) + 1 for size in sizes if size != "1") - prompts_read
 
     def reports(kind: Kind) -> bool:
         return has_running_counts(kind) and bool(kind.stream or kind.samples * kind.prompts == 1)

@@ -112,6 +112,8 @@ await describe("rhumb serve", () => {
     await keyRows().nth(1).filter({ hasText: /^alice.*Today.* of 1,000/ }).waitFor();
     await keyRows().filter({ hasText: /^batch Only llama · Priority low · Until .*No record.*5M/ }).waitFor();
     await keyRows().filter({ hasText: "team-1000 Expired" }).waitFor();
+    await card("2 teams").getByRole("row", { name: /^research [1-9]\d* of 2,000/ }).waitFor();
+    await card("2 teams").getByRole("row", { name: /^support.* 0 of 1,500\.25/ }).waitFor();
     await photograph("standalone-keys");
     const lines = (await exportCSV()).trim().split("\r\n");
     assert.equal(lines.length, 3003);

@@ -132,7 +132,8 @@ export class Standalone extends Fleet {
   async start(): Promise<void> {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     this.env = { RHUMB_HOME: this.dir };
-    await this.shell("rhumb keys create alice --tokens-per-day 1k > alice.token");
+    await this.shell("rhumb teams set research --tokens-per-month 2k && rhumb teams set support --budget 1500.25");
+    await this.shell("rhumb keys create alice --team research --tokens-per-day 1k > alice.token");
     await this.shell("rhumb keys create batch --model llama --priority low --expires 90d --requests-per-minute 60 --tokens-per-day 5M");
     const idle = (_: unknown, i: number) => `  - {id: team-${1000 + i}, hash: ${"ab".repeat(32)}${i === 0 ? ', expires: "2020-01-01T00:00:00Z"' : ""}}\n`;
     await appendFile(join(this.dir, "keys.yaml"), Array.from({ length: 3000 }, idle).join(""));
