@@ -117,6 +117,12 @@ func withTeam(t *testing.T, team, alice quota.Limits, test func(*testing.T, *tea
 	})
 }
 
+func (g *teamGateway) lastRecord() usage.Record {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.last
+}
+
 func (g *teamGateway) edit(change func(*gateway.Policy)) {
 	p := &g.options.Policy
 	p.Book = p.Book.Clone()
@@ -208,7 +214,7 @@ func TestRequestWaitsOnlyWhileTheRestIsReserved(t *testing.T) {
 		expect := func(status int, reason string, wait time.Duration, headers ...string) {
 			t.Helper()
 			expectResponse(t, generates(1).send(g, g.bob, headers...), status, "Rhumb-Reason", reason, "X-Should-Retry", "")
-			if got := time.Duration(g.last.Queue); got.Round(time.Second) != wait {
+			if got := time.Duration(g.lastRecord().Queue); got.Round(time.Second) != wait {
 				t.Errorf("waited for %v, want %v", got, wait)
 			}
 		}
@@ -249,8 +255,8 @@ func TestWhichPriceApplies(t *testing.T) {
 		})
 		for model, cents := range map[string]usage.Money{"llama": 1, "tuned": 1, "falls-back": 1, "to-unpriced": 5, "alias": 7, "free": 0} {
 			expectResponse(t, job{model: model, tokens: usage.Tokens{Output: 1}}.send(g, g.bob), 200)
-			if g.last.Cost != cents*cent || g.last.Team != "research" {
-				t.Errorf("%s: got %+v, want %d cents", model, g.last, cents)
+			if g.lastRecord().Cost != cents*cent || g.lastRecord().Team != "research" {
+				t.Errorf("%s: got %+v, want %d cents", model, g.lastRecord(), cents)
 			}
 		}
 		g.expectSpent(15 * cent)
@@ -284,8 +290,8 @@ func TestWaivedRequestLeavesTheBudget(t *testing.T) {
 		generates(10).send(g, g.bob, offer.Header, offer.Ask)
 		expectResponse(t, job{}.send(g, g.bob, "Rhumb-Max-Wait", "1"), 429, "Rhumb-Reason", "limit-reserved")
 		g.Close()
-		if g.last.Reason != "moved" || g.last.Cost != 0 {
-			t.Errorf("got %+v", g.last)
+		if g.lastRecord().Reason != "moved" || g.lastRecord().Cost != 0 {
+			t.Errorf("got %+v", g.lastRecord())
 		}
 		expectResponse(t, generates(1).send(g, g.bob), 200)
 		g.expectSpent(cent)
