@@ -4,13 +4,19 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
 
 // IsStore reports whether path is the directory of an agent's or director's totals, or the file that stands for one.
 func IsStore(path string) bool {
-	if !strings.HasSuffix(path, LedgerSuffix) && !strings.HasSuffix(path, DirSuffix) {
+	if strings.HasSuffix(path, DirSuffix) { // it may have lost its index
+		entries, err := os.ReadDir(path)
+		isSaved := func(e os.DirEntry) bool { return e.Name() == indexName || filepath.Ext(e.Name()) == ".gz" }
+		return os.IsPermission(err) || slices.ContainsFunc(entries, isSaved)
+	}
+	if !strings.HasSuffix(path, LedgerSuffix) {
 		path = filepath.Join(path, indexName)
 	}
 	_, err := os.Stat(path)

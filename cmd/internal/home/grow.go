@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
@@ -87,7 +88,13 @@ func moveUsage(from, member *Installation) error {
 			return errors.Join(err, RemoveFiles(slices.Collect(maps.Keys(sources))))
 		}
 	}
-	return RemoveFiles(slices.Collect(maps.Values(sources)))
+	err = RemoveFiles(slices.Collect(maps.Values(sources)))
+	for _, f := range from.Files() {
+		if f.Role == Totals {
+			_ = syscall.Rmdir(f.Path) // it stays unless it is empty
+		}
+	}
+	return err
 }
 
 // planMove maps the paths that a member lacks to those of the gateway.

@@ -19,10 +19,11 @@ import (
 
 // reader sums the records of files.
 type reader struct {
-	q        usage.Query
-	files    []file
-	opened   []os.FileInfo
-	warnings []string
+	q          usage.Query
+	files      []file
+	opened     []os.FileInfo
+	warnings   []string
+	hasRecords bool // of any day
 
 	runs   map[string]*sequence
 	series map[totals.Series]rotation
@@ -59,6 +60,9 @@ func (r *reader) sum(now func() time.Time) (usage.Report, error) {
 	if weight(report) < expected {
 		r.warn("the files lack usage that their totals have; run rhumb usage %s", strings.Join(stores, " "))
 	}
+	if !r.hasRecords && len(stores) == 0 {
+		r.warn("the files have no records, and no totals beside them show that there was no usage")
+	}
 	r.checkSequences()
 	r.checkRotations(now())
 	report.Warnings = totals.Abridge(r.warnings)
@@ -86,6 +90,7 @@ func (r *reader) read(f file, found func(usage.Row)) error {
 	var times interval
 	lost := 0
 	bad, first, err := usage.ReadRecords(in, func(rec *usage.Record) {
+		r.hasRecords = true
 		times.include(rec.Time)
 		if !r.isNew(f.path, rec) {
 			return

@@ -78,7 +78,7 @@ func (r *reader) list(path string) error {
 		return nil
 	})
 	if err == nil && len(r.files) == before {
-		return errors.New(path + " has no *.jsonl or *.jsonl.gz files; name the usage files or their totals")
+		return errors.New(path + " has no *.jsonl or *.jsonl.gz files, and no totals of its own; name the usage files or their totals")
 	}
 	return err
 }

@@ -53,6 +53,9 @@ func TestFilesAreWholeOrSayWhatTheyLack(t *testing.T) {
 		"totals and records": {withTotals, "usage.jsonl usage.jsonl.totals", 1, 0, "only one kind"},
 		"cut off":            {files{"usage.jsonl.gz": gzipped(records("a", 1))[:40]}, ".", 1, 0, "cut off or damaged"},
 		"other compression":  {files{"usage.jsonl.bz2": "BZh9"}, ".", 1, 0, "compressed with gzip"},
+		"emptied totals":     {files{"usage.jsonl.totals.d/.keep": ""}, "usage.jsonl.totals.d", 1, 0, "no totals"},
+		"empty file":         {files{"usage.jsonl": "", "usage.jsonl.totals.d/.keep": ""}, ".", 1, 0, "no records"},
+		"just rotated":       {files{"usage.jsonl": "", "usage-00000001.jsonl": records("a", 1)}, ".", 2, 0, ""},
 		"empty directory":    {nil, ".", 1, 0, "has no *.jsonl"},
 	} {
 		t.Run(name, func(t *testing.T) {
