@@ -76,9 +76,20 @@ func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 	if len(daemons) == 0 {
 		return badInput{fmt.Errorf("%s has no agent.yaml or director.yaml; run rhumb join first, as this user", dir)}
 	}
-	g, ctx := errgroup.WithContext(cmd.Context())
-	for _, serve := range daemons {
-		g.Go(func() error { return serve(ctx) })
+	return runNested(cmd.Context(), daemons)
+}
+
+// runNested runs all daemons, and stops each only after the next has ended. A director thus gets its agent's final count.
+func runNested(ctx context.Context, daemons []func(context.Context) error) error {
+	g, next := errgroup.WithContext(ctx)
+	for _, serve := range slices.Backward(daemons) {
+		own := next
+		running, ended := context.WithCancel(context.WithoutCancel(ctx))
+		g.Go(func() error {
+			defer ended()
+			return serve(own)
+		})
+		next = running
 	}
 	return g.Wait()
 }

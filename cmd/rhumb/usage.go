@@ -110,7 +110,24 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 		sayTarget(cmd, cmp.Or(name, "the daemon at "+admin.Address))
 		return c.Get(cmd.Context(), "/api/v1/usage?"+params.Encode(), &report)
 	})(cmd, nil)
+	if t.Kind == home.Fleet && !t.isExplicit && errors.As(err, new(*url.Error)) {
+		err = fmt.Errorf("%w%s", err, savedTotalsHint())
+	}
 	return report, err
+}
+
+// savedTotalsHint returns a line for each directory of totals that a member on this machine has saved.
+func savedTotalsHint() string {
+	owners := map[home.Role]string{home.Totals: "this machine's agent alone", home.FleetTotals: "the fleet"}
+	var lines strings.Builder
+	for _, dir := range home.Searched() {
+		for _, f := range home.MemberIn(dir).Files() {
+			if owner := owners[f.Role]; owner != "" && totals.IsStore(f.Path) {
+				fmt.Fprintf(&lines, "\nfor the saved totals of %s, add the argument %s", owner, f.Path)
+			}
+		}
+	}
+	return lines.String()
 }
 
 // sumUsageFiles returns the report for files and directories of records or totals.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -82,5 +83,38 @@ func TestBillOutlivesMachines(t *testing.T) {
 		l.start(us)
 		<-time.After(time.Second)
 		check("after a restore", 1) // the time since the backup is named
+	})
+}
+
+func TestBillOfAStoppedMachine(t *testing.T) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // as in TestKeyLifecycle
+	defer signal.Reset(syscall.SIGPIPE)
+	gossiptest.InBubble(t, func(t *testing.T) {
+		l := newLifecycle(t, 1)
+		us := l.first()
+		token := regexp.MustCompile(`\S{40,}`).FindString(l.mustRun(us, "keys create alice").stdout)
+		serveOne := func() {
+			l.start(us)
+			<-time.After(5 * time.Second)
+			client := l.clientOn(us)
+			l.tryToken(client, token)
+			client.CloseIdleConnections()
+			l.stop(us)
+		}
+		serveOne()
+		l.admit("init --invite --zone inference.test"+us.initFlags(), us)
+		l.members, l.founded = l.machines[:1], time.Now()
+		serveOne()
+
+		if _, err := os.Stat(filepath.Join(us.home, "usage.jsonl.totals.d")); err == nil {
+			t.Error("the gateway's emptied directory of totals remains")
+		}
+		saved := filepath.Join(us.home, "member", "director.state.usage")
+		if r := l.run(us, "usage"); r.code != 1 || !strings.Contains(r.stderr, saved) {
+			t.Errorf("want an error that names %s, got %v", saved, r)
+		}
+		if r := l.mustRun(us, "usage --strict --by key -o csv "+saved); !strings.Contains(r.stdout, "alice,2,") {
+			t.Errorf("want 2 requests, got %v", r)
+		}
 	})
 }
