@@ -91,7 +91,8 @@ func TestKeyOperations(t *testing.T) {
 func TestTeamAndPriceOperations(t *testing.T) {
 	onBothStores(t, func(s storeSuite) {
 		alice := s.expect("keys create alice", exitOK)
-		s.expect("teams set research --budget 3", exitOK, "have a price: llama;", "budget of 3 counts from now, 2000-01-01", "again on 2000-02-01")
+		s.expect("teams set research --budget 3", exitOK, "have a price: llama;", "budget of 3 counts from now, 2000-01-01",
+			"on top of any count from an earlier limit this month", "again on 2000-02-01")
 		s.expect("keys create bob --team reserch", exitUsage, "did you mean research?")
 		bob := s.expect("keys create bob --team research --tokens-per-month 200M", exitOK, "200000000 tokens a month counts from now")
 		s.gets(http.StatusForbidden, bob)

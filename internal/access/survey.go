@@ -160,7 +160,8 @@ func countingNotes(before, after quota.Limits, now time.Time) (notes []string) {
 		switch {
 		case after == 0, after == before:
 		case before == 0:
-			notes = append(notes, fmt.Sprintf("%s counts from now, %s, and starts again on %s", limit, now.Format("2006-01-02 15:04 MST"), reopens))
+			notes = append(notes, fmt.Sprintf("%s counts from now, %s, on top of any count from an earlier limit this month, and starts again on %s",
+				limit, now.Format("2006-01-02 15:04 MST"), reopens))
 		default:
 			notes = append(notes, fmt.Sprintf("%s keeps this month's count, and starts again on %s", limit, reopens))
 		}
