@@ -40,7 +40,7 @@ and a remedy, and exits with 2. Warns of likely mistakes and upcoming problems,
 such as a CNAME without its final dot or a certificate that expires soon.
 
 If a daemon on this machine runs with FILE, also says whether it needs a restart
-to apply the edits.`,
+to apply the edits, and fails if its saved keys or routes do not load.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := checkResult{File: args[0]}
@@ -55,6 +55,10 @@ to apply the edits.`,
 			v.OK, v.Roles = true, cfg.Roles()
 			if !src.SkipFiles {
 				v.Running = daemon.FindPending(cmd.Context(), v.File, cfg)
+			}
+			if p := v.Running; p != nil && p.StateError != "" {
+				v.OK = false
+				return v.reportErrors(cmd, fmt.Errorf("%s is valid, but the running rhumb %s can neither reload nor restart: %s", v.File, p.Command, p.StateError))
 			}
 			if prints {
 				v.Settings = cfg.Effective()
@@ -114,7 +118,7 @@ func describePending(p *daemon.Pending) string {
 func (v checkResult) reportErrors(cmd *cobra.Command, err error) error {
 	cmd.PrintErr(formatWarnings(mapSlice(v.Warnings, config.Problem.String)))
 	var problems config.Problems
-	if errors.As(err, &problems) && wantsJSON(cmd) {
+	if hasDetails := errors.As(err, &problems) || v.Running != nil; hasDetails && wantsJSON(cmd) {
 		v.Problems = problems
 		if err := show(cmd, v); err != nil {
 			return err

@@ -86,3 +86,23 @@ func TestCheckConfigNamesOtherFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckConfigReadsTheGatewaysState(t *testing.T) {
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "serve.yaml")
+	t.Setenv(home.Variable, dir)
+	createKey(t, "alice")
+	rhumb(t, "teams", "set", "research")
+	failOn(t, os.WriteFile(file, []byte("agent: {backends: ["+chatBackend(t)+"]}"), 0o600))
+	startServe(t, "--config", file)
+	for _, name := range []string{home.KeysName, home.RoutesName} {
+		path := filepath.Join(dir, name)
+		intact, err := os.ReadFile(path)
+		failOn(t, err)
+		failOn(t, os.WriteFile(path, []byte("x: ["), 0o600))
+		if code, out, errs := rhumb(t, "check", "config", file); code != exitUsage || out != "" || !strings.Contains(errs, path) {
+			t.Errorf("with a damaged %s: got status %d, %q and %q", name, code, out, errs)
+		}
+		failOn(t, os.WriteFile(path, intact, 0o600))
+		expectOutput(t, "check config "+file, "needs no restart")
+	}
+}

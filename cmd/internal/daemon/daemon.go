@@ -58,6 +58,8 @@ type role[O any] struct {
 	certificates func(O) []expiry.Certificate
 	// watched, if set, returns the files that options reads although the configuration does not name them.
 	watched func(cfg *config.Config, file string) []string
+	// stored, if set, returns the keys and routes among those.
+	stored func(cfg *config.Config, file string) home.Gateway
 	// textLogger, if set, replaces the logger of the format text.
 	textLogger func(io.Writer, slog.Leveler) *slog.Logger
 }
@@ -92,7 +94,7 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	if err != nil {
 		return nil, err
 	}
-	mountPending(d.Admin(), w, file, cmp.Or(k.gateway.Command, r.name))
+	r.mountPending(d.Admin(), w, file, cmp.Or(k.gateway.Command, r.name))
 	w.FilesAlways = k.gateway.Command != ""
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)

@@ -26,14 +26,21 @@ type Pending struct {
 	NeedRestart []string `json:"need_restart"`
 	// Error is why it cannot load the file.
 	Error string `json:"error,omitempty"`
+	// StateError is why it cannot load the keys or routes that it reads besides.
+	StateError string `json:"state_error,omitempty"`
 }
 
-func mountPending(m *admin.Mux, w *reload.Watcher, file, command string) {
+func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, file, command string) {
 	m.Handle("GET "+pendingPath, func(*http.Request) (any, error) {
-		settings, err := w.NeedRestart()
+		cfg, settings, err := w.NeedRestart()
 		p := Pending{File: absolute(file), Command: command, NeedRestart: append([]string{}, settings...)}
 		if err != nil {
 			p.Error = err.Error()
+		} else if r.stored != nil && cfg.Agent != nil {
+			state := home.Installation{Gateway: r.stored(cfg, file)}
+			if err := state.Check(); err != nil {
+				p.StateError = err.Error()
+			}
 		}
 		return p, nil
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -35,6 +36,9 @@ func agentRole(requireKeys bool) role[agent.Options] {
 		start:        newAgentDaemon,
 		certificates: agentCertificates,
 		watched:      func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
+		stored: func(cfg *config.Config, file string) home.Gateway {
+			return home.Gateway{Routes: describeAgent(cfg, file).Routes}
+		},
 	}
 }
 

@@ -97,6 +97,12 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	r.watched = func(*config.Config, string) []string {
 		return []string{o.State.Keys, o.State.Pepper, o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}
 	}
+	r.stored = func(cfg *config.Config, _ string) home.Gateway {
+		if cfg.Agent.Auth.KeysFile != "" {
+			return home.Gateway{Routes: o.State.Routes}
+		}
+		return o.State.Gateway
+	}
 	s.serve, err = r.prepare(o.Stderr, o.File, o.Source)
 	if err != nil {
 		s.close(err)

@@ -6,15 +6,16 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 )
 
-// NeedRestart returns the settings on disk that only a restart can put into effect. It applies nothing.
-func (w *Watcher) NeedRestart() ([]string, error) {
+// NeedRestart returns the configuration on disk, and its settings that only a restart can put into effect. It applies
+// nothing.
+func (w *Watcher) NeedRestart() (*config.Config, []string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	source := w.source
 	source.Warn = nil
 	updated, err := config.Load(w.path, source)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	_, restart := w.compare(updated)
 	was, is := usesTLS(w.running), usesTLS(updated)
@@ -24,7 +25,7 @@ func (w *Watcher) NeedRestart() ([]string, error) {
 		}
 	}
 	slices.Sort(restart)
-	return restart, nil
+	return updated, restart, nil
 }
 
 // compare is like [Diff] with the running configuration, but also finds changed files that cannot be reloaded.
