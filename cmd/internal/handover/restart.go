@@ -175,7 +175,7 @@ func (p *Process) takeBack(cmd *exec.Cmd, next *link, cause error) error {
 	if cause == errGone { //nolint:errorlint // a wrapped one has the reason
 		cause = fmt.Errorf("it ended with %v; see the gateway's log", cmd.ProcessState)
 	}
-	err := fmt.Errorf("%s has not taken over, and the old process goes on serving, because %w", p.executable, cause)
+	err := fmt.Errorf("the old process goes on serving; the new one, %s, has not taken over because %w", p.executable, cause)
 	if current, _ := p.state(); current == replacing {
 		err = errors.Join(err, p.host.Gateway.Acquire())
 		p.enter(serving, nil)
