@@ -19,7 +19,7 @@ H2_PORT = 8081
 MAX_CONNECTIONS = 8000
 
 NGINX_CONFIG = """\
-daemon off; master_process off; pid nginx.pid; error_log stderr crit;
+{processes} pid nginx.pid; error_log stderr crit;
 events {{ worker_connections {connections}; multi_accept on; }}
 http {{
   access_log off; keepalive_requests 100000000; client_body_buffer_size 1m; client_max_body_size 100m;
@@ -83,8 +83,10 @@ def wait_for_port(fleet: Fleet, host: str, port: int) -> None:
     raise Failure(f"nothing listened on {host}:{port} after {STARTUP_SECONDS} s")
 
 
-def start_nginx(site: Site) -> None:
+def configure_nginx(site: Site, processes: str) -> list[str]:
+    """Writes NGINX's configuration, and returns the command that starts it."""
     config = NGINX_CONFIG.format(
+        processes=processes,
         connections=2 * MAX_CONNECTIONS,
         host=site.host,
         port=HTTP_PORT,
@@ -96,7 +98,11 @@ def start_nginx(site: Site) -> None:
         grpc="".join(f"server {pod}:{GRPC_PORT} max_fails=0; " for pod in site.pods),
     )
     (site.fleet.folder / "nginx.conf").write_text(config)
-    site.fleet.start("nginx", program("nginx"), "-e", "stderr", "-p", site.fleet.folder, "-c", "nginx.conf")
+    return [program("nginx"), "-e", "stderr", "-p", str(site.fleet.folder), "-c", "nginx.conf"]
+
+
+def start_nginx(site: Site) -> None:
+    site.fleet.start("nginx", *configure_nginx(site, "daemon off; master_process off;"))
     wait_for_port(site.fleet, site.host, H2_PORT)
 
 

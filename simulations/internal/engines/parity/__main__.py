@@ -16,6 +16,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
+from parity import restarts
 from parity.loads import Target
 from parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
 from parity.rows import ROWS, Load, Row
@@ -82,23 +83,43 @@ def run_client(folder: Path, load: Load, target: Target) -> list[Request]:
     return asyncio.run(load(target))
 
 
-def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target]) -> Runs:
+def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target], restarters: Sequence[restarts.Restart]) -> Runs:
     """Sends a row's load to all targets from the same moment, each from a process of its own."""
     with multiprocessing.get_context("fork").Pool(len(targets)) as pool:
         start = time.monotonic() + 0.5
         clients = [(fleet.folder, row.load, replace(target, start=start)) for target in targets.values()]
-        return dict(zip(targets, pool.starmap(run_client, clients, chunksize=1), strict=True))
+        running = pool.starmap_async(run_client, clients, chunksize=1)
+        for moment in row.restarts:
+            running.wait(start + moment - time.monotonic())
+            for restart in restarters:
+                restart()
+        return dict(zip(targets, running.get(), strict=True))
+
+
+def measure_restarts(fleet: Fleet, row: Row, sites: Mapping[str, Site], binaries: Mapping[str, Path]) -> Runs:
+    restarters = [
+        restarts.start_nginx(site) if proxy == REFERENCE else restarts.start_serve(site, proxy, binaries[proxy])
+        for proxy, site in sites.items()
+    ]
+    targets = {
+        proxy: Target(model=row.model, http=f"{site.host}:{HTTP_PORT}", grpc="", health_url="", sticky=[])
+        for proxy, site in sites.items()
+    }
+    return send_load(fleet, row, targets, restarters)
 
 
 def measure(name: str, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
     row = ROWS[name]
     logs = f"parity/{name}/{proxies[0]}" if row.proxy_bound else f"parity/{name}"
     with open_fleet(next(iter(binaries.values())), logs) as fleet:
+        sites = start_pods(fleet, row, proxies)
+        if row.restarts:
+            return measure_restarts(fleet, row, sites, binaries)
         targets = {
             proxy: start_reference(site, row) if proxy == REFERENCE else start_agent(site, row, proxy, binaries[proxy])
-            for proxy, site in start_pods(fleet, row, proxies).items()
+            for proxy, site in sites.items()
         }
-        return send_load(fleet, row, targets)
+        return send_load(fleet, row, targets, restarters=[])
 
 
 def print_progress(name: str, runs: Runs) -> None:

@@ -24,6 +24,7 @@ class Row:
     # Rows with goals need little CPU time, and all run at once.
     goals: Sequence[Goal] = ()
     new_settings: Mapping[str, object] = field(default_factory=dict)  # of the model; the previous release lacks them
+    restarts: Sequence[float] = ()  # the seconds at which each proxy's process is replaced
 
 
 FULL_PODS = [VLLMStandIn(slots=overload.POD_SLOTS)] * overload.PODS
@@ -105,6 +106,12 @@ ROWS = {
         model="single",
         pods=[Triton(["single"]), Triton(["single"], error="CUDA error: an illegal memory access was encountered")],
         load=partial(loads.infer, clients=8),
+    ),
+    "restart": Row(
+        model=CHAT,
+        pods=[VLLMStandIn(slots=256)] * 2,
+        load=partial(loads.chats, clients=200, prompt_words=50, tokens=range(50, 151)),
+        restarts=[5, 25],
     ),
     "job": Row(
         model=CHAT,
