@@ -51,6 +51,6 @@ type restarted handover.Result
 
 // String returns the text form.
 func (r restarted) String() string {
-	return fmt.Sprintf("Process %d (%s) has replaced process %d (%s).\nRequests left in the old process: %d",
+	return fmt.Sprintf("Process %d of version %s has replaced process %d of version %s.\nRequests left in the old process: %d",
 		r.New.PID, r.New.Version, r.Old.PID, r.Old.Version, r.Requests)
 }

@@ -276,7 +276,7 @@ func (c *checker) auth(a *Auth) {
 	if len(a.Issuers) > 0 {
 		keygen = optional
 	}
-	if c.cfg.loaded.standalone && a.hasOnlyIssuers() {
+	if c.cfg.loaded.standalone && a.hasOnlyIssuers() && a.PepperFile == "" {
 		pepper = optional
 	}
 	c.file("agent.auth.keys_file", &a.KeysFile, keygen)
