@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -116,10 +114,11 @@ func duplicate(open io.Closer) (*os.File, error) {
 		return nil, err
 	}
 	var copied int
-	closed := raw.Control(func(fd uintptr) { copied, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
+	closed := raw.Control(func(fd uintptr) { copied, err = syscall.Dup(int(fd)) })
 	if err := cmp.Or(closed, err); err != nil {
 		return nil, err
 	}
+	syscall.CloseOnExec(copied)
 	return os.NewFile(uintptr(copied), ""), nil
 }
 
