@@ -70,10 +70,10 @@ def start_serve(site: Site, name: str, binary: Path) -> Restart:
         result = json.loads(subprocess.check_output([*rhumb, "restart", "--detach", "-o", "json"]))
         adopt(fleet, result["new"]["pid"])
         if first := fleet.processes.pop(name, None):
-            fleet.cleanups.callback(first.kill)
+            adopt(fleet, first.pid)
 
     def stop_and_start() -> None:
-        fleet.processes[name].terminate()
+        os.kill(fleet.processes[name].pid, signal.SIGTERM)
         fleet.processes[name].wait()
         fleet.start(name, *serve)
 
