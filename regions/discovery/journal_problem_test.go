@@ -34,7 +34,7 @@ func TestRejectedFileIsAProblemUntilCorrectedOrRemoved(t *testing.T) {
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * time.Second)
+			<-time.After(2 * time.Second)
 			synctest.Wait()
 			got := "valid"
 			for _, p := range trouble.Of(log).Problems {
