@@ -70,7 +70,7 @@ func grpcSender(t *testing.T, base, token string) func() error {
 
 func TestRestartsUnderLoadLoseNothing(t *testing.T) {
 	o, model := tritontest.DefaultOptions(), tritontest.DefaultModel("m")
-	model.InterToken, model.Flavour, model.Coupled = 5*time.Millisecond, tritontest.TRTLLM, true
+	model.InterToken, model.Flavour, model.Coupled = 20*time.Millisecond, tritontest.TRTLLM, true
 	o.Models = append(o.Models, model)
 	pod := tritontest.New(o)
 	failOn(t, pod.Start(t.Context()))
@@ -109,6 +109,7 @@ func TestRestartsUnderLoadLoseNothing(t *testing.T) {
 	}
 	var last restarted
 	for range 20 {
+		expectOutput(t, "usage --by key", `spent +1 `) // the process has read the usage file, and can hand it on
 		last = r.restart()
 		if err := spend(); err == nil || !strings.HasPrefix(err.Error(), "429") {
 			t.Fatalf("the spent key got %v", err)

@@ -89,7 +89,7 @@ func runNested(ctx context.Context, daemons []func(context.Context) error) error
 			defer ended()
 			return serve(own)
 		})
-		next = running //nolint:fatcontext // it is only waited for, and no context derives from it
+		next = running //nolint:fatcontext // each derives from ctx, not from the previous one
 	}
 	return g.Wait()
 }

@@ -176,7 +176,7 @@ def main() -> None:
         join_all(terminals, run(operator, "rhumb restore saved.zip &", "Each works once. …"))
         start_members(terminals)
         keys.check(fleet, "restored", list(GATEWAYS.values()))
-        expect_requests(fleet, operator, 5)  # the first machine's two from before, and three new ones
+        expect_requests(fleet, operator, 7)  # all four from before, and three new ones
         run(operator, "rhumb keys rotate alice --grace 1h >/dev/null")
         keys.check(fleet, "rotated", list(GATEWAYS.values()))
         keys.stopping.set()
