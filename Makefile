@@ -361,7 +361,7 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # The race detector runs only on packages whose files match CONCURRENT. Of those it skips the ones in
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine,
-# or whole fleets in virtual time whose code the tests of regions/proxy run under it.
+# or long runs of whole daemons whose code shorter tests run under it.
 CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|AfterFunc
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
 NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
@@ -370,7 +370,9 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 	TestHandoverContinuesLikeProbesInOneRequest TestCutAtEveryEvent TestCutTwice TestStopsExhaustively TestCutAnyByte \
 	TestUntunedPoolKeepsUp TestFullPodIsFound TestFloodsAreLimited TestScopesOfRandomClients TestDrillRunAsJSON TestAllDrills \
 	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
-	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall
+	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall \
+	TestHealthyEnginesLoseNoRequest TestReserveOnUntunedPods TestOneSenderCannotEvictOtherConversations TestDrillFuzz \
+	TestRestartsUnderLoadLoseNothing TestInstallationTable TestManualExamplesKeepKeys TestBudgetsOverTwoMonths
 # The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
 RACE_ORDER := ./simulations/world ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)' | \
