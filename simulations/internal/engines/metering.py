@@ -222,7 +222,8 @@ def run(fleet: Fleet, count: int) -> None:
     fleet.wait_for(http_url(gateway, ADMIN_PORT) + "/api/v1/pods")
     check_totals(fleet, "the restarted agent", ["--admin", f"{gateway}:{ADMIN_PORT}", *since], results, kills=1)
     time.sleep(1)  # the director reuses its previous answer for this long
-    fleet.wait_for(http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/usage", lambda page: "no final count" in str(page))
+    report_url = http_url(fleet.directors[0], ADMIN_PORT) + "/api/v1/usage"
+    fleet.wait_for(report_url, lambda page: "no final count" in str(page))
     check_totals(fleet, "the director after the restart", director, results, kills=1)
     check_budget(fleet, client, results)
 
