@@ -23,6 +23,7 @@ const chatText = "你好, мир\n\n\nand so on."
 type chatEngine struct {
 	cuts                             map[int32]int // request number to events sent before an abort
 	trims, echoes, noUsage, diverges bool
+	stutters                         bool   // its first event has one token, which the second repeats
 	extra                            string // further members of each delta
 }
 
@@ -60,7 +61,11 @@ func (e chatEngine) handler(t *testing.T, requests *atomic.Int32) http.HandlerFu
 		if e.trims {
 			prefill = strings.TrimSpace(prefill)
 		}
-		rest, finish := []rune(strings.TrimPrefix(chatText, prefill)), `"stop"`
+		text := chatText
+		if e.stutters {
+			text = "##" + text
+		}
+		rest, finish := []rune(strings.TrimPrefix(text, prefill)), `"stop"`
 		if limit := cmp.Or(q.NewLimit, q.Limit); limit > 0 && limit < len(rest) {
 			rest, finish = rest[:limit], `"length"`
 		}
@@ -70,7 +75,12 @@ func (e chatEngine) handler(t *testing.T, requests *atomic.Int32) http.HandlerFu
 		if e.diverges && n > 1 {
 			rest[0] = '!'
 		}
-		for i := 0; i < len(rest); i += 2 {
+		first := 0
+		if e.stutters && prefill == "" {
+			first = 1
+			send(choice, "#", "null")
+		}
+		for i := first; i < len(rest); i += 2 {
 			send(choice, string(rest[i:min(i+2, len(rest))]), "null")
 		}
 		send(choice, "", finish)
@@ -118,6 +128,21 @@ func TestResumedStreamEqualsUncutStream(t *testing.T) {
 				t.Errorf("%s, cuts %v: got\n%swant\n%s", c.name, cuts, got, want)
 			}
 		}
+	}
+}
+
+func TestRepeatedFirstTokenIsNoEcho(t *testing.T) {
+	const body = chatMessages + `,"max_tokens":16`
+	pod := chatEngine{stutters: true}
+	want := pod.run(t, engine.VLLM, resume.OpenAI(), body)
+	pod.cuts = map[int32]int{1: 2}
+	if got := pod.run(t, engine.VLLM, resume.OpenAI(), body); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+	pod.echoes = true
+	pod.cuts[1]++ // the echo of no output
+	if got := pod.run(t, engine.VLLM, resume.OpenAI(), body); !strings.Contains(got, "stream_interrupted") {
+		t.Errorf("with an echo, got\n%s", got)
 	}
 }
 

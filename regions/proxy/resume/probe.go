@@ -32,12 +32,17 @@ const (
 	maxThoughtMarks = 3
 )
 
+// echoTest is the output in a probe that tells an engine's echo from a model that repeats its first token, as in "##"
+// or "no no". It is longer than characterTokens, so no model can generate it in that probe.
+const echoTest = "a, b; c: d, e"
+
 type probeStage int
 
 const (
 	notProbing probeStage = iota
 	probeOriginal
 	probeContinued
+	probeEcho
 	probePadded
 	probeStub
 	probeThoughtless
@@ -52,6 +57,7 @@ type probe struct {
 	continued int  // prompt tokens with the delivered text appended
 	trims     bool // the chat template drops trailing white space
 	needsText bool // one token has yielded no text
+	noEcho    bool // the pod has passed probeEcho
 	reply     probeReply
 
 	handedOver bool // the latest body is a handover
@@ -170,6 +176,7 @@ func (s *Session) continueOutput() ([]byte, error) {
 
 // firstProbe returns the body with which the probes begin.
 func (s *Session) firstProbe() []byte {
+	s.probe.noEcho = false
 	if s.probe.original == 0 && s.probe.reported == 0 {
 		return s.startProbe(probeOriginal)
 	}
@@ -216,6 +223,8 @@ func (s *Session) startProbe(stage probeStage) []byte {
 		p = prefill{}
 	case stage == probeThoughtless:
 		p.thought = nil
+	case stage == probeEcho:
+		p.thought, p.text = asEchoTest(p.thought), asEchoTest(p.text)
 	case stage == probePadded && p.answers:
 		p.text = slices.Concat(p.text, []byte(padding))
 	case stage == probePadded:
@@ -226,7 +235,7 @@ func (s *Session) startProbe(stage probeStage) []byte {
 		p.thought = []byte(stub)
 	}
 	limit := 1
-	if stage == probeContinued && s.probe.needsText {
+	if needsText := stage == probeContinued && s.probe.needsText; needsText || stage == probeEcho {
 		limit = characterTokens
 	}
 	if !s.request.dialect.choices {
@@ -283,13 +292,19 @@ func (s *Session) Advance() ([]byte, error) {
 			p.needsText = true
 			return s.startProbe(probeContinued), nil
 		}
-		if echoes(p.reply.first, output.text) || echoes(p.reply.first, output.thought) {
-			return nil, s.refuse(ReasonEcho)
+		if mayEcho := echoes(p.reply.first, output.text) || echoes(p.reply.first, output.thought); mayEcho && !p.noEcho {
+			return s.startProbe(probeEcho), nil
 		}
 		p.continued = p.reply.tokens
 		if last := output.last(); s.request.dialect.converses() && !s.rewinds() && len(bytes.TrimRightFunc(last, unicode.IsSpace)) < len(last) {
 			return s.startProbe(probePadded), nil
 		}
+	case probeEcho:
+		if strings.Contains(p.reply.first, echoTest) {
+			return nil, s.refuse(ReasonEcho)
+		}
+		p.noEcho = true
+		return s.startProbe(probeContinued), nil
 	case probePadded:
 		if p.trims = p.reply.tokens == p.continued; p.trims {
 			return s.startProbe(probeContinued), nil
@@ -331,6 +346,14 @@ func (s *Session) Advance() ([]byte, error) {
 // echoes reports whether the first piece of a response repeats output that was in its prompt.
 func echoes(first string, output []byte) bool {
 	return !isBlank(string(output)) && strings.HasPrefix(first, string(output))
+}
+
+// asEchoTest returns echoTest in the place of any output.
+func asEchoTest(output []byte) []byte {
+	if isBlank(string(output)) {
+		return output
+	}
+	return []byte(echoTest)
 }
 
 // continueCounted returns the continuation of output, once the probes have measured it.
