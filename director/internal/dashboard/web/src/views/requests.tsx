@@ -60,31 +60,31 @@ export function Causes({ activity, byRegion }: { activity: UsageActivity; byRegi
   );
 }
 
-function Lookup() {
-  const [id, setID] = useState("");
-  return (
-    <form class="lookup" onSubmit={(event) => {
-      event.preventDefault();
-      navigate("requests", { id: id.trim() });
-    }}>
-      <input type="search" required aria-label="Request ID" placeholder="Request ID or trace ID" value={id} onInput={(event) => setID(event.currentTarget.value)} />
-      <button>Find</button>
-    </form>
-  );
+interface SearchProps {
+  label: string;
+  action: string;
+  placeholder?: string;
+  value?: string;
+  required?: boolean;
+  onSubmit: (text: string) => void;
 }
 
 /** Keeps what is typed while the overview refreshes, and applies it on Enter. */
-function KeyFilter({ value, onChange }: { value: string; onChange: (key: string) => void }) {
+function Search({ label, action, placeholder = label, value = "", required = false, onSubmit }: SearchProps) {
   const [draft, setDraft] = useState(value);
   return (
     <form class="lookup" onSubmit={(event) => {
       event.preventDefault();
-      onChange(draft.trim());
+      onSubmit(draft.trim());
     }}>
-      <input type="search" aria-label="Key ID" placeholder="Key ID" value={draft} onInput={(event) => setDraft(event.currentTarget.value)} />
-      <button>Filter</button>
+      <input type="search" required={required} aria-label={label} placeholder={placeholder} value={draft} onInput={(event) => setDraft(event.currentTarget.value)} />
+      <button>{action}</button>
     </form>
   );
+}
+
+function Lookup() {
+  return <Search label="Request ID" action="Find" placeholder="Request ID or trace ID" required onSubmit={(id) => navigate("requests", { id })} />;
 }
 
 function Recent({ overview, params }: ViewProps) {
@@ -100,7 +100,7 @@ function Recent({ overview, params }: ViewProps) {
       <Heading title="Requests" lead={isFleet && "By the region that accepted the client."}>
         {isFleet && <Select label="Region" value={region} options={[["", "All regions"], ...optionsOf(overview.regions.map(({ id }) => id))]} onChange={change("region")} />}
         <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(overview.models.map((traffic) => traffic.model))]} onChange={change("model")} />
-        <KeyFilter key={key} value={key} onChange={change("key")} />
+        <Search key={key} label="Key ID" action="Filter" value={key} onSubmit={change("key")} />
         <Select label="Period" value={minutes} options={periods} onChange={change("minutes")} />
         <Lookup />
       </Heading>
