@@ -112,10 +112,35 @@ func (v *requestState) readBody(r *http.Request, limits client.Limits) error {
 			return err
 		}
 	}
-	if err := v.scanJSON(body); err != nil {
+	return v.readJSON(r, body, limits)
+}
+
+// readJSON scans a JSON body, and leaves r with what the engine may get. Few bodies need normalizing, so that is tried
+// only after a refusal.
+func (v *requestState) readJSON(r *http.Request, body *client.Body, limits client.Limits) error {
+	noFields, noState := v.fields, v.state
+	if v.scanJSON(body) == nil {
+		return v.dropControls(r, body, limits)
+	}
+	normal, err := v.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body) })
+	if err != nil {
 		return err
 	}
-	return v.dropControls(r, body, limits)
+	v.fields, v.state = noFields, noState
+	if err := v.scanJSON(normal); err != nil {
+		return err
+	}
+	return v.dropControls(r, normal, limits)
+}
+
+// replaceBody gives the request the body that write produces, and frees the one that it had.
+func (v *requestState) replaceBody(r *http.Request, limits client.Limits, write func(io.Writer) error) (*client.Body, error) {
+	body, err := client.Replace(r, limits, write)
+	if err == nil {
+		v.release()
+		v.release = body.Release
+	}
+	return body, err
 }
 
 // actualBoundary returns the multipart boundary that body really uses. After a
@@ -140,7 +165,9 @@ func (v *requestState) scanJSON(body *client.Body) error {
 			v.state.set(key, value)
 		}
 	}
-	err := v.fields.ScanJSON(body, &o)
+	if err := v.fields.ScanJSON(body, &o); err != nil && !o.Triton {
+		return err
+	}
 	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: v.fields.Samples}
 	if v.route.name != routeInfer {
 		v.measureText(body)
@@ -152,8 +179,6 @@ func (v *requestState) scanJSON(body *client.Body) error {
 	case o.Triton:
 		v.fields.Incomplete = !o.Enough() && body.Length() > 0
 		return nil // the path names the model, and binary tensors may follow the object
-	case err != nil:
-		return err
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}

@@ -53,11 +53,7 @@ func (v *requestState) dropControls(r *http.Request, body *client.Body, limits c
 	if !v.fields.Drops() {
 		return nil
 	}
-	kept, err := client.Replace(r, limits, func(to io.Writer) error { return v.fields.WriteKept(to, body) })
-	if err == nil {
-		body.Release()
-		v.release = kept.Release
-	}
+	_, err := v.replaceBody(r, limits, func(to io.Writer) error { return v.fields.WriteKept(to, body) })
 	return err
 }
 

@@ -53,15 +53,31 @@ func TestControlsAreDropped(t *testing.T) {
 	}
 }
 
+func TestUnambiguousBodyIsServed(t *testing.T) {
+	e := tenantEngines(t)
+	for _, size := range []int{1, 3 << 20} {
+		tools := `"tools":["` + strings.Repeat("x", size) + `"]`
+		got := e.served("listed", "POST /v1/completions", `{"Model":"v1",`+tools+`,"RID":"1",`+tools+`,"Max_Tokens":5}`)
+		if got != "v1" || e.last != `/v1/completions {"model":"v1",`+tools+`,"max_tokens":5}` {
+			t.Errorf("got %s, forwarded %.100s", got, e.last)
+		}
+	}
+	if got := e.served("listed", "POST /v1/completions", `{"Model":"v2"}`); got != "403" {
+		t.Errorf("a model that the key may not use: got %s", got)
+	}
+}
+
 func TestEveryWayToNameAModelIsChecked(t *testing.T) {
 	const chat, generate, infer = "/v1/chat/completions", "/v2/models/v1/generate", "/v2/models/v1/infer"
 	e, schema := tenantEngines(t), strings.Repeat("x", 5000)
 	for _, c := range []struct{ key, path, fields, want string }{
 		{"listed", chat, `"Model":"v2"`, "400"},
-		{"listed", chat, `"\u017ftream":true`, "400"},
-		{"listed", chat, `"max_to\u212aens":9000`, "400"},
+		{"listed", chat, `"stream":false,"\u017ftream":true`, "400"},
+		{"listed", chat, `"max_tokens":5,"max_to\u212aens":9000`, "400"},
 		{"listed", chat, `"max_tokens":5,"max_tokens":null`, "400"},
-		{"listed", chat, `"messages":[],"MESSAGES":[]`, "400"},
+		{"listed", chat, `"messages":[],"MESSAGES":[1]`, "400"},
+		{"listed", chat, `"Lora_Path":"other"`, "403"},
+		{"listed", chat, `"Extra_Body":{"Model":"v2"}`, "400"},
 		{"listed", chat, `"n":100.` + strings.Repeat("0", 300), "400"},
 		{"listed", chat, strings.Repeat(`"extra_body":{`, 5) + "}}}}}", "400"},
 		{"listed", chat + "?model=v2", `"n":1`, "400"},

@@ -66,11 +66,17 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 		`{"model":"a","Model":"b"}`, `{"\u017ftream":true}`, `{"max_to\u212aens":9}`, `{"max_tokens":5,"max_tokens":null}`,
 		`{"prompt":"a","PROMPT":"bb"}`, `{"lora_path":"a","lora\u005fpath":"b"}`, `{"N":9}`, `{"max_completion_tokens":-1,"max_tokens":1}`,
 		` { "rid" : "1" , "priority":1, "documents":"d", "ttl":{} } `, `{"nvext":{"agent_hints":{"priority":1},"dp_rank":0},"x":1}`,
+		`{"Model":"a","Messages":[1],"Max_Tokens":3,"RID":"1"}`, `{"tools":[1],"model":"a","Tools":[1] ,"model":"a" }`,
 	} {
 		f.Add([]byte(seed))
 		f.Add([]byte("\uFEFF" + seed))
 	}
-	f.Fuzz(func(t *testing.T, body []byte) {
+	f.Fuzz(func(t *testing.T, received []byte) {
+		var normal bytes.Buffer
+		body := received
+		if new(Request).ScanJSON(chunked(received), new(peek.Object)) != nil && Normalize(&normal, chunked(received)) == nil {
+			body = normal.Bytes()
+		}
 		var o peek.Object
 		ours := Request{Allows: func(string, Kind) bool { return false }}
 		if ours.ScanJSON(chunked(body), &o) != nil || !o.Enough() || !bytes.Contains(body, []byte(":")) {
@@ -84,6 +90,11 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 		inGo, _ := as[engineRequest](sent.Bytes())
 		if !reflect.DeepEqual(inGo, inPython) || inGo.RID != nil || inGo.Priority != nil {
 			t.Fatalf("Go reads %q, and Python %q", inGo, inPython)
+		}
+		direct, _ := as[engineRequest](bytes.TrimPrefix(received, []byte(byteOrderMark)))
+		direct.RID, direct.Priority = nil, nil
+		if !reflect.DeepEqual(direct, inGo) {
+			t.Fatalf("Go reads %q, and without the gateway %q", inGo, direct)
 		}
 		original, _ := lastKeyWins(t, bytes.TrimPrefix(body, []byte("\uFEFF")))
 		for name, value := range original {

@@ -56,8 +56,8 @@ func (in *object) scan(o *peek.Object) error {
 }
 
 func (in *object) member(m peek.Member) (err error) {
-	if isFirst := in.depth == 0 && !in.kept && !in.Drops(); isFirst && m.Start > 1 {
-		in.dropByteOrderMark()
+	if isFirst := in.depth == 0 && !in.kept && !in.Drops(); isFirst && m.Start > 1 && hasByteOrderMark(in.body) {
+		in.dropped = append(in.dropped, span{0, int64(len(byteOrderMark))}) // later readers need not expect one
 	}
 	var kind Kind
 	if in.Triton {
@@ -113,13 +113,11 @@ func (in *object) drop(m peek.Member) {
 	in.dropped = append(in.dropped, cut)
 }
 
-// dropByteOrderMark leaves out a byte order mark, so that later readers of the body need not expect one.
-func (in *object) dropByteOrderMark() {
-	const mark = "\uFEFF"
+const byteOrderMark = "\uFEFF"
+
+func hasByteOrderMark(body Body) bool {
 	var head strings.Builder
-	if at := (span{0, int64(len(mark))}); in.body.WriteRange(&head, at.start, at.end) == nil && head.String() == mark {
-		in.dropped = append(in.dropped, at)
-	}
+	return body.WriteRange(&head, 0, min(body.Length(), int64(len(byteOrderMark)))) == nil && head.String() == byteOrderMark
 }
 
 // setScalar records a value of at most limit bytes. As in Triton, a list of one value stands for that value.
