@@ -78,7 +78,7 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 	daemon.AdoptLog(cmd.ErrOrStderr(), log)
 	p := connect.New(connect.Options{URL: u, RegionTimeout: f.regionTimeout, Logger: log})
 	rule := f.pages.rule([]string{f.listen}, f.pages.origins)
-	server := gateway.NewServer(localonly.Guard(p, func() *localonly.Rule { return rule }), gateway.DefaultHeadLimits(), log)
+	server := gateway.NewServer(localonly.Guard(p, func() *localonly.Rule { return rule }, log), gateway.DefaultHeadLimits(), log)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }()
 

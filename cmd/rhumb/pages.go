@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
+	"github.com/rhumb-lb/rhumb/internal/localname"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 )
 
@@ -36,7 +37,7 @@ func (f *pageFlags) check() error {
 // rule returns the rule for a gateway with the given addresses. One that other machines reach may have any name.
 func (f *pageFlags) rule(listen, origins []string) *localonly.Rule {
 	rule := &localonly.Rule{Hosts: f.hosts, Origins: origins}
-	if slices.ContainsFunc(listen, func(address string) bool { return !localonly.IsLoopback(address) }) {
+	if slices.ContainsFunc(listen, func(address string) bool { return !localname.IsLoopback(address) }) {
 		rule.Hosts = []string{localonly.AnyHost}
 	}
 	return rule

@@ -187,7 +187,7 @@ const (
 
 func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 	t, ok := parseTarget(r)
-	switch preflight := len(h.opts.Origins) > 0 && cors.IsPreflight(r); {
+	switch preflight := cors.IsPreflight(r); {
 	case preflight && h.opts.Origins.Allows(r.Header.Get("Origin")): // browsers do not follow a redirect of a preflight request
 		return outcome{status: http.StatusOK, result: resultPreflight, namedBy: byNothing, content: struct{}{}}
 	case preflight:

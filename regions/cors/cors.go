@@ -32,7 +32,8 @@ const (
 )
 
 // Origins lists the allowed origins. An entry is an origin such as https://app.example.com, a pattern
-// such as https://*.example.com, "null" or "*". An empty list turns CORS off.
+// such as https://*.example.com, "null" or "*". With an empty list, a gateway allows local pages and desktop
+// applications, and a redirector allows none.
 type Origins []string
 
 // Check returns an error of the form "problem; remedy" if entry cannot be one of [Origins].

@@ -1,30 +1,47 @@
 package gateway
 
 import (
+	"fmt"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/localname"
 	"github.com/rhumb-lb/rhumb/regions/cors"
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
 )
 
 // routePreflight is the route name of CORS preflight requests.
 const routePreflight = "preflight"
 
-// allowOrigin makes the response carry CORS headers, if any origins are configured.
+// allowOrigin makes the response carry CORS headers, and reports whether the request's origin may read it.
 func (d *accessPolicy) allowOrigin(v *requestState, r *http.Request) (allowed bool) {
-	if len(d.origins) == 0 {
+	origin := header.Get(r.Header, "Origin")
+	if len(d.origins) == 0 && !localname.IsOrigin(origin) {
 		return false
 	}
-	allowed = d.origins.Allows(r.Header.Get("Origin")) || d.keys != nil && d.origins.Redirected(r)
+	wasRedirected := d.keys != nil && d.origins.Redirected(r)
+	allowed = len(d.origins) == 0 || d.origins.Allows(origin) || wasRedirected
+	if allowed {
+		r = &http.Request{Method: r.Method, Header: r.Header.Clone()} // keeps what hideOrigin removes
+	}
 	v.ResponseWriter = &corsWriter{ResponseWriter: v.ResponseWriter, request: r, allowed: allowed}
 	return allowed
 }
 
+// hideOrigin keeps an engine from refusing a page that the gateway has accepted, by its origin or its key. Any page can
+// send a request with neither, so the engine's own check still applies to those.
+func (v *requestState) hideOrigin(r *http.Request, allowed bool) {
+	if hasCredential := v.tokens != [2]string{}; allowed || hasCredential {
+		delete(r.Header, "Origin")
+	}
+}
+
 // preflight answers a CORS preflight request. Browsers send it without credentials, and it must not
 // use up a redirect ticket in its URL, so it is answered before authentication.
-func preflight(v *requestState, allowed bool) error {
+func preflight(v *requestState, r *http.Request, allowed bool) error {
 	v.route = route{name: routePreflight}
 	if !allowed {
-		return &refusal{status: http.StatusForbidden, text: cors.RefusedText}
+		text := fmt.Sprintf("%q: %s, or give it to rhumb serve as --allow-origin", clip(r.Header.Get("Origin")), cors.RefusedText)
+		return &refusal{status: http.StatusForbidden, reason: "cross-site", text: text}
 	}
 	v.WriteHeader(http.StatusNoContent)
 	return nil

@@ -89,6 +89,7 @@ func writeError(w *requestState, r *http.Request, err error) {
 		w.Header().Set("Connection", "close")
 	}
 	w.refused(no.status)
+	w.refusalText = no.text
 	form := shape.FrontendOf(r)
 	if w.route.frontend == regions.OpenAI {
 		// Paths in Policy.ExtraPaths use OpenAI's format too, which FrontendOf cannot tell from the

@@ -338,8 +338,8 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 	g.bindHost(v, r) // before clientOf removes X-Forwarded-Host
 	var direct bool
 	v.client, direct = clientOf(r, d.trusted)
-	if len(d.origins) > 0 && cors.IsPreflight(r) {
-		return preflight(v, originAllowed)
+	if cors.IsPreflight(r) {
+		return preflight(v, r, originAllowed)
 	}
 	if path == statusPath && g.status(v, r) {
 		return nil
@@ -361,6 +361,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	v.hideOrigin(r, originAllowed)
 	if v.route.serve != nil {
 		v.route.serve(g, v)
 		return nil

@@ -153,7 +153,7 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 	for _, a := range [...]struct{ key, value string }{
 		{"grpc_status", rec.GRPCStatus}, {"reason", rec.Reason}, {"requested_model", clip(string(v.asked))}, {"pod", rec.Pod},
 		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"provider", rec.Provider},
-		{"geography", rec.Geography}, {"trace_id", rec.TraceID},
+		{"geography", rec.Geography}, {"trace_id", rec.TraceID}, {"error", clip(v.refusalText)},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))

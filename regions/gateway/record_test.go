@@ -52,7 +52,7 @@ func TestRefusalsAreLoggedAndSampled(t *testing.T) {
 	if len(lines) != 101 || len(records) != 101 || records[100].Skipped != 50 {
 		t.Fatalf("got %d log lines and %d records, want 101 of each and 50 skipped", len(lines), len(records))
 	}
-	if !strings.HasSuffix(last, "outcome=refused reason=method-not-allowed skipped=50") || len(last) > 2000 || strings.Contains(log.String(), "secret") {
+	if !strings.HasSuffix(last, `outcome=refused reason=method-not-allowed error="Method Not Allowed" skipped=50`) || len(last) > 2000 || strings.Contains(log.String(), "secret") {
 		t.Errorf("the last line is %s", last)
 	}
 	text, err := testutil.CollectAndFormat(o.Registry, expfmt.TypeTextPlain, "rhumb_gateway_records_skipped_total")

@@ -46,6 +46,7 @@ type requestState struct {
 	promptBytes      int            // size of the text that the model reads or, if the body has none, of the body
 	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
 	done             bool           // the handler returned without a panic
+	refusalText      string         // what the client was told, if the gateway refused the request
 
 	residency    regions.Residency // of the host name, the key and the request
 	hostsUnknown bool              // the restrictions of host names have not been received

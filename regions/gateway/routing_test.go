@@ -20,14 +20,15 @@ import (
 
 // engines is a gateway whose Forwarder imitates pods of the models v1, v2 and small, with stored responses.
 type engines struct {
-	t       *testing.T
-	gateway *gateway.Gateway
-	policy  gateway.Policy
-	tokens  map[string]string            // by key ID
-	refuse  map[regions.ModelName]string // the Rhumb-Reason with which a model refuses requests
-	stored  map[string]string            // "MODEL ID" to the previous response's ID
-	reqs    []regions.Request
-	last    string // path and body of the last forwarded request
+	lastOrigin string
+	t          *testing.T
+	gateway    *gateway.Gateway
+	policy     gateway.Policy
+	tokens     map[string]string            // by key ID
+	refuse     map[regions.ModelName]string // the Rhumb-Reason with which a model refuses requests
+	stored     map[string]string            // "MODEL ID" to the previous response's ID
+	reqs       []regions.Request
+	last       string // path and body of the last forwarded request
 }
 
 func newEngines(t *testing.T, policy gateway.Policy, keys ...keyring.Key) *engines {
@@ -58,6 +59,7 @@ func (e *engines) setRoutes(routes ...modelroute.Route) {
 func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	body, _ := io.ReadAll(r.Body)
 	e.reqs, e.last = append(e.reqs, req), r.URL.Path+" "+string(body)
+	e.lastOrigin = r.Header.Get("Origin")
 	w.Header().Set("Access-Control-Allow-Origin", "*")
 	if reason := e.refuse[req.Model]; reason != "" {
 		w.Header().Set("Rhumb-Reason", reason)
@@ -315,6 +317,20 @@ func TestExpiredKey(t *testing.T) {
 	}
 }
 
+func TestEngineSeesOnlyOriginsThatNobodyHasChecked(t *testing.T) {
+	const app, other = "https://app.test", "https://other.test"
+	policy := gateway.Policy{Origins: []string{app}}
+	keyed, keyless := newEngines(t, policy, keyFor("a")), newEngines(t, policy)
+	for _, c := range []struct {
+		e            *engines
+		origin, want string
+	}{{keyed, other, ""}, {keyless, app, ""}, {keyless, other, other}} {
+		if w := c.e.send("a", postChat, `{"model":"v1"}`, "Origin", c.origin); w.Code != http.StatusOK || c.e.lastOrigin != c.want {
+			t.Errorf("from %s: got %d, and the engine saw %q; want %q", c.origin, w.Code, c.e.lastOrigin, c.want)
+		}
+	}
+}
+
 func TestCORS(t *testing.T) {
 	const app, redirected = "https://app.test", "/v1/chat/completions?rhumb_origin=https%3A%2F%2Fapp.test"
 	policy := gateway.Policy{Origins: []string{app}}
@@ -334,7 +350,13 @@ func TestCORS(t *testing.T) {
 		{keyed, "a", postChat, app, 200, app},
 		{keyed, "", postChat, app, 401, app},
 		{keyed, "a", postChat, "https://other.test", 200, ""}, // the pod's own header is removed
-		{off, "", "OPTIONS /v1/chat/completions", app, 401, ""},
+		{off, "", "OPTIONS /v1/chat/completions", app, 403, ""},
+		{off, "", "OPTIONS /v1/chat/completions", "null", 403, ""},
+		{off, "", "OPTIONS /v1/chat/completions", "chrome-extension://abc", 403, ""},
+		{off, "", "OPTIONS /v1/chat/completions", "http://localhost.other.test", 403, ""},
+		{off, "", "OPTIONS /v1/chat/completions", "app://obsidian.md", 204, "app://obsidian.md"},
+		{off, "a", postChat, "http://localhost:3000", 200, "http://localhost:3000"},
+		{keyed, "", "OPTIONS /v1/chat/completions", "app://obsidian.md", 403, ""},
 	} {
 		w := tt.e.send(tt.key, tt.request, `{"model":"v1"}`, "Origin", tt.origin, "Access-Control-Request-Method", "POST", "Access-Control-Request-Headers", "authorization")
 		h := w.Result().Header

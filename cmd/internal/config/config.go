@@ -37,7 +37,7 @@ type Config struct {
 	// protocol header, version 1 or 2.
 	ProxyProtocol []netip.Prefix `mapstructure:"proxy_protocol" reload:"live"`
 	// Web origins whose pages may call the gateway or the redirector, like https://app.example.com or
-	// `https://*.example.com`. Empty turns CORS off.
+	// `https://*.example.com`. If it is empty, gateways allow local pages and desktop applications.
 	CORSOrigins []string `mapstructure:"cors_origins" reload:"live"`
 	// Present only if the file configures a director.
 	Director *Director `mapstructure:"director"`

@@ -264,7 +264,7 @@ func (s *Server) listenAdmin(ctx context.Context, configured string) (net.Listen
 
 // start creates the agent and binds its gateway.
 func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
-	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load) }
+	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load, o.Logger) }
 	if o.ListenStream == nil {
 		o.ListenStream = hostnet.Listen
 	}

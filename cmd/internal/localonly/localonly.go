@@ -3,12 +3,17 @@
 package localonly
 
 import (
+	"fmt"
+	"log/slog"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
+	"time"
 
+	"golang.org/x/time/rate"
+
+	"github.com/rhumb-lb/rhumb/internal/localname"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/shape"
@@ -24,13 +29,16 @@ type Rule struct {
 }
 
 // Guard returns a handler that refuses the requests from this machine that break the current rule, if there is one.
-func Guard(next http.Handler, current func() *Rule) http.Handler {
+// It logs the first ten refusals, and then one a second.
+func Guard(next http.Handler, current func() *Rule, log *slog.Logger) http.Handler {
+	logging := rate.Sometimes{First: 10, Interval: time.Second}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		problem := current().check(r)
 		if problem == "" {
 			next.ServeHTTP(w, r)
 			return
 		}
+		logging.Do(func() { log.Warn("refused a request", "error", problem) })
 		w.Header().Set(proxy.ReasonHeader, "cross-site")
 		shape.Error{Status: http.StatusForbidden, Text: problem, Code: "cross_site"}.WriteFor(w, shape.FrontendOf(r), r)
 	})
@@ -39,12 +47,12 @@ func Guard(next http.Handler, current func() *Rule) http.Handler {
 // check returns why a request is refused, or "".
 func (rule *Rule) check(r *http.Request) string {
 	switch {
-	case rule == nil, !IsLoopback(r.RemoteAddr):
+	case rule == nil, !localname.IsLoopback(r.RemoteAddr):
 		return ""
-	case !rule.allowsHost(hostName(r.Host)):
-		return "the Host header is not a name of this machine; use localhost, or start Rhumb with --allow-host NAME"
+	case !rule.allowsHost(localname.Bare(r.Host)):
+		return fmt.Sprintf("the host %.255q is not a name of this machine; use localhost, or start Rhumb with --allow-host NAME", r.Host)
 	case !rule.allowsPage(r):
-		return "pages of other sites may not use this gateway; to allow one, start Rhumb with --allow-origin ORIGIN"
+		return fmt.Sprintf("pages of %.255q may not use this gateway; to allow them, start Rhumb with --allow-origin ORIGIN", r.Header.Get("Origin"))
 	default:
 		return ""
 	}
@@ -59,7 +67,7 @@ func (rule *Rule) allowsHost(name string) bool {
 	if dot < 0 || slices.Contains([]string{".localhost", ".localdomain", ".local", ".internal"}, name[dot:]) {
 		return true
 	}
-	return slices.ContainsFunc(rule.Hosts, func(host string) bool { return host == AnyHost || hostName(host) == name })
+	return slices.ContainsFunc(rule.Hosts, func(host string) bool { return host == AnyHost || localname.Bare(host) == name })
 }
 
 // allowsPage accepts requests that come from no page, from a local or listed one, or from the gateway's own site.
@@ -75,20 +83,8 @@ func (rule *Rule) allowsPage(r *http.Request) bool {
 	case !ok: // "null", which any page can send from a sandboxed frame
 		return false
 	case scheme == "http", scheme == "https":
-		return host == r.Host || IsLoopback(host)
+		return host == r.Host || localname.IsLoopback(host)
 	default: // a desktop application or a browser extension
 		return true
 	}
-}
-
-// IsLoopback reports whether a host, which may have a port, always means this machine.
-func IsLoopback(host string) bool {
-	name := hostName(host)
-	addr, _ := netip.ParseAddr(name)
-	return addr.IsLoopback() || name == "localhost" || strings.HasSuffix(name, ".localhost")
-}
-
-// hostName returns a host in lower case, without its port and final dot.
-func hostName(host string) string {
-	return strings.ToLower(strings.TrimSuffix((&url.URL{Host: host}).Hostname(), "."))
 }

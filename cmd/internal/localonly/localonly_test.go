@@ -1,6 +1,7 @@
 package localonly
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -36,7 +37,13 @@ func TestGuard(t *testing.T) {
 		r.RemoteAddr, r.Host = c.from, c.host
 		r.Header.Set("Origin", c.origin)
 		passed := false
-		Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true }), func() *Rule { return c.rule }).ServeHTTP(w, r)
+		var logged strings.Builder
+		log := slog.New(slog.NewTextHandler(&logged, nil))
+		Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { passed = true }), func() *Rule { return c.rule }, log).ServeHTTP(w, r)
+		cause := map[string]string{"--allow-host": c.host, "--allow-origin": c.origin}[c.want]
+		if passed != (logged.Len() == 0) || !strings.Contains(logged.String(), cause) {
+			t.Errorf("%+v: logged %q", c, &logged)
+		}
 		if passed != (c.want == "") || passed == (w.Code == http.StatusForbidden) || !strings.Contains(w.Body.String(), c.want) {
 			t.Errorf("%+v: got %d %s", c, w.Code, w.Body)
 		}
