@@ -33,10 +33,15 @@ type baseline struct {
 	// alone.
 	streamed [sizeBuckets]balance.Mean[regions.Micros]
 	whole    [promptBuckets][sizeBuckets]balance.Mean[regions.Micros]
+	// running is the time of non-streamed responses by prompt size, without a wait behind others inside the pod.
+	running [promptBuckets]balance.Mean[regions.Micros]
 }
 
 // sizeBucket returns the bucket for n bytes.
 func sizeBucket(n int) int { return min(bits.Len(uint(max(0, n))), sizeBuckets-1) }
+
+// promptBucket returns the coarser bucket for a prompt of n bytes.
+func promptBucket(n int) int { return sizeBucket(n) / 2 }
 
 // ttftFor returns the mean time to first byte for a prompt size.
 func (u *baseline) ttftFor(prompt int) *balance.Mean[regions.Micros] {
@@ -48,7 +53,7 @@ func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Mic
 	if out.Parts {
 		return &u.streamed[sizeBucket(out.Answer)]
 	}
-	return &u.whole[sizeBucket(out.Prompt)/2][sizeBucket(out.Answer)]
+	return &u.whole[promptBucket(out.Prompt)][sizeBucket(out.Answer)]
 }
 
 // pace returns the ratio of took to the given baseline mean, then adds took to that mean.

@@ -109,7 +109,7 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 		s.recordOvertaking(c.held, c.ended)
 	}
 	p.judgePodLocked(now, s, sight)
-	if sight == regions.SawTimeout && !s.stall.hung && s.seemsHung(now, c, &p.options) {
+	if sight == regions.SawTimeout && !s.stall.hung && s.seemsHung(now, c) {
 		s.stall.hung = true
 		p.notify()
 	}

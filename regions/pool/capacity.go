@@ -106,13 +106,15 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	return g, regions.SlotsLearned
 }
 
-// recordServed passes a completed request to the estimator.
-func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) {
-	if o.Infer {
-		given, _ := s.given(now, o)
-		s.estimator.Served(now, given, sample)
-		s.updateSlots(now, o)
+// recordServed passes a completed request to the estimator, and returns the result of [capacity.Estimator.Served].
+func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) time.Duration {
+	if !o.Infer {
+		return sample.Took
 	}
+	given, _ := s.given(now, o)
+	running := s.estimator.Served(now, given, sample)
+	s.updateSlots(now, o)
+	return running
 }
 
 // applyGauges updates the pod's slot limit from a new load report of its engine.

@@ -339,8 +339,12 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if !l.began {
 		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
+	running := residence
 	if s := l.backend; !l.timed {
-		s.recordServed(now, l.ticket.Sample(s.ended-1, out.Took), o)
+		running = min(running, regions.MicrosOf(s.recordServed(now, l.ticket.Sample(s.ended-1, out.Took), o)))
+	}
+	if !out.Parts {
+		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
 	}
 	if l.low != nil {
 		l.low.recordServed(now, l)

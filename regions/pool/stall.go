@@ -164,13 +164,13 @@ func (s *backend) countsTokens(now time.Time) bool {
 }
 
 // seemsHung reports whether a pod that has just missed a canary has no work that could explain its long stall.
-func (s *backend) seemsHung(now time.Time, c Canary, o *Options) bool {
+func (s *backend) seemsHung(now time.Time, c Canary) bool {
 	stalledFor := now.Sub(s.stall.stalledAt)
 	switch {
 	case !s.stall.stalled, stalledFor < hungAfter:
 		return false
 	case s.countsTokens(now):
-		return c.held == 0 || stalledFor >= s.model.longestReading(now, s.stall.largestPrompt, o.HalfLife)
+		return c.held == 0 || stalledFor >= s.model.longestReading(s.stall.largestPrompt)
 	default:
 		return c.held == 0 && s.load(now) == 0
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
 const (
@@ -52,7 +53,7 @@ func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Du
 	s, m := l.backend, l.backend.model
 	missedCanary := s.stall.timedOut.After(s.stall.lastOutput)
 	reading := m.baseline.usualTTFT(prompt)
-	whole := cmp.Or(m.baseline.usualWhole(now, prompt, l.pool.options.HalfLife), m.residence.Value().Duration()+slowReading(prompt))
+	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
 	switch {
 	case s.countsTokens(now): // only a prompt stops the counter, however long the response is
 		return cmp.Or(reading, min(whole, slowReading(prompt)))
@@ -70,39 +71,28 @@ func slowReading(prompt int) time.Duration {
 }
 
 // longestReading returns the time after which a prompt no longer explains a pod's silence.
-func (m *model) longestReading(now time.Time, prompt int, halfLife time.Duration) time.Duration {
-	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(now, prompt, halfLife))
+func (m *model) longestReading(prompt int) time.Duration {
+	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(prompt))
 	return evict.OverdueFactor * max(measured, slowReading(prompt))
 }
 
 // usualTTFT returns the time to first token for a prompt size, or 0 if no stream was measured.
-func (u *baseline) usualTTFT(prompt int) time.Duration {
-	return fromNearestBucket(prompt, len(u.ttft), func(i int) regions.Micros { return u.ttft[i].Value() })
-}
+func (u *baseline) usualTTFT(prompt int) time.Duration { return fromNearestBucket(prompt, u.ttft[:]) }
 
 // usualWhole returns the time for a response that is not streamed, or 0 if none was measured.
-func (u *baseline) usualWhole(now time.Time, prompt int, halfLife time.Duration) time.Duration {
-	return fromNearestBucket(prompt, len(u.whole), func(i int) regions.Micros {
-		var sum, samples int64
-		for _, mean := range &u.whole[i] {
-			if mean.Value() > 0 {
-				n := int64(max(1, mean.Samples(now, halfLife)))
-				sum += n * int64(mean.Value())
-				samples += n
-			}
-		}
-		return regions.Micros(sum / max(1, samples))
-	})
+func (u *baseline) usualWhole(prompt int) time.Duration {
+	return fromNearestBucket(prompt, u.running[:])
 }
 
 // fromNearestBucket returns the mean of the nearest bucket of prompt sizes that has one. That of smaller prompts is
 // scaled up.
-func fromNearestBucket(prompt, buckets int, meanOf func(bucket int) regions.Micros) time.Duration {
+func fromNearestBucket(prompt int, means []balance.Mean[regions.Micros]) time.Duration {
+	buckets := len(means)
 	width := sizeBuckets / buckets
 	own := sizeBucket(prompt) / width
 	for distance := range buckets {
 		for _, i := range [...]int{min(own+distance, buckets-1), max(own-distance, 0)} {
-			if mean := meanOf(i).Duration(); mean > 0 {
+			if mean := means[i].Value().Duration(); mean > 0 {
 				largest := max(smallPrompt, 1<<((i+1)*width-1))
 				return time.Duration(float64(mean) * max(1, float64(prompt)/float64(largest)))
 			}

@@ -108,10 +108,13 @@ func withNextBatch(running int) int { return max(MinInferred, 2*running) }
 // Guess returns twice the most requests that the pod has been seen to run at once.
 func (e *Estimator) Guess() int { return max(e.Queue.Guess(), min(2*e.throughput.proven, maxGuess)) }
 
-// Served records a request that the pod has completed.
-func (e *Estimator) Served(now time.Time, g Given, s Sample) {
+// Served records a request that the pod has completed. It returns the part of s.Took that was not spent in a queue that
+// only measurements reveal.
+func (e *Estimator) Served(now time.Time, g Given, s Sample) time.Duration {
 	e.completions.add(now)
-	if isStated := g.Configured > 0 || g.Reported > 0; !isStated && !g.Gauged && s.Took > 0 {
-		e.throughput.add(now, s, g.Batch)
+	if isStated := g.Configured > 0 || g.Reported > 0; isStated || g.Gauged || s.Took <= 0 {
+		return s.Took
 	}
+	e.throughput.add(now, s, g.Batch)
+	return e.throughput.withoutQueue(s, g.Batch)
 }

@@ -73,6 +73,16 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	}
 }
 
+// withoutQueue returns how long the request would have taken without waiting for others. Up to its position, the pod is
+// assumed to have run as many at a time as it is known to.
+func (t *throughput) withoutQueue(s Sample, batch int) time.Duration {
+	running := max(1, t.parallel.value(), batch)
+	if t.found == 0 { // the knee of a full pod's curve errs on the high side
+		running = max(running, t.proven)
+	}
+	return s.Took * time.Duration(running) / time.Duration(max(running, s.Position))
+}
+
 // witnesses is how many recent requests must have overtaken as many others. A semaphore that is not fair lets the odd
 // request pass a whole queue.
 const witnesses = 3
