@@ -146,7 +146,7 @@ agent:
   # allow_controls: [id_slot]        (for example)
 
   # Load balancing algorithm: least-connections, cache-aware, round-robin, weighted, ip-hash,
-  # uri-hash, peak-ewma, lanes or hash. Use cache-aware for conversations and shared prompts. With
+  # uri-hash, peak-ewma, lanes or hash. Use cache-aware for long documents that clients share. With
   # hash, each model's affinity setting selects the hash key. A model can override the algorithm.
   # balance: least-connections
 

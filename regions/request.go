@@ -24,6 +24,9 @@ type Request struct {
 	// Blocks holds the same hashes for any model, if they were computed. They only serve to tell a cache miss
 	// from a slow pod.
 	Blocks []uint64
+	// Turns holds the points of the prompt at which an earlier turn of its conversation may have ended, in order, and
+	// then the prompt's own end. It is nil unless the request has a single prompt from which to generate text.
+	Turns []Turn
 	// Frontend is the protocol port that the request needs. Pods without it are
 	// skipped.
 	Frontend Frontend
@@ -78,6 +81,12 @@ type Request struct {
 	Tried []PodID
 	// LastResort, if not nil, may take the request when neither a pod nor another region can.
 	LastResort LastResort
+}
+
+// Turn identifies a leading part of a prompt.
+type Turn struct {
+	Hash  uint64
+	Bytes int // its size, counted like Request.PromptBytes
 }
 
 // Patience postpones the end of a request's wait for a slot.

@@ -39,6 +39,8 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 		return Step{Do: Fail}
 	case r.Cause == NoState:
 		return Step{Do: Queue}
+	case r.Cause == TooLong:
+		return p.afterTooLong(r, f)
 	case r.Cause == Full, r.Cause == QueueFull:
 		return p.afterRefusal(now, r, f)
 	case f.Rerun == Never:
@@ -81,6 +83,14 @@ func (p *Policy) afterInterruption(now time.Time, r Result, f Facts) Step {
 		p.Search.Leave(true)
 	}
 	return Step{Do: Resume}
+}
+
+// afterTooLong decides about a request that exceeds its pod's context. Each retry rules out a size, which bounds them.
+func (p *Policy) afterTooLong(r Result, f Facts) Step {
+	if f.Rerun < IfRefused || !p.Search.NeedLargerContext(r.Dest) {
+		return Step{Do: Fail}
+	}
+	return Step{Do: Queue}
 }
 
 // afterRefusal decides about a request that a pod had no room for.

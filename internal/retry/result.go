@@ -50,6 +50,7 @@ const (
 	NoRoom    // a region has no slot at the moment
 	Unfit     // a region can never serve it: it lacks the API, the model or the weights
 	NotBegun  // a pod is shutting down or has unloaded the model, or the transport says that nothing began
+	TooLong   // it exceeds a pod's context, and another pod's may be larger
 	Full      // a pod refused it with a status
 	QueueFull // Triton's queue refused it
 	Busy      // Triton's queue dropped it, but earlier steps of an ensemble may have run

@@ -89,6 +89,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	a.proxy.SetRoutes(routes)
 	a.pool.SetPods(now, c.Pods)
 	a.pool.SetVersions(c.Versions)
+	a.pool.SetContexts(c.Contexts)
 	for _, name := range last.names {
 		if c.settings[name].Name == "" && (last.settings[name].Name != "" || c.Adapters[name].Base != "" || slices.Contains(a.retired, name)) {
 			a.pool.RemoveModel(name)

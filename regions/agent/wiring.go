@@ -181,6 +181,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Models = a.models
 	gw.Affinity = a.affinity
 	gw.CacheAware = a.cacheAware
+	gw.HashTurns = true
 	gw.Generates = a.generates
 	gw.Region = o.Region
 	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/turns"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/peek"
@@ -48,6 +49,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		if measured || g.opts.CacheAware(v.route.model) || d.routes[v.route.model] != nil && g.opts.CacheAware("") {
 			v.hasher = new(prefix.Hasher)
 		}
+		v.hashesTurns = g.opts.HashTurns
 		err = v.readBody(r, limits)
 	}
 	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
@@ -165,12 +167,15 @@ func (v *requestState) scanJSON(body *client.Body) error {
 			v.state.set(key, value)
 		}
 	}
+	var messages turns.Messages
+	o.Message = messages.Add
 	if err := v.fields.ScanJSON(body, &o); err != nil && !o.Triton {
 		return err
 	}
 	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: v.fields.Samples}
 	if v.route.name != routeInfer {
 		v.measureText(body)
+		v.findTurns(body, &messages)
 		v.prompt = o.Prompt
 	} else if v.state.id != "" && body.Length() <= maxDecoded {
 		v.state.decodeInfer(body.Bytes())

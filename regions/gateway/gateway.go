@@ -92,6 +92,8 @@ type Options struct {
 	CacheAware func(regions.ModelName) bool
 	// HashPrompts sets [regions.Request.Blocks] for the prompts of all models.
 	HashPrompts bool
+	// HashTurns sets [regions.Request.Turns].
+	HashTurns bool
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
@@ -455,6 +457,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		MaxTokens:   v.fields.MaxTokens(),
 		Prefix:      cached,
 		Blocks:      blocks,
+		Turns:       v.turns,
 		State:       state,
 		Model:       v.route.model,
 		Version:     v.modelVersion(),

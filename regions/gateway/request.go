@@ -45,8 +45,10 @@ type requestState struct {
 	prompt           []byte         // prefix of the prompt
 	promptBytes      int            // size of the text that the model reads or, if the body has none, of the body
 	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
-	done             bool           // the handler returned without a panic
-	refusalText      string         // what the client was told, if the gateway refused the request
+	hashesTurns      bool
+	turns            []regions.Turn
+	done             bool   // the handler returned without a panic
+	refusalText      string // what the client was told, if the gateway refused the request
 
 	residency    regions.Residency // of the host name, the key and the request
 	hostsUnknown bool              // the restrictions of host names have not been received

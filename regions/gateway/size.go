@@ -5,8 +5,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/turns"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -23,6 +25,20 @@ func (v *requestState) measureText(body *client.Body) {
 	text.To = nil // what follows would keep a conversation's next turn from matching
 	v.fields.WriteText(&text, body, fields.Extra)
 	v.promptBytes = cmp.Or(text.Size, v.promptBytes)
+}
+
+// findTurns sets the hashes by which the pool recognizes a conversation. A prompt of less than a block gets none.
+func (v *requestState) findTurns(body *client.Body, messages *turns.Messages) {
+	switch v.route.name {
+	case routeEmbeddings, routeRerank, routeAudio, routeTokenize:
+		return
+	}
+	if !v.hashesTurns || v.rec.Shape.Prompts > 1 || v.promptBytes < prefix.Bytes(1) {
+		return
+	}
+	if content := body.Content(); content != nil {
+		v.turns = messages.Turns(content, &v.fields, v.promptBytes)
+	}
 }
 
 // sizeOf returns the tokens that a request can use.

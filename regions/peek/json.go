@@ -54,6 +54,8 @@ type Object struct {
 	Scalar func(key, value string)
 	// Member, if set, is called after each top-level member. An error ends the scan.
 	Member func(Member) error
+	// Message, if set, is called with the offsets of each object in a prompt that is a list.
+	Message func(start, end int64)
 	// Model is the value of "model", empty if there was none so far.
 	Model string
 	// Stream is the value of the top-level member "stream". Like Python's engines, the scanner accepts
@@ -76,6 +78,7 @@ type Object struct {
 
 	offset  int64 // of the next byte
 	current Member
+	message int64 // offset of the open object in the prompt's list, or 0
 
 	state  state
 	err    error
@@ -320,6 +323,9 @@ func (o *Object) open(array bool) error {
 	if o.depth == maxDepth {
 		return errDeep
 	}
+	if o.depth == 2 && o.prompt && o.inArray() && !array {
+		o.message = o.offset
+	}
 	o.depth++
 	bit := uint64(1) << (o.depth % 64)
 	o.arrays[o.depth/64] &^= bit
@@ -338,6 +344,10 @@ func (o *Object) close() {
 	if o.depth == 0 {
 		o.state = stateEnd
 		return
+	}
+	if o.depth == 2 && o.message > 0 && o.Message != nil {
+		o.Message(o.message, o.offset+1)
+		o.message = 0
 	}
 	o.endValue()
 }

@@ -77,16 +77,18 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if req.Aside {
 		return p.claimSlotlessLocked(), Claimed
 	}
+	p.preferLargeContextsLocked(m, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {
-		i = m.selector.Select(now, *req, p.candidates)
+		i = p.preferHomeLocked(now, m.selector.Select(now, *req, p.candidates))
 	}
 	reuses := p.prefersConnected(m, req)
-	if reuses {
+	if reuses && p.backends[i] != p.home.backend {
 		i = p.preferConnectedLocked(now, m, i)
 	}
 	l := p.occupyLocked(now, p.backends[i], req, p.candidates[i].Cached)
 	l.reuses = reuses
+	l.recordTurn(now, req, l.backend == p.home.backend)
 	return l, Claimed
 }
 
@@ -145,6 +147,7 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 // applies if there is no candidate. A large pool is scanned only if samples find no trusted pod with room.
 func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
+	p.findHomeLocked(now, m, req)
 	for i := 0; i < maxSamples && m.maySample(req); i++ {
 		if _, trusted := p.examineLocked(now, req, p.sampleLocked(now, m, req)); trusted {
 			return Claimed

@@ -22,7 +22,7 @@ type Options struct {
 	// Infer makes DefaultSlots a first guess, which ranks pods but holds no request back. The pool
 	// then finds a full pod by Triton's configuration, late first tokens or its throughput.
 	Infer bool
-	// Prefixes, if not nil, records which prompts each pod was sent.
+	// Prefixes, if not nil, records which prompts each pod was sent. Conversations need it to stay on their pods.
 	Prefixes *prefix.Index
 	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
 	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.

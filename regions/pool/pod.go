@@ -58,6 +58,7 @@ type backend struct {
 	facts          regions.Facts
 	incarnation    *incarnation
 	versions       []int64 // of a Triton model; nil if unknown
+	context        int64   // tokens that a request may have; 0 if the pod lists none
 
 	estimator   capacity.Estimator
 	arrivals    capacity.Arrivals
@@ -123,6 +124,8 @@ type model struct {
 	median      regions.Permille // median relative latency at the last comparison
 	compared    int              // number of pods in that median
 	fullSince   time.Time        // when the pool became full; zero while a slot is free
+
+	contextsDiffer bool // between the backends
 
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
 }

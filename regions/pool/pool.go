@@ -45,6 +45,7 @@ type Pool struct {
 	rng        *rand.Rand
 	shortlist  []*backend          // scratch space: the pods to examine for a request
 	hints      kvcache.Hints       // scratch space: where to look for its prompt
+	home       home                // scratch space: the pod of its conversation
 	candidates []balance.Candidate // scratch space for Claim
 	backends   []*backend          // scratch space for Claim, parallel to candidates
 	full       []*backend          // scratch space for Claim: pods without a free slot

@@ -84,6 +84,9 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 			p.shortlist = append(p.shortlist, s)
 		}
 	}
+	if p.home.backend.allowed(req) {
+		add(p.home.backend)
+	}
 	if s := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && s.allowed(req) {
 		add(s)
 	}
@@ -103,8 +106,10 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 		p.hints.Holders = p.hints.Holders[:0]
 		return
 	}
-	p.options.Prefixes.Hints(now, req, func(h kvcache.Holder) bool { return p.holders[h] != nil }, &p.hints)
+	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.hints)
 }
+
+func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
 
 // matchLocked returns what a pod was sent of the request's prompt.
 func (p *Pool) matchLocked(now time.Time, s *backend, req *regions.Request) kvcache.Match {

@@ -34,6 +34,8 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 	case a.kind.Local() && a.hasUnloadedModel(res) && a.x.hasAlternative(a.dest):
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return retry.NotBegun
+	case a.kind.Local() && a.needsLargerContext(res):
+		return retry.TooLong
 	case a.kind.Local():
 		if cause := a.refusal(res); cause != retry.Final {
 			return cause
@@ -115,6 +117,15 @@ func (a *attempt) hasUnloadedModel(res *http.Response) bool {
 	}
 	state, ok := strings.CutPrefix(message, "Request for unknown model: '"+string(a.x.req.Model)+"' ")
 	return ok && unloadedStates.MatchString(state)
+}
+
+// needsLargerContext reports whether the request is too long for its pod, and perhaps not for another.
+func (a *attempt) needsLargerContext(res *http.Response) bool {
+	if !engine.MayMeanTooLong(res.StatusCode) || !a.x.search.HasLargerContext(a.dest) {
+		return false
+	}
+	text, _ := peekError(res) // a part may be enough
+	return engine.SaysTooLong(text)
 }
 
 // hasAlternative reports whether the request could go anywhere but to its current pod.

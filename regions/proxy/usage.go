@@ -182,11 +182,11 @@ func (x *exchange) tokens() usage.Tokens {
 	return t
 }
 
-// addCacheReport adds the engine's counts of prompt tokens to the outcome, from which cache-aware
-// balancing corrects its estimates. The counts of a resumed stream span several pods, and are left out.
+// addCacheReport adds the engine's counts of prompt tokens to the outcome, from which the pool
+// corrects its estimates of caches. The counts of a resumed stream span several pods, and are left out.
 func (a *attempt) addCacheReport(out *regions.Outcome) {
 	x := a.x
-	if len(x.req.Prefix) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
+	if len(x.req.Prefix)+len(x.req.Turns) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
 		return
 	}
 	t := x.reportedTokens()

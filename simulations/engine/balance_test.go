@@ -89,3 +89,14 @@ func TestBusyPodsAreNotEjected(t *testing.T) {
 		t.Errorf("pods were ejected for %d pod-seconds; error: %v", ejected, err)
 	}
 }
+
+// TestDefaultKeepsConversations compares the default with round-robin, which reads most of each history again.
+func TestDefaultKeepsConversations(t *testing.T) {
+	t.Parallel()
+	const load = "rate: 1, shared: {prompts: 1, tokens: 2000, turns: 5}"
+	p50, p99 := meanTTFT(t, oneRegion("slots: 64", load), 1)
+	r50, r99 := meanTTFT(t, oneRegion("slots: 64, balance: round-robin", load), 1)
+	if p50 > r50*3/4 || p99 > r99 {
+		t.Errorf("p50 %v and p99 %v; with round-robin %v and %v", p50, p99, r50, r99)
+	}
+}

@@ -27,6 +27,8 @@ type Catalog struct {
 	Synonyms map[regions.ModelName]regions.ModelName
 	// Versions holds the loaded versions of the models on KServe pods, where they are known.
 	Versions map[regions.Seat][]int64
+	// Contexts holds the context sizes that pods list, in tokens.
+	Contexts map[regions.Seat]int64
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
 	// Details holds the engines' fields for each name in their model lists.
@@ -57,6 +59,7 @@ func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last 
 func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
 	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Details: map[regions.ModelName]engine.Details{}}
 	c.Versions = map[regions.Seat][]int64{}
+	c.Contexts = map[regions.Seat]int64{}
 	c.discover(states, known)
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
@@ -77,6 +80,7 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 			if mayServe(pod, m.Name) || mayServe(pod, m.Base) {
 				m.Details.NeedsMaxTokens = s.server.Engine.NeedsMaxTokens
 				c.Details[m.Name] = c.Details[m.Name].Merge(m.Details)
+				c.Contexts[regions.Seat{Pod: pod.ID, Model: m.Name}] = m.Details.Context()
 			}
 			base := cmp.Or(bases[m.Name], m.Base)
 			if base == "" || !mayServe(pod, m.Name) || !mayServe(pod, base) {

@@ -16,11 +16,14 @@ func (s *Search) Shun(at Place) {
 		s.Exclude(at.Region.Region())
 		return
 	}
-	shunned := []regions.PodID{at.PodID()}
+	s.shunPods(at.PodID())
+}
+
+func (s *Search) shunPods(pods ...regions.PodID) {
 	if s.shunned != nil {
-		shunned = append(shunned, *s.shunned...)
+		pods = slices.Concat(pods, *s.shunned)
 	}
-	s.shunned = &shunned
+	s.shunned = &pods
 }
 
 // local returns the request to offer to the local pods.

@@ -55,8 +55,8 @@ type Search struct {
 	lastSpill time.Time     // time of the latest one
 	again     regions.PodID // pod that failed on a reused connection and may be healthy
 	known     bool          // some region has the model
-	// shunned holds the pods that the request has left as stalled. It is never modified, and a pointer keeps Search
-	// comparable.
+	// shunned holds the pods that the request has left as stalled, or is too long for. It is never modified, and a
+	// pointer keeps Search comparable.
 	shunned *[]regions.PodID
 
 	comparedCaches bool // followCache has run
@@ -133,11 +133,17 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return s.refuse(refusal)
 	case len(req.Only) > 0 || req.Residency != "":
 		return admit.Pass // requests further back may have regions to spill over to
-	case refusal == pool.Full && len(req.Tried) == 0 && req.Pods == nil && req.Version == 0 && req.Frontend == regions.HTTP && s.allServe():
+	case refusal == pool.Full && s.takesAnyPod() && req.Frontend == regions.HTTP && s.allServe():
 		return admit.Wait
 	default:
 		return admit.Pass
 	}
+}
+
+// takesAnyPod reports whether the request rules out none of its model's pods.
+func (s *Search) takesAnyPod() bool {
+	req := s.Request
+	return len(req.Tried) == 0 && s.shunned == nil && req.Pods == nil && req.Version == 0
 }
 
 // Futile reports whether no pod of this region could serve the request however long it

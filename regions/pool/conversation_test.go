@@ -1,0 +1,108 @@
+package pool_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+)
+
+// following returns a pool with the default balancer that records prompts in index.
+func following(index *prefix.Index, text string) *pool.Pool {
+	o := pool.DefaultOptions()
+	o.Infer, o.Prefixes = true, index
+	return readyWith(o, text)
+}
+
+// turn returns a conversation's nth request. It has a shared system prompt, and 10,000 bytes for that and each turn.
+func turn(id uint64, n int) regions.Request {
+	req := regions.Request{Model: "llama", Streams: true, Turns: []regions.Turn{{Hash: 1, Bytes: 10_000}}}
+	for i := 1; i <= n; i++ {
+		req.PromptBytes = 10_000 * (1 + i)
+		req.Turns = append(req.Turns, regions.Turn{Hash: (id<<8 + uint64(i)) * 0x2545f4914f6cdd1d, Bytes: req.PromptBytes})
+	}
+	return req
+}
+
+func TestConversationsSpreadAndThenStay(t *testing.T) {
+	for _, size := range []int{3, 300} {
+		text, _ := numbered(size, 8)
+		var here, there prefix.Index
+		agents := []*pool.Pool{following(&here, text), following(&there, text)}
+		homes, used := map[uint64]regions.PodID{}, map[regions.PodID]int{}
+		for id := range uint64(12) {
+			homes[id] = complete(t, agents[0], epoch, turn(id, 1), 0)
+			if used[homes[id]]++; used[homes[id]] > 4 {
+				t.Errorf("a shared system prompt drew conversations together: %v", used)
+			}
+		}
+		there.Merge(epoch, here.Unshared())
+		for n := 2; n < 6; n++ {
+			for i := range uint64(12) {
+				id := i * 5 % 12
+				if got := complete(t, agents[n%2], epoch, turn(id, n), 0); got != homes[id] {
+					t.Errorf("%d pods: turn %d moved from %s to %s", size, n, homes[id], got)
+				}
+			}
+		}
+	}
+}
+
+func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
+	for name, c := range map[string]struct {
+		pods        string
+		home, other uint32 // requests on the pods a and b
+		prefill     uint32 // on a
+		want        regions.PodID
+	}{
+		"two requests more":      {"a=llama:8 b=llama:8", 2, 0, 0, "a"},
+		"three more":             {"a=llama:8 b=llama:8", 3, 0, 0, "b"},
+		"three more on a GPU":    {"a=llama:256 b=llama:256", 3, 0, 0, "b"},
+		"a tenth more":           {"a=llama:256 b=llama:256", 110, 100, 0, "a"},
+		"a fifth more":           {"a=llama:256 b=llama:256", 120, 100, 0, "b"},
+		"one of two slots":       {"a=llama:2 b=llama:2", 1, 0, 0, "b"},
+		"full":                   {"a=llama:8 b=llama:8", 8, 7, 0, "b"},
+		"unknown slots":          {"a=llama b=llama", 1, 0, 0, "b"},
+		"unknown slots, as busy": {"a=llama b=llama", 1, 1, 0, "a"},
+		"a short prompt ahead":   {"a=llama:8 b=llama:8", 1, 0, 30_000, "a"},
+		"a long prompt ahead":    {"a=llama:8 b=llama:8", 1, 0, 50_000, "b"},
+	} {
+		p := following(new(prefix.Index), c.pods)
+		complete(t, p, epoch, turn(1, 1), 0, "a")
+		p.SetPeers(epoch, "two", []regions.PodLoad{
+			{Pod: "a", Model: "llama", InFlight: c.home, Starting: min(1, c.prefill), Prefill: c.prefill},
+			{Pod: "b", Model: "llama", InFlight: c.other},
+		})
+		if got := complete(t, p, at(time.Second), turn(1, 2), 0); got != c.want {
+			t.Errorf("%s: got pod %s, want %s", name, got, c.want)
+		}
+		if got := complete(t, p, at(time.Minute), turn(1, 3), 0); got != c.want {
+			t.Errorf("%s: among idle pods, the next turn left %s", name, c.want)
+		}
+	}
+}
+
+func TestOneKeyCannotMoveAnothersConversation(t *testing.T) {
+	p := following(new(prefix.Index), "a=llama:8 b=llama:8")
+	complete(t, p, epoch, turn(2, 1), 0, "b")
+	same := turn(1, 1)
+	same.Key = "other"
+	complete(t, p, epoch, same, 0, "b")
+	complete(t, p, epoch, turn(1, 1), 0, "a")
+	complete(t, p, epoch, same, 0, "b")
+	complete(t, p, epoch, turn(3, 1), 0, "a")
+	if got := complete(t, p, epoch, turn(1, 2), 0); got != "a" {
+		t.Errorf("the conversation moved to %s", got)
+	}
+}
+
+func TestRoundRobinIgnoresConversations(t *testing.T) {
+	p := following(new(prefix.Index), "a=llama:8 b=llama:8")
+	p.AddModel("llama", balance.RoundRobin{})
+	if first := complete(t, p, epoch, turn(1, 1), 0); complete(t, p, epoch, turn(1, 2), 0) == first {
+		t.Errorf("both turns went to %s", first)
+	}
+}
