@@ -30,6 +30,8 @@ type Request struct {
 	// Frontend is the protocol port that the request needs. Pods without it are
 	// skipped.
 	Frontend Frontend
+	// Engine, if set, names the kind of server whose own API the request uses. Other pods count as lacking the port.
+	Engine string
 	// Aside marks a request that takes no slot, such as a metadata lookup.
 	Aside bool
 	// Class is the request's priority in the queue.

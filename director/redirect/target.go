@@ -54,6 +54,8 @@ func (t target) builtIn() bool {
 	switch t.path {
 	case "/health", "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
 		return true
+	case "/api/chat", "/api/generate", "/api/embed", "/api/embeddings", "/api/show", "/api/tags", "/api/ps", "/api/version": // Ollama's
+		return true
 	}
 	return t.clean() && (strings.HasPrefix(t.path, "/v1/") || strings.HasPrefix(t.path, "/v2/models/") || strings.HasPrefix(t.path, "/v2/health/"))
 }

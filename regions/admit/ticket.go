@@ -56,6 +56,7 @@ func (t *Ticket) finish(now time.Time, err error) {
 // needs holds a request's constraints on the choice of pod or region.
 type needs struct {
 	frontend regions.Frontend
+	engine   string
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
 	same  regions.Fingerprint
 	tried bool // the request excludes some pods, such as those that it has already tried
@@ -68,6 +69,7 @@ type needs struct {
 
 func needsOf(req *regions.Request) needs {
 	n := needs{frontend: req.Frontend, same: req.Same, tried: len(req.Tried) > 0 || req.Pods != nil || req.Version != 0, residency: req.Residency}
+	n.engine = req.Engine
 	if n.resorts = req.LastResort != nil; n.resorts || len(req.Only) > 0 {
 		n.boundKey = req.Key
 	}

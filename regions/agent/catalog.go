@@ -88,6 +88,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	a.proxy.SetRoutes(routes)
 	a.pool.SetPods(now, c.Pods)
+	a.pool.SetEngines(a.enginesOf(c.Pods))
 	a.pool.SetVersions(c.Versions)
 	a.pool.SetContexts(c.Contexts)
 	for _, name := range last.names {

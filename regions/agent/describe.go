@@ -17,6 +17,7 @@ type forwarder struct {
 	*proxy.Proxy
 	agent      *Agent
 	statistics *modelstats.Collector
+	ollama     *ollamaCollector
 }
 
 func (a *Agent) newForwarder() forwarder {
@@ -25,7 +26,7 @@ func (a *Agent) newForwarder() forwarder {
 		body, _, err := client.Fetch(ctx, at, modelstats.Path, "")
 		return body, err
 	}
-	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, fetch)}
+	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, fetch), a.newOllamaCollector(client)}
 }
 
 // loading reports whether a model that is unknown now may be that of a pod that is still starting.
@@ -44,11 +45,16 @@ func (p forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {
 	return p.statistics.Collect(ctx)
 }
 
-func (a *Agent) tritonPods() []modelstats.Pod {
+func (a *Agent) podsInRotation() map[regions.PodID]bool {
 	inRotation := map[regions.PodID]bool{}
 	for _, p := range a.pool.Pods() {
 		inRotation[p.ID] = inRotation[p.ID] || p.State.Takes()
 	}
+	return inRotation
+}
+
+func (a *Agent) tritonPods() []modelstats.Pod {
+	inRotation := a.podsInRotation()
 	var pods []modelstats.Pod
 	for _, p := range a.catalog.Load().Pods {
 		if p.HTTP.IsValid() {

@@ -37,6 +37,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 	// Over HTTP/2, a write deadline that expired during the upload would reset the stream.
 	_ = v.deadlines.SetWriteDeadline(time.Time{})
 	v.fields = d.fieldsFor(v.key, v.class, v.route.frontend)
+	v.fields.Own = v.route.ownFields()
 	var err error
 	if v.route.name == callStreamInfer {
 		limits.Until = deadline
@@ -124,7 +125,7 @@ func (v *requestState) readJSON(r *http.Request, body *client.Body, limits clien
 	if v.scanJSON(body) == nil {
 		return v.dropControls(r, body, limits)
 	}
-	normal, err := v.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body) })
+	normal, err := v.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body, noFields.Own) })
 	if err != nil {
 		return err
 	}
@@ -162,9 +163,11 @@ func actualBoundary(declared string, body io.Reader) string {
 
 func (v *requestState) scanJSON(body *client.Body) error {
 	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.fields.Triton}
+	var native ollamaFields
 	o.Scalar = func(key, value string) {
 		if o.Triton || !o.InParameters() {
 			v.state.set(key, value)
+			native.set(key, value)
 		}
 	}
 	var messages turns.Messages
@@ -188,6 +191,9 @@ func (v *requestState) scanJSON(body *client.Body) error {
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
 	v.route.model, v.streams = regions.ModelName(o.Model), o.Stream
+	if v.route.isOllama() {
+		v.applyOllama(native)
+	}
 	return nil
 }
 

@@ -18,7 +18,8 @@ import (
 // IsControl reports whether name is a field or a header that [Policy.Controls] can allow.
 func IsControl(name string) bool {
 	kind, usual := fields.KindOf(name)
-	return kind.Guarded() || kind == fields.Nested || usual == fields.SamplingParameters || engine.IsRouterControl(http.CanonicalHeaderKey(name))
+	isField := kind.Guarded() || kind == fields.Nested || usual == fields.SamplingParameters || fields.IsOllamaControl(usual)
+	return isField || engine.IsRouterControl(http.CanonicalHeaderKey(name))
 }
 
 // fieldsFor returns an empty set of fields, with the rights of a key. Without keys there are no tenants to keep

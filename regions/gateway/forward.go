@@ -41,12 +41,13 @@ type itinerary struct {
 // forward passes a request to the Forwarder. If the model cannot take the request and the request's
 // route has a fallback, it then passes the request on for that model. Hosted providers come last.
 func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
-	if v.route.name == routeChat && g.opts.Fields != nil {
+	if v.route.name == routeChat && !v.route.isOllama() && g.opts.Fields != nil {
 		g.opts.Fields.Sample(v.begun, v.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
 	fallback := mayFallBack(v, req)
 	v.resort = g.providersFor(v, &req, fallback)
-	unchanged := v.routing.route == nil && v.resort == nil && v.routing.stored.engine == "" && !g.omitsAdapter(v, r)
+	keepsName := v.routing.route == nil || v.routing.route.Synonym && v.route.isOllamaSpelling(v.asked, v.route.model)
+	unchanged := keepsName && v.resort == nil && v.routing.stored.engine == "" && !g.addsModel(v, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
 	onlyPathChanges := v.route.frontend == regions.HTTP && !fallback
 	if unchanged || onlyPathChanges {
@@ -207,7 +208,7 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request
 			io.Closer
 		}{v.renameMessages(r.Body), r.Body}
 	} else if original.Length() > 0 {
-		addModel := g.omitsAdapter(v, r)
+		addModel := g.addsModel(v, r)
 		body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header, addModel) })
 		if err != nil {
 			no := &refusal{retry: 1}
@@ -221,6 +222,12 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request
 	}
 	copied()
 	g.opts.Forward.Forward(it.d.sealResponseIDs(w, v), r, req)
+}
+
+// addsModel reports whether the pod must be told a model that the body's "model" does not name. Ollama would otherwise
+// describe the one in "name".
+func (g *Gateway) addsModel(v *requestState, r *http.Request) bool {
+	return v.usesName || g.omitsAdapter(v, r)
 }
 
 // rewriteBody copies a request's body with the serving model and the engine's response ID. addModel adds the

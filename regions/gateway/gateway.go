@@ -6,7 +6,7 @@
 // fleet-wide limits (429), and forwarding. Authentication precedes routing so that clients without a
 // key learn nothing about routes or models.
 //
-// Clients use Triton's HTTP API (/v2), OpenAI's or Anthropic's (/v1), or Triton's gRPC API, and
+// Clients use Triton's HTTP API (/v2), OpenAI's or Anthropic's (/v1), Ollama's (/api) or Triton's gRPC API, and
 // receive errors in that API's format.
 package gateway
 
@@ -368,6 +368,9 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 		v.route.serve(g, v)
 		return nil
 	}
+	if v.route.gather != nil {
+		return v.route.gather(g, v, r)
+	}
 	if v.route.asksStatistics() && g.statistics(v, r) {
 		return nil
 	}
@@ -391,7 +394,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 // admit reads a routed request's options and body, and checks that its key may use the region
 // and model. It leaves the serving model in v.route.model. r must be a copy, because its body is replaced.
 func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error {
-	if v.route.serve == nil {
+	if !v.route.isLocal() {
 		if err := g.checkResidency(v, r); err != nil {
 			return err
 		}
@@ -403,6 +406,9 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 		}
 		if err := g.read(d, v, r); err != nil {
 			return err
+		}
+		if v.route.isOllamaSpelling(v.route.model, v.spilled.Model) {
+			v.route.model = v.spilled.Model
 		}
 		v.applyServiceTier()
 		if err := v.dropQueryFields(r); err != nil {
@@ -465,6 +471,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		URI:         r.RequestURI,
 		Affinity:    affinity.Of(g.opts.Affinity(v.route.model), r, v.client, keyLabel(v.key), v.prompt),
 		Frontend:    v.route.frontend,
+		Engine:      v.route.engine,
 		Aside:       v.route.takesNoSlot(),
 		Class:       v.class,
 		MaxWait:     v.maxWait,

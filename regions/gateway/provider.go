@@ -27,7 +27,7 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 	}
 	_, relays := g.opts.Forward.(relayer)
 	hosted := v.route.name == routeChat || v.route.name == routeCompletions || v.route.name == routeEmbeddings
-	if !relays || !hosted || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.fields.Adapters) > 0 {
+	if !relays || !hosted || v.route.isOllama() || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.fields.Adapters) > 0 {
 		return nil
 	}
 	need := provider.Need{

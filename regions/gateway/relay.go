@@ -69,7 +69,7 @@ func (h relay) describe(v *requestState, r *http.Request) (regions.Request, erro
 	if v.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
 		return regions.Request{}, err // it may be a stream, whose body never ends
 	}
-	if err != nil || v.route.serve != nil {
+	if err != nil || v.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
 		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: v.residency}, nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -90,9 +91,14 @@ type route struct {
 	version  string            // model version; empty for the latest
 	fixed    string            // upstream path, if it does not contain the model
 	response string            // ID of the stored response that the path names
-	// serve is set for routes that the gateway serves itself.
-	serve func(*Gateway, *requestState)
+	engine   string            // the kind of server that the pod must be; empty for any
+	// serve is set for routes that the gateway serves itself, and gather for those that it answers after asking the pods.
+	serve  func(*Gateway, *requestState)
+	gather func(*Gateway, *requestState, *http.Request) error
 }
+
+// isLocal reports whether the request is not forwarded.
+func (r route) isLocal() bool { return r.serve != nil || r.gather != nil }
 
 // path returns the path to request from the pod.
 func (r route) path() string {
@@ -114,7 +120,7 @@ func (r route) path() string {
 func (r route) replayable(generates func(regions.ModelName) bool) bool {
 	switch r.name {
 	case routeGenerate, routeGenerateStream, routeChat, routeCompletions, routeEmbeddings,
-		routeResponses, routeMessages, routeRerank, routeAudio, routeTokenize:
+		routeResponses, routeMessages, routeRerank, routeAudio, routeTokenize, routeShow:
 		return true
 	case callStreamInfer:
 		return generates(r.model)
@@ -127,7 +133,7 @@ func (r route) replayable(generates func(regions.ModelName) bool) bool {
 func (r route) takesNoSlot() bool {
 	switch r.name {
 	case routeMetadata, routeReady, routeConfig, routeStats, callMetadata, callReady, callConfig, callStatistics,
-		routeTokenize, routeStoredResponse:
+		routeTokenize, routeStoredResponse, routeShow:
 		return true
 	default:
 		return false
@@ -151,8 +157,17 @@ func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 // parse returns the route for a path. The error is a 404, or a 405 for the wrong method.
 func parse(method, path string, extraPaths []string) (route, error) {
 	r, allow, ok := find(path)
-	if slices.Contains(extraPaths, path) && (!ok || r.response != "" || method != allow) {
+	isAllowed := method == allow || slices.Contains(strings.Split(allow, ", "), method)
+	switch isListed := slices.Contains(extraPaths, path); {
+	case isListed && (!ok || r.response != "" || !isAllowed):
 		r, allow, ok = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
+		isAllowed = method == allow
+	case isListed:
+		r.engine = "" // the operator knows that the pods have this path
+	case ollama.Administers(path):
+		return route{name: routeNone}, &refusal{status: http.StatusNotFound, text: ollamaAdminText}
+	case path == "/":
+		ok = isAllowed
 	}
 	// A model name may contain a slash only in a GET. Other methods get 404 rather than 405,
 	// because a path such as POST /v1/models/M/load is an engine's admin route, not the model
@@ -160,7 +175,7 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	if !ok || method != allow && strings.Contains(string(r.model), "/") {
 		return route{name: routeNone}, notFound()
 	}
-	if method != allow && !slices.Contains(strings.Split(allow, ", "), method) {
+	if !isAllowed {
 		return r, &refusal{status: http.StatusMethodNotAllowed, text: "Method Not Allowed", allow: allow}
 	}
 	return r, nil
@@ -190,6 +205,9 @@ func find(path string) (r route, allow string, ok bool) {
 	if r, ok := grpcRoutes[path]; ok {
 		r.frontend, r.fixed = regions.GRPC, path
 		return r, http.MethodPost, true
+	}
+	if r, allow, ok := findOllama(path); ok {
+		return r, allow, true
 	}
 	if strings.HasPrefix(path, "/v1/responses/") {
 		if m := storedResponse.FindStringSubmatch(path); m != nil {
@@ -243,7 +261,8 @@ func CheckExtraPath(path string) error {
 	if adminPath.MatchString(path) {
 		return fmt.Errorf("%s administers the engine and cannot be opened to clients; call it on the pod directly", path)
 	}
-	if r, _, ok := find(path); ok && r.response == "" && path != healthPath || path == statusPath {
+	_, _, isOllama := findOllama(path) // earlier releases needed these listed
+	if r, _, ok := find(path); ok && r.response == "" && path != healthPath && !isOllama || path == statusPath {
 		return fmt.Errorf("%s is a built-in route; remove it from the list", path)
 	}
 	return nil

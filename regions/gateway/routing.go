@@ -61,7 +61,7 @@ func (d *accessPolicy) mayUseModel(v *requestState, key *keyring.Key) bool {
 // spilled request was resolved by its source region.
 func (g *Gateway) resolve(d *accessPolicy, v *requestState, r *http.Request) error {
 	route := d.routes[v.route.model]
-	if route == nil || v.spilled.From != "" || v.route.serve != nil {
+	if route == nil || v.spilled.From != "" || v.route.isLocal() {
 		return nil
 	}
 	v.asked, v.routing.route, v.routing.version = route.Name, route, v.route.version

@@ -24,6 +24,9 @@ func (v *requestState) measureText(body *client.Body) {
 	v.fields.WriteText(&text, body, fields.Prompt)
 	text.To = nil // what follows would keep a conversation's next turn from matching
 	v.fields.WriteText(&text, body, fields.Extra)
+	if v.route.name == routeExtra && text.Size == 0 { // any field may hold the prompt
+		_, _ = body.WriteTo(&text) // a body that cannot be read is not sent either
+	}
 	v.promptBytes = cmp.Or(text.Size, v.promptBytes)
 }
 
@@ -69,6 +72,8 @@ func (g *Gateway) obeysLimit(v *requestState) bool {
 	switch {
 	case v.route.name == routeInfer: // the limit is a tensor
 		return false
+	case v.route.isOllama():
+		return v.fields.States(fields.OllamaLimit)
 	case v.route.name == routeResponses:
 		return v.fields.States("max_output_tokens")
 	case v.fields.Triton, v.fields.States("max_tokens"):

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -23,7 +24,7 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	for s := range p.eachAllowedLocked(m, req.Pods) {
 		switch {
 		case !s.listed, pinned && s.open() == 0:
-		case s.hasPort(req.Frontend):
+		case s.hasAPI(&req):
 			return Claimed
 		case s.open() > 0, req.Frontend != regions.OpenAI && !s.terminating:
 			// The pod lacks the port. That is final for a pod in rotation, but not for an OpenAI
@@ -48,3 +49,19 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 
 // hasPort reports whether the pod has a port for f.
 func (s *backend) hasPort(f regions.Frontend) bool { return int(f) < len(s.ports) && s.ports[f] }
+
+// hasAPI reports whether the pod has the request's port, and is of the engine that the request needs.
+func (s *backend) hasAPI(req *regions.Request) bool {
+	return s.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == s.pod.engine)
+}
+
+// SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod whose engine is not known at the
+// moment keeps the earlier one. Call it after [Pool.SetPods].
+func (p *Pool) SetEngines(engines map[regions.PodID]string) {
+	p.mu.Lock()
+	for _, pod := range p.pods {
+		pod.engine = cmp.Or(engines[pod.id], pod.engine)
+	}
+	p.mu.Unlock()
+	p.notifyAllFree()
+}

@@ -239,7 +239,7 @@ func (p *Pool) claimSlotlessLocked() *Lease {
 
 // fits reports whether the pod meets the request's port, version and fingerprint constraints.
 func (s *backend) fits(req *regions.Request) bool {
-	if !s.hasPort(req.Frontend) || s.lacksVersion(req) {
+	if !s.hasAPI(req) || s.lacksVersion(req) {
 		return false
 	}
 	return req.Same == (regions.Fingerprint{}) || req.Same == s.facts.Fingerprint

@@ -21,10 +21,10 @@ const (
 // tally counts one sender's results.
 type tally struct{ failures, unretried, results int }
 
-// tallyOf counts results. Errors that the request may have caused count only if unconfirmed is set.
-func tallyOf(results []Evidence, unconfirmed bool) (n tally) {
+// tallyOf counts results, apart from those of the ignored kinds.
+func tallyOf(results []Evidence, ignored ...Evidence) (n tally) {
 	for _, result := range results {
-		if result == Erred && !unconfirmed {
+		if slices.Contains(ignored, result) {
 			continue
 		}
 		n.results++
@@ -38,17 +38,34 @@ func tallyOf(results []Evidence, unconfirmed bool) (n tally) {
 	return n
 }
 
+// sendersWith returns the number of senders that have had a result of the given kind.
+func sendersWith(bySender map[sender.ID][]Evidence, kind Evidence) (n int) {
+	for _, results := range bySender {
+		if slices.Contains(results, kind) {
+			n++
+		}
+	}
+	return n
+}
+
 // showsFailing reports whether recent results show that the pods fail valid requests.
 //
 // The few senders with the most failures are left out, so that they cannot make a model fail for others. Only one
 // is if canaries fail too. A sole sender counts if canaries have nothing to add. If trustCanary is set, a canary's
-// failure also confirms the errors that clients got.
+// failure also confirms the errors that clients got. Only a second sender confirms unfinished streams.
 func showsFailing(bySender map[sender.ID][]Evidence, trustCanary, canaryPending bool) bool {
-	canary := tallyOf(bySender[sender.Agent], false)
+	canary := tallyOf(bySender[sender.Agent], Erred)
 	confirmed := trustCanary && canary.failures > 0
+	var ignored []Evidence
+	if !confirmed {
+		ignored = append(ignored, Erred)
+	}
+	if sendersWith(bySender, Unfinished) < 2 {
+		ignored = append(ignored, Unfinished)
+	}
 	var tallies []tally
 	for _, results := range bySender {
-		if n := tallyOf(results, confirmed); n.results > 0 {
+		if n := tallyOf(results, ignored...); n.results > 0 {
 			tallies = append(tallies, n)
 		}
 	}

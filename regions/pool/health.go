@@ -18,6 +18,7 @@ const (
 	FailedHere                      // pods failed a request that another region then served
 	FailedOnPod                     // a pod failed a request that another local pod then served
 	Interrupted                     // a pod broke off a response, and no other could finish it
+	Unfinished                      // like Interrupted, but the engine ended it in good order, as it does for some prompts
 )
 
 const (
@@ -93,7 +94,8 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 		return
 	}
 	// A one-token canary can confirm an error, but says nothing about long responses.
-	m.health.suspected = m.health.suspected || result != Interrupted
+	wasCut := result == Interrupted || result == Unfinished
+	m.health.suspected = m.health.suspected || !wasCut
 	if l.backend.repeats(now, l.claimedAt) {
 		m.health.evidence.Add(now, by, result)
 		p.judgeLocked(now, m)

@@ -23,6 +23,7 @@ type pod struct {
 	draw         uint32
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
+	engine       string       // empty until it is known
 }
 
 // backend is the state of one model on one pod. Claim scans every backend of a

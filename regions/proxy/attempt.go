@@ -86,9 +86,10 @@ type attempt struct {
 	lastRead     lastRead
 	halfClosed   bool // the slot is released and the pod is left to end the stream
 
-	asksUsage bool        // the request asks for token counts that the client did not
-	meter     meter.Meter // counts the tokens of a response that is not streamed
-	message   []byte      // a unary gRPC response, kept to count its tokens
+	asksUsage bool         // the request asks for token counts that the client did not
+	meter     meter.Meter  // counts the tokens of a response that is not streamed
+	opaque    meter.Opaque // measures a response whose format is unknown
+	message   []byte       // a unary gRPC response, kept to count its tokens
 
 	producing atomic.Bool // firstToken was called
 	tokenDue  time.Time   // deadline for the first token, by time.Now rather than Options.Now
@@ -287,6 +288,9 @@ func (a *attempt) checkResponse(res *http.Response) error {
 			return errUnfit
 		}
 		return errNoRoom
+	case a.dest.Region != nil && a.x.req.Engine != "" && lacksRoute(res): // it runs an earlier release
+		a.status = http.StatusNotImplemented
+		return errUnfit
 	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model):
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
 		return errUnfit
@@ -300,6 +304,11 @@ func (a *attempt) checkResponse(res *http.Response) error {
 // rejectedByGateway reports whether a peer's gateway, and not its pod, has rejected the request as invalid.
 func rejectedByGateway(res *http.Response) bool {
 	return res.StatusCode >= http.StatusBadRequest && res.StatusCode < http.StatusInternalServerError && res.Header.Get(ReasonHeader) != ""
+}
+
+// lacksRoute reports whether a peer's gateway, and not its pod, has found no route for the request.
+func lacksRoute(res *http.Response) bool {
+	return res.StatusCode == http.StatusNotFound && res.Header.Get(RegionHeader) == ""
 }
 
 // openBody opens the request body. Sending it restarts the stall watchdog.
@@ -458,6 +467,9 @@ func (a *attempt) settle(end regions.End) {
 	if end.Resumable() && !a.nothingWritten() {
 		x.search.Ran(outcome.Took, a.hasOutput())
 		x.search.Failed(a.dest, end, a.hasOutput())
+		if a.leftUnfinished() {
+			x.search.Unfinished()
+		}
 	}
 	a.release(outcome)
 }

@@ -68,7 +68,7 @@ func (x *exchange) found() (place.Place, error) {
 	to, refusal := x.search.Found()
 	switch {
 	case refusal == pool.NoPort:
-		return to, noPortError(x.req.Model, x.req.Frontend)
+		return to, noPortError(&x.req)
 	case refusal == pool.UnknownModel && x.proxy.opts.Loading(): // SDKs do not retry a 404
 		return to, refusedError(pool.NoPod, x.req.Model)
 	case to.None():

@@ -6,24 +6,34 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
 // isEventStream reports whether res is a successful event stream in a content
 // coding that decodeResponse can remove.
-func isEventStream(res *http.Response) bool {
+func isEventStream(res *http.Response) bool { return isReadable(res) && hasEvents(res.Header) }
+
+// isLineStream is like isEventStream for a stream of JSON lines.
+func isLineStream(res *http.Response) bool {
+	return isReadable(res) && hasType(res.Header, ollama.StreamType)
+}
+
+func isReadable(res *http.Response) bool {
 	switch strings.ToLower(header.Get(res.Header, "Content-Encoding")) {
 	case "", "identity", "gzip", "deflate":
-		return res.StatusCode == http.StatusOK && hasEvents(res.Header)
+		return res.StatusCode == http.StatusOK
 	default:
 		return false
 	}
 }
 
 // hasEvents reports whether a body's type is that of an event stream.
-func hasEvents(h http.Header) bool {
+func hasEvents(h http.Header) bool { return hasType(h, "text/event-stream") }
+
+func hasType(h http.Header, mediaType string) bool {
 	kind, _, _ := strings.Cut(header.Get(h, "Content-Type"), ";")
-	return strings.EqualFold(strings.TrimSpace(kind), "text/event-stream")
+	return strings.EqualFold(strings.TrimSpace(kind), mediaType)
 }
 
 // decodeResponse removes the content coding of a server that has ignored

@@ -70,7 +70,8 @@ func refusedError(refusal pool.Refusal, model regions.ModelName) errorResponse {
 }
 
 // noPortError reports a request for an API that none of the model's pods serves.
-func noPortError(model regions.ModelName, frontend regions.Frontend) errorResponse {
+func noPortError(req *regions.Request) errorResponse {
+	model, frontend := req.Model, req.Frontend
 	api, other := "KServe", "the OpenAI API under /v1"
 	switch frontend {
 	case regions.OpenAI:
@@ -80,6 +81,9 @@ func noPortError(model regions.ModelName, frontend regions.Frontend) errorRespon
 	case regions.HTTP:
 	}
 	text := fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", model, api, other, frontend)
+	if req.Engine != "" {
+		text = fmt.Sprintf("no pod of model '%s' runs %s, whose own API is not translated: use the OpenAI API under /v1", model, req.Engine)
+	}
 	return errorResponse{status: http.StatusNotImplemented, reason: pool.NoPort.String(), text: text, notStarted: true}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -144,13 +145,13 @@ func (x *exchange) editResponse(res *http.Response) {
 	if a.cause != retry.Final {
 		x.reportKills(res.Header)
 	}
-	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) {
+	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) && !ollama.Has(x.in.URL.Path) {
 		x.adoptStream(res)
 	}
 	if s != nil && s.object != nil && s.resumed() > 0 {
 		res.Header.Set(ResumedHeader, strconv.Itoa(s.resumed())) // a header rather than a trailer, since the response is already complete
 	}
-	if hasEvents(res.Header) {
+	if hasEvents(res.Header) || x.streamsLines() && isLineStream(res) {
 		// Intermediate proxies must not buffer or compress events.
 		res.Header.Set("X-Accel-Buffering", "no")
 		if res.Header.Get("Cache-Control") == "" {

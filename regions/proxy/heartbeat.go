@@ -31,14 +31,21 @@ type heartbeat struct {
 
 // keepAliveStyle returns the form of keep-alives that the caller can read.
 func (x *exchange) keepAliveStyle() keepalive.Style {
-	if x.req.From != "" || x.wantsOffer() {
+	switch {
+	case x.streamsLines():
+		return keepalive.InLines()
+	case x.req.From != "" || x.wantsOffer():
 		return keepalive.ToProxy()
+	default:
+		return keepalive.ToClient(x.in.URL.Path)
 	}
-	return keepalive.ToClient(x.in.URL.Path)
 }
 
-// isComment reports whether a read from an event stream has nothing but comments.
-func isComment(p []byte) bool { return len(p) > 0 && p[0] == ':' && sse.Parse(p).Silent }
+// isComment reports whether a read from a stream has nothing but comments, or the spaces that stand for them among JSON
+// lines.
+func isComment(p []byte) bool {
+	return len(p) > 0 && (p[0] == ':' && sse.Parse(p).Silent || len(bytes.TrimLeft(p, " ")) == 0)
+}
 
 // accept records that a destination has accepted the stream with res, or with nil that it has stopped waiting for
 // that response's first event.
@@ -120,7 +127,7 @@ func (h *heartbeat) ping(comment []byte) {
 func (h *heartbeat) comment(line string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.readyLocked() {
+	if !h.x.streamsLines() && h.readyLocked() {
 		_ = h.writeLocked([]byte(line)) // the Writer records any error
 	}
 	return h.headSent
@@ -155,6 +162,9 @@ func (h *heartbeat) send(out []byte) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.midEvent = !endsEvent(out)
+	if h.midEvent && h.x.streamsLines() {
+		h.midEvent = out[len(out)-1] != '\n'
+	}
 	return h.writeLocked(h.merged.Events(out))
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -84,7 +85,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		a.cause = retry.NotBegun
 		return regions.EndNotStarted, a.lost(err)
 	case errors.Is(err, errUnfit) && a.lastPeerLacksPort():
-		return regions.EndFailed, noPortError(a.x.req.Model, a.x.req.Frontend) // EndNotStarted would mark the region as full
+		return regions.EndFailed, noPortError(&a.x.req) // EndNotStarted would mark the region as full
 	case errors.Is(err, errUnfit):
 		a.cause = retry.Unfit
 		return regions.EndNotStarted, a.lost(err)
@@ -136,6 +137,15 @@ func (a *attempt) mayBeRejected() bool {
 	}
 }
 
+// leftUnfinished reports whether the pod has ended a stream in good order but without its final event, as its engine
+// does for some prompts.
+func (a *attempt) leftUnfinished() bool {
+	if a.dest.Pod == nil || !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
+		return false
+	}
+	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).LeavesUnfinished
+}
+
 // classifyTimeout classifies an attempt that hit the total timeout before
 // responding. The pod is blamed only if it had the whole request for at least
 // half of that time. Otherwise the queue, the client or another pod used up the
@@ -173,7 +183,7 @@ func (a *attempt) classifyEnd() regions.End {
 		return regions.EndOverdue
 	case a.bodyErr == nil, errors.Is(a.bodyErr, errOvertaken), a.x.w.Failed() != nil, a.x.cause() != nil, a.x.body.Failure() != nil:
 		return regions.EndClientGone
-	case a.mayBeRejected():
+	case a.mayBeRejected(), a.leftUnfinished():
 		a.cause = retry.Aborted
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost

@@ -241,6 +241,8 @@ func interruptionMessage(cut error) string {
 		return cut.Error()
 	case errors.As(cut, new(regionError)):
 		return "the region was lost in the middle of its response, and no other could continue it"
+	case errors.Is(cut, resume.ErrCut):
+		return "the pod ended its response before the final event"
 	default:
 		return "the pod was lost in the middle of its response"
 	}

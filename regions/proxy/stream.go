@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
@@ -147,8 +148,14 @@ func (s *stream) accepts(res *http.Response) bool {
 		code, answered := rpc.Answered(res.Header)
 		return res.StatusCode == http.StatusOK && (!answered || s.clientRes != nil && code == rpc.OK)
 	}
+	if s.x.streamsLines() {
+		return isLineStream(res)
+	}
 	return isEventStream(res)
 }
+
+// streamsLines reports whether the request asks for a stream of JSON lines.
+func (x *exchange) streamsLines() bool { return x.req.Streams && ollama.Generates(x.in.URL.Path) }
 
 // open starts reading res, waits for its first event and returns the response for the client.
 // It fails if res ends first. If that event is an error with a server's status code, the result is a response
@@ -201,7 +208,7 @@ func (s *stream) awaitFirstEvent(res *http.Response) {
 	}
 }
 
-// hasComments reports whether the client gets server-sent events, among which keep-alives may be sent.
+// hasComments reports whether the client gets server-sent events or JSON lines, among which keep-alives may be sent.
 // One that hands a stream over gets none during the probes, because the headers must have their result.
 func (s *stream) hasComments() bool {
 	return s.calls == nil && s.object == nil && s.x.copyOf == nil && !s.measuring

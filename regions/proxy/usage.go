@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -127,6 +128,9 @@ const maxMeteredCall = 1 << 20
 // meterBody counts the tokens in the next bytes of a response that is not streamed.
 func (a *attempt) meterBody(p []byte) {
 	x := a.x
+	if a.status == http.StatusOK && x.isOpaque() {
+		a.opaque.Scan(p)
+	}
 	switch {
 	case x.duplex() && x.stream == nil && len(p) > 0 && x.route.Profile.Name != "" && x.account.Progress != nil:
 		x.account.Progress(meter.Progress{Untracked: true}) // the profile cannot track a gRPC stream's requests
@@ -146,11 +150,19 @@ func (x *exchange) readsText() bool {
 	case x.req.Aside:
 		return false
 	case x.req.Frontend == regions.OpenAI:
-		return x.req.Replayable && !strings.HasPrefix(x.in.URL.Path, "/v1/audio/")
+		return !hasType(x.in.Header, "multipart/form-data") // the size of a file says little about its tokens
 	default:
 		// Only a profile shows that the tensors of an infer request are text.
 		return x.generates() || x.route.Profile.Name != "" && x.route.Profile.Name != resume.OpenAI().Name
 	}
+}
+
+// isOpaque reports whether the response is of an unknown format, as on an extra path, or need not be JSON, as for audio.
+func (x *exchange) isOpaque() bool {
+	if x.req.Frontend != regions.OpenAI || x.req.Aside {
+		return false
+	}
+	return !x.req.Replayable || strings.HasPrefix(x.in.URL.Path, "/v1/audio/")
 }
 
 // reportedTokens returns the tokens counted in the response. Input is 0 unless the engine reported it.
@@ -172,12 +184,29 @@ func (x *exchange) reportedTokens() usage.Tokens {
 
 // tokens returns the tokens of a request that a pod has worked on.
 func (x *exchange) tokens() usage.Tokens {
-	t := x.reportedTokens()
-	if path := x.in.URL.Path; t.Estimated && (!x.readsText() || strings.HasSuffix(path, "/rerank") || strings.HasSuffix(path, "/embeddings")) {
-		t.Output, t.Estimated = 0, false // text in these responses is not generated
+	t, a, path := x.reportedTokens(), x.current, x.in.URL.Path
+	isWhole := x.end == regions.EndServed && !a.streamed && x.adopted == nil
+	switch {
+	case strings.HasSuffix(path, "/rerank"), strings.HasSuffix(path, "/embeddings"), !x.readsText() && !x.isOpaque():
+		t = withoutEstimate(t) // text in these responses is not generated
+	case ollama.Generates(path) && isWhole && t.Total() == 0:
+		return t // it has only loaded or unloaded the model
+	case x.isOpaque() && isWhole && t.Input > 0:
+		t = withoutEstimate(t) // an engine that counts the input would count any output too
+	case x.isOpaque() && t.Input == 0 && (t.Estimated || t.Output == 0) && a.res != nil:
+		t.Output = max(t.Output, a.opaque.Tokens(a.res.Header.Get("Content-Type")))
+		t.Estimated = t.Output > 0
 	}
 	if x.readsText() {
 		t = meter.WithInput(t, x.prompt)
+	}
+	return t
+}
+
+// withoutEstimate returns t without any output that was estimated.
+func withoutEstimate(t usage.Tokens) usage.Tokens {
+	if t.Estimated {
+		t.Output, t.Estimated = 0, false
 	}
 	return t
 }

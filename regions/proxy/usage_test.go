@@ -119,7 +119,7 @@ func TestTokensOfEachAPI(t *testing.T) {
 		{"embeddings", "/v1/embeddings", unaryRequest, `{"data":[{"embedding":[0.5,-1e3]}],"usage":{"prompt_tokens":7,"total_tokens":7}}`, exact(7, 0, 0)},
 		{"rerank", "/v1/rerank", unaryRequest, `{"usage":{"total_tokens":8},"results":[{"document":{"text":"not generated"}}]}`, exact(8, 0, 0)},
 		{"tokenize", "/tokenize", unaryRequest, `{"usage":{"prompt_tokens":7}}`, usage.Tokens{}},
-		{"speech", "/v1/audio/speech", unaryRequest, `RIFF{"text":"x"}`, usage.Tokens{}},
+		{"speech", "/v1/audio/speech", unaryRequest, "RIFF\x00\x00\x00\x00WAVEfmt", usage.Tokens{Input: 3, Estimated: true}},
 		{"messages", "/v1/messages", unaryRequest, `{"content":[{"input":{"usage":{"output_tokens":1}}}],"usage":{"input_tokens":2,"cache_read_input_tokens":5,"cache_creation_input_tokens":1,"output_tokens":6}}`, exact(8, 5, 6)},
 		{"streamed messages", "/v1/messages", streamRequest, eventsOf(
 			`{"type":"message_start","message":{"usage":{"input_tokens":2,"cache_read_input_tokens":5,"output_tokens":1}}}`, `{"type":"content_block_delta"}`,

@@ -1,5 +1,5 @@
-// Package shape writes errors in the format of the client's protocol: Triton, OpenAI, Anthropic
-// or gRPC.
+// Package shape writes errors in the format of the client's protocol: Triton, OpenAI, Anthropic,
+// Ollama or gRPC.
 package shape
 
 import (
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -39,8 +40,11 @@ func (e Error) Write(w http.ResponseWriter, f regions.Frontend) {
 }
 
 // WriteFor is like Write, but uses Anthropic's error object if r is a request of
-// Anthropic's API.
+// Anthropic's API, and Triton's form for one of Ollama's, which is the same.
 func (e Error) WriteFor(w http.ResponseWriter, f regions.Frontend, r *http.Request) {
+	if f == regions.OpenAI && ollama.Has(r.URL.Path) {
+		f = regions.HTTP
+	}
 	if f != regions.OpenAI || !IsAnthropic(r) {
 		e.Write(w, f)
 		return

@@ -5,6 +5,8 @@ package engine
 import (
 	"net/http"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 )
 
 // StatusOverloaded is the unregistered HTTP status with which NVIDIA Dynamo and Anthropic's API shed load.
@@ -76,6 +78,8 @@ type Engine struct {
 	ContinuesReasoning bool
 	// SendsFinishReasons reports that every whole chat or completion stream has a finish reason.
 	SendsFinishReasons bool
+	// LeavesUnfinished reports that a healthy engine ends a stream without its final event if the output repeats itself.
+	LeavesUnfinished bool
 	// NeedsMaxTokens reports that the engine ignores max_completion_tokens.
 	NeedsMaxTokens bool
 	// Usage is how a stream reports its token counts.
@@ -180,8 +184,8 @@ var engines = []Engine{
 	{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
-		HealthPath: "/api/version", LoadsOnDemand: true,
-		DefaultTag: ":latest", NeedsMaxTokens: true,
+		HealthPath: ollama.VersionPath, LoadsOnDemand: true,
+		DefaultTag: ollama.DefaultTag, NeedsMaxTokens: true, LeavesUnfinished: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.

@@ -30,6 +30,10 @@ type Style struct {
 // ToProxy returns the style for another Rhumb proxy, which tells keep-alives from output by their being comments.
 func ToProxy() Style { return Style{repeat: Line} }
 
+// InLines returns the style for a stream of JSON lines, whoever reads it. That format has no comments, and Ollama's
+// clients fail on an empty line, so white space begins the next line.
+func InLines() Style { return Style{repeat: " "} }
+
 // ToClient returns the style for a client of the given path.
 func ToClient(path string) Style {
 	switch {

@@ -66,7 +66,7 @@ func (s scope) field(key []byte) field {
 }
 
 var fieldNames = [...]map[string]field{
-	inTop: {"num_input_tokens": fieldInput, "num_output_tokens": fieldOutput},
+	inTop: {"num_input_tokens": fieldInput, "num_output_tokens": fieldOutput, "prompt_eval_count": fieldInput, "eval_count": fieldOutput},
 	inUsage: {
 		"prompt_tokens": fieldInput, "input_tokens": fieldInput, "completion_tokens": fieldOutput, "output_tokens": fieldOutput,
 		"total_tokens": fieldTotal, "cache_read_input_tokens": fieldCacheRead, "cache_creation_input_tokens": fieldCacheWrite,
@@ -78,7 +78,7 @@ var fieldNames = [...]map[string]field{
 // isText reports whether the strings under key are generated text.
 func isText(key []byte) bool {
 	switch string(key) {
-	case "text", "content", "text_output", "reasoning_content", "reasoning", "thinking", "arguments", "partial_json", "delta", "data":
+	case "text", "content", "text_output", "response", "reasoning_content", "reasoning", "thinking", "arguments", "partial_json", "delta", "data":
 		return true
 	default:
 		return false

@@ -1,5 +1,5 @@
 // Package answer assembles a client's response from the output of one pod, or of several if
-// pods fail. It handles the framing of server-sent events, of a JSON object built from events,
+// pods fail. It handles the framing of server-sent events, of JSON lines, of a JSON object built from events,
 // and of gRPC streams. Package [resume] decides how the text is continued.
 package answer
 

@@ -22,6 +22,8 @@ func Fork(from Answer) Answer {
 		return &fork
 	case *relay:
 		return &relay{Payload: a.Payload, audio: a.audio, split: sse.NewSplitter(maxPart)}
+	case *lines:
+		return &lines{Payload: a.Payload}
 	default:
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
@@ -35,10 +36,13 @@ type relayProgress struct {
 	meter   meter.Meter
 }
 
-// NewRelay returns an Answer that relays the events of an OpenAI-compatible server without ever resuming them.
+// NewRelay returns an Answer that relays the events of an OpenAI-compatible server, or the lines of Ollama's own API,
+// without ever resuming them.
 func NewRelay(path string, request Payload) Answer {
 	profile := resume.Messages()
 	switch {
+	case ollama.Generates(path):
+		return &lines{Payload: request}
 	case strings.HasPrefix(path+"/", "/v1/responses/"):
 		profile = resume.Responses()
 	case path != "/v1/messages":

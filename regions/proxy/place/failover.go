@@ -176,6 +176,9 @@ func (s *Search) Failed(at Place, end regions.End, output bool) {
 	}
 }
 
+// Unfinished follows [Search.Failed] for a stream that the engine may have ended because of its prompt.
+func (s *Search) Unfinished() { s.result = pool.Unfinished }
+
 // Served records that a destination has begun a valid response. An earlier error was then not the request's fault.
 func (s *Search) Served(now time.Time, at Place) {
 	switch erred := s.failedOn != nil && s.result == pool.Erred; {

@@ -15,6 +15,8 @@ import (
 type Request struct {
 	// Triton selects the rules of Triton's own APIs.
 	Triton bool
+	// Own lists the top-level fields that are particular to the request's route.
+	Own Names
 	// Allows reports whether the client may send a guarded field. If it is nil, the client may send any.
 	Allows func(name string, kind Kind) bool
 
@@ -126,8 +128,8 @@ func count(value string) int {
 type spellings []string
 
 // add returns a field's kind, or an error if engines would disagree on whether the field counts.
-func (seen *spellings) add(name string) (Kind, error) {
-	switch kind, usual := KindOf(name); {
+func (seen *spellings) add(name string, own Names) (Kind, error) {
+	switch kind, usual := own.kindOf(name); {
 	case kind == Ordinary:
 		return kind, nil
 	case name != usual:
@@ -144,7 +146,7 @@ func (seen *spellings) add(name string) (Kind, error) {
 func (r *Request) FormField() func(name, value string) error {
 	var seen spellings
 	return func(name, value string) error {
-		kind, err := seen.add(name)
+		kind, err := seen.add(name, nil)
 		outer, _, _ := strings.Cut(name, "[") // as in fallbacks[]
 		if inside := kinds[outer]; inside == Nested || inside == Control {
 			r.require(outer, Control)

@@ -74,7 +74,7 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, received []byte) {
 		var normal bytes.Buffer
 		body := received
-		if new(Request).ScanJSON(chunked(received), new(peek.Object)) != nil && Normalize(&normal, chunked(received)) == nil {
+		if new(Request).ScanJSON(chunked(received), new(peek.Object)) != nil && Normalize(&normal, chunked(received), nil) == nil {
 			body = normal.Bytes()
 		}
 		var o peek.Object
@@ -143,4 +143,47 @@ func checkSize(t *testing.T, ours *Request, body chunked, theirs *engineRequest)
 			t.Errorf("%q is not counted in %q", raw, &counted)
 		}
 	}
+}
+
+// FuzzOllamaReadsTheSameRequest is like FuzzEnginesReadTheSameRequest for the fields of Ollama's own API.
+func FuzzOllamaReadsTheSameRequest(f *testing.F) {
+	for _, seed := range []string{
+		`{"options":{"num_predict":5,"num_gpu":0},"keep_alive":"0s","prompt":"a"}`, `{"Options":{"Num_Predict":5}}`, `{"num_predict":5}`,
+		`{"options":{"num_predict":5},"options":{"num_predict":-1}}`, `{"extra_body":{"options":{"num_predict":5}}}`,
+		`{"options":{"extra_body":{"num_predict":5}}}`, `{"options":{"num_predict":0.5,"options":{}}}`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, received []byte) {
+		var normal, sent bytes.Buffer
+		var o peek.Object
+		ours := Request{Own: Ollama, Allows: func(string, Kind) bool { return false }}
+		if Normalize(&normal, chunked(received), Ollama) != nil || ours.ScanJSON(chunked(normal.Bytes()), &o) != nil || !o.Enough() {
+			return
+		}
+		if err := ours.WriteKept(&sent, chunked(normal.Bytes())); err != nil {
+			t.Fatal(err)
+		}
+		theirs, ok := as[struct {
+			Options   map[string]any  `json:"options"`
+			KeepAlive json.RawMessage `json:"keep_alive"`
+		}](sent.Bytes())
+		if !ok {
+			return // Ollama refuses it
+		}
+		if theirs.KeepAlive != nil || theirs.Options["num_gpu"] != nil {
+			t.Errorf("a control passed in %q", &sent)
+		}
+		if !ours.States(OllamaLimit) || ours.MaxTokens() == 0 {
+			return
+		}
+		switch limit := theirs.Options[OllamaLimit].(type) {
+		case nil:
+			t.Errorf("Ollama finds no limit in %q", &sent)
+		case float64:
+			if limit < 1 || int64(min(limit, MaxCount)) > ours.MaxTokens() {
+				t.Errorf("the limit is %v, not %d", limit, ours.MaxTokens())
+			}
+		}
+	})
 }

@@ -35,7 +35,12 @@ const (
 
 // ScanJSON reads a body with o, and records its fields.
 func (r *Request) ScanJSON(body Body, o *peek.Object) error {
-	return (&object{Request: r, body: body, span: span{0, body.Length()}}).scan(o)
+	top := &object{Request: r, body: body, span: span{0, body.Length()}, own: r.Own}
+	err := top.scan(o)
+	if top.unloads && !r.hasPrompt(body) {
+		r.Forbidden = keepAlive // without it, the request would load the model and report success
+	}
+	return err
 }
 
 // object is the body's object, or one that is nested in it.
@@ -43,9 +48,11 @@ type object struct {
 	*Request
 	body Body
 	span
-	depth int
-	seen  spellings
-	kept  bool // a member so far has not been dropped
+	depth   int
+	own     Names
+	seen    spellings
+	unloads bool // a keep_alive of 0 was dropped from a request to Ollama
+	kept    bool // a member so far has not been dropped
 }
 
 func (in *object) scan(o *peek.Object) error {
@@ -62,20 +69,26 @@ func (in *object) member(m peek.Member) (err error) {
 	var kind Kind
 	if in.Triton {
 		kind = tritonKind(m.Name)
-	} else if kind, err = in.seen.add(m.Name); err != nil {
+	} else if kind, err = in.seen.add(m.Name, in.own); err != nil {
 		return err
 	}
+	value := span{in.start + m.Value, in.start + m.End}
 	if in.drops(m, kind) {
 		in.drop(m)
+		if m.Name == keepAlive && in.own["options"] == Options {
+			in.unloads = isZeroDuration(in.body, value)
+		}
 		return nil
 	}
 	in.kept = true
-	switch value := (span{in.start + m.Value, in.start + m.End}); {
+	switch {
 	case m.First == 'n': // null
 	case in.depth == maxNesting, len(in.texts) == maxTexts:
 		return peek.BodyError(fmt.Sprintf("the body repeats or nests fields too often, at %q", m.Name))
 	case kind == Nested && m.First == '{':
 		return (&object{Request: in.Request, body: in.body, span: value, depth: in.depth + 1}).scan(&peek.Object{Triton: true})
+	case kind == Options && m.First == '{':
+		return (&object{Request: in.Request, body: in.body, span: value, depth: in.depth + 1, own: ollamaOptions}).scan(&peek.Object{Triton: true})
 	case kind == Context, kind == Prompt, kind == Extra:
 		in.texts = append(in.texts, text{value, kind})
 	case kind == UnnamedAdapter && value.end-value.start > maxScalar:
@@ -96,7 +109,7 @@ func (in *object) drops(m peek.Member, kind Kind) bool {
 	case Nested: // a string could hold an object
 		return !in.Triton && m.First == '"' && !in.allows(m.Name, Control)
 	case Routing, Switch, Limit: // some servers put a nested field in the place of the outer one
-		return !in.Triton && in.depth > 0 && !in.allows(m.Name, Control)
+		return !in.Triton && in.depth > 0 && in.own[m.Name] == Ordinary && !in.allows(m.Name, Control)
 	default:
 		return false
 	}

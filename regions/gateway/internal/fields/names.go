@@ -1,6 +1,9 @@
 package fields
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Kind says what a field means to the gateway.
 type Kind uint8
@@ -24,6 +27,7 @@ const (
 	Priority       // orders the engine's queue
 	Control        // identifies a request, addresses a worker or server, or changes what all clients share
 	Nested         // holds further fields
+	Options        // holds Ollama's options
 )
 
 // names lists the fields of the supported engines and routers. All apply to every pod, because a router does not
@@ -54,7 +58,7 @@ var names = map[Kind][]string{
 		// TensorRT-LLM and Dynamo
 		"disaggregated_params", "backend_instance_id", "prefill_worker_id", "decode_worker_id", "dp_rank", "prefill_dp_rank",
 		"routing_constraints", "metadata_upload",
-		// llama.cpp, LM Studio, and Ollama behind LiteLLM
+		// llama.cpp, LM Studio, and Ollama
 		"id_slot", "draft_model", "ttl", "keep_alive",
 		// LiteLLM and hosted routers
 		"models", "model_list", "fallbacks", "context_window_fallbacks", "content_policy_fallbacks", "deployment_id",
@@ -82,6 +86,15 @@ func KindOf(name string) (kind Kind, usual string) {
 	}
 	usual = strings.ToLower(name)
 	return kinds[usual], usual
+}
+
+// Names lists the fields that an object has beside those of all requests.
+type Names map[string]Kind
+
+// kindOf is like [KindOf], but also knows these names.
+func (n Names) kindOf(name string) (kind Kind, usual string) {
+	kind, usual = KindOf(name)
+	return cmp.Or(n[usual], kind), usual
 }
 
 // tritonKind is like KindOf for Triton's own APIs. Their fields are the inputs of arbitrary models, so none is a control.

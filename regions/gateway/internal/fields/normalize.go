@@ -14,8 +14,8 @@ const maxEdits = 256
 
 // Normalize writes a JSON object with each listed field in its usual spelling and only once, so that every engine
 // reads it alike. It fails if a field has two different values. The result has yet to pass [Request.ScanJSON].
-func Normalize(w io.Writer, body Body) error {
-	n := normalizer{to: w, body: body, values: map[string]string{}}
+func Normalize(w io.Writer, body Body, own Names) error {
+	n := normalizer{to: w, body: body, own: own, values: map[string]string{}}
 	if hasByteOrderMark(body) {
 		n.start = int64(len(byteOrderMark))
 	}
@@ -28,6 +28,7 @@ func Normalize(w io.Writer, body Body) error {
 type normalizer struct {
 	to     io.Writer
 	body   Body
+	own    Names
 	start  int64             // where the scan began
 	copied int64             // the body has been dealt with up to here
 	values map[string]string // the digest of each listed field's value
@@ -35,7 +36,7 @@ type normalizer struct {
 }
 
 func (n *normalizer) member(m peek.Member) error {
-	kind, usual := KindOf(m.Name)
+	kind, usual := n.own.kindOf(m.Name)
 	if kind == Ordinary {
 		return nil
 	}

@@ -16,7 +16,7 @@ func TestNormalize(t *testing.T) {
 		`{"n":1` + strings.Repeat(`,"n":1`, maxEdits+1) + `}`:     "the body repeats fields too often; send each once",
 	} {
 		var got strings.Builder
-		if err := Normalize(&got, chunked(body)); err != nil {
+		if err := Normalize(&got, chunked(body), nil); err != nil {
 			got.Reset()
 			got.WriteString(err.Error())
 		}

@@ -1,0 +1,47 @@
+// Package ollama describes Ollama's own API, which the gateway passes to Ollama pods without translation.
+package ollama
+
+// The paths that go to one pod. OldEmbedPath takes a single text.
+const (
+	ChatPath     = "/api/chat"
+	GeneratePath = "/api/generate"
+	EmbedPath    = "/api/embed"
+	OldEmbedPath = "/api/embeddings"
+	ShowPath     = "/api/show"
+)
+
+// The paths that describe a server, and so are answered for all pods together.
+const (
+	TagsPath    = "/api/tags"
+	RunningPath = "/api/ps"
+	VersionPath = "/api/version"
+)
+
+// StreamType is the media type of a stream, which has one JSON object a line.
+const StreamType = "application/x-ndjson"
+
+// DefaultTag is the tag of a model whose name has none.
+const DefaultTag = ":latest"
+
+// Generates reports whether a path generates text. It streams unless the request says otherwise.
+func Generates(path string) bool { return path == ChatPath || path == GeneratePath }
+
+// Has reports whether a path is one of those above.
+func Has(path string) bool {
+	switch path {
+	case ChatPath, GeneratePath, EmbedPath, OldEmbedPath, ShowPath, TagsPath, RunningPath, VersionPath:
+		return true
+	default:
+		return false
+	}
+}
+
+// Administers reports whether a path changes the models that a server has.
+func Administers(path string) bool {
+	switch path {
+	case "/api/pull", "/api/push", "/api/create", "/api/copy", "/api/delete":
+		return true
+	default:
+		return false
+	}
+}
