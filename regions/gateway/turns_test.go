@@ -89,6 +89,27 @@ func TestTurnsIdentifyConversations(t *testing.T) {
 	}
 }
 
+// FuzzTurns checks that the turns of any body are in order, and within its prompt.
+func FuzzTurns(f *testing.F) {
+	f.Add(chatOf(marked(agentRules[:880]), "{}", "[{}]", "1", message("user", "go on")))
+	f.Add(`"prompt":"` + agentRules[:880] + `","input":[{}],"extra_body":{"messages":[{}]}`)
+	f.Add(`"extra_body":{"prompt":"a"},` + chatOf(message("user", agentRules[:880])))
+	f.Fuzz(func(t *testing.T, fields string) {
+		e := newEngines(t, gateway.Policy{})
+		e.gateway = gateway.New(gateway.Options{Forward: e, HashTurns: true})
+		e.send("", "POST /v1/chat/completions", `{"model":"v1",`+fields+`}`)
+		for _, req := range e.reqs {
+			last := 0
+			for _, turn := range req.Turns {
+				if turn.Bytes < last || turn.Bytes > req.PromptBytes {
+					t.Fatalf("a prompt of %d bytes has the turns %v", req.PromptBytes, req.Turns)
+				}
+				last = turn.Bytes
+			}
+		}
+	})
+}
+
 // BenchmarkAgentPrompt passes 400 kB prompts through a gateway. No pod or network is involved.
 func BenchmarkAgentPrompt(b *testing.B) {
 	const code = `if err := f(\"a name\"); err != nil {\n\treturn fmt.Errorf(\"failed to open the file: %w\", err)\n}\n`

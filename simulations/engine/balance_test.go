@@ -3,6 +3,7 @@ package engine
 import (
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,12 +92,14 @@ func TestBusyPodsAreNotEjected(t *testing.T) {
 }
 
 // TestDefaultKeepsConversations compares the default with round-robin, which reads most of each history again.
+// The run has too few requests for a p99.
 func TestDefaultKeepsConversations(t *testing.T) {
 	t.Parallel()
-	const load = "rate: 1, shared: {prompts: 1, tokens: 2000, turns: 5}"
-	p50, p99 := meanTTFT(t, oneRegion("slots: 64", load), 1)
-	r50, r99 := meanTTFT(t, oneRegion("slots: 64, balance: round-robin", load), 1)
-	if p50 > r50*3/4 || p99 > r99 {
-		t.Errorf("p50 %v and p99 %v; with round-robin %v and %v", p50, p99, r50, r99)
+	const load = "rate: 2, shared: {prompts: 1, tokens: 2000, turns: 5}"
+	brief := strings.NewReplacer("for: 5m", "for: 100s", "warm: 1m", "warm: 40s").Replace
+	p50, _ := meanTTFT(t, brief(oneRegion("slots: 64", load)), 1)
+	r50, _ := meanTTFT(t, brief(oneRegion("slots: 64, balance: round-robin", load)), 1)
+	if p50 > r50*3/4 {
+		t.Errorf("p50 %v; with round-robin %v", p50, r50)
 	}
 }

@@ -51,10 +51,9 @@ func (m *Messages) addBlocks(prompt span) {
 
 // Turns returns [regions.Request.Turns] for a body with the given fields, whose text has promptBytes in all.
 func (m *Messages) Turns(body io.ReaderAt, f *fields.Request, promptBytes int) []regions.Turn {
-	var prompt span
+	var prompt span // the last, if there are several
 	for start, end := range f.Texts(fields.Prompt) {
 		prompt = span{start, end}
-		break // the scanner has reported the messages of the first
 	}
 	if m.count == 0 {
 		m.addBlocks(prompt)
@@ -69,7 +68,8 @@ func (m *Messages) Turns(body io.ReaderAt, f *fields.Request, promptBytes int) [
 	}
 	out := make([]regions.Turn, 0, min(m.count, opening+latest))
 	add := func(hash uint64, message span) {
-		out = append(out, regions.Turn{Hash: hash, Bytes: max(0, promptBytes-int(prompt.end-message.end))})
+		after := int(max(0, prompt.end-message.end))
+		out = append(out, regions.Turn{Hash: hash, Bytes: max(0, promptBytes-after)})
 	}
 	for _, message := range m.first[:min(m.count, opening)] {
 		head = mix(head, s.hash(message))
