@@ -163,6 +163,8 @@ agent:
     # is ejected after two consecutive failures.
     # canary: off          # or an interval of at least 10s
     # canary_text: Hello
+    # Health checks keep a serverless GPU running and billed. With true, idle pods get no requests.
+    # let_sleep: false
 
   # Token counts, and a record of each request. Put the file on a persistent volume, so that
   # `rhumb usage` keeps this agent's totals across restarts.

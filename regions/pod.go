@@ -27,12 +27,14 @@ type Pod struct {
 	// Path precedes the path of every request to the HTTP and OpenAI addresses, as /openai does in /openai/v1/models.
 	// It is empty or begins with a slash, and needs no escaping.
 	Path string
+	// BasicAuth is the user and password of the pod's URL, encoded for HTTP basic authentication. It may be empty.
+	BasicAuth string `json:"-"`
 	// FindPorts lets the agent set GRPC and Metrics, which must be zero, to Triton's default ports if those prove to
 	// be the same server's.
 	FindPorts bool
 }
 
-// Addr returns the address that identifies the server: HTTP if it is set, otherwise OpenAI.
+// Addr returns the server's main address: HTTP if it is set, otherwise OpenAI.
 func (p *Pod) Addr() netip.AddrPort {
 	if p.HTTP.IsValid() {
 		return p.HTTP

@@ -7,6 +7,9 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -41,8 +44,44 @@ func TestServeUsesTheBackendsPath(t *testing.T) {
 		}
 		stop()
 	}
-	if err := checkBackendFlags([]string{backend.URL + "/a/v1", backend.URL + "/b/v1"}); err == nil {
-		t.Error("one server was accepted with two paths, of which one would be ignored")
+}
+
+func TestCommandsShowALeftOutBackendWithoutItsPassword(t *testing.T) {
+	t.Setenv(home.Variable, t.TempDir())
+	chat := chatHandler(t)
+	server := strings.TrimPrefix(startBackend(t, func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "secret" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		r.URL.Path = strings.TrimPrefix(r.URL.Path, "/a")
+		chat.ServeHTTP(w, r)
+	}), "http://")
+	good, bad := "http://u:secret@"+server+"/a", "http://u:old-secret@"+server+"/b/v1"
+	s, _ := startServe(t, "--backend", good, "--backend", bad)
+	if status := chatStatus(t, http.DefaultClient, s.URL, ""); status != http.StatusOK {
+		t.Errorf("status %d", status)
+	}
+	output := func(args ...string) string {
+		_, stdout, stderr := rhumb(t, args...)
+		text := stdout + stderr
+		if strings.Contains(text, "secret") {
+			t.Errorf("%v shows a password: %s", args, text)
+		}
+		return text
+	}
+	leftOut := regexp.MustCompile(regexp.QuoteMeta(server) + `/b .*401 Unauthorized`)
+	for _, command := range [][]string{{"status"}, {"check", "backends"}} {
+		regionstest.Eventually(t, waitTimeout, func() bool { return leftOut.MatchString(output(append(command, "--admin", s.Dashboard)...)) }, command[0])
+	}
+	file := filepath.Join(t.TempDir(), "serve.yaml")
+	for _, backends := range []string{`["` + good + `"]`, `"` + good + `"`, `[{"` + good + `": 1}]`} {
+		if err := os.WriteFile(file, []byte("agent: {backends: "+backends+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if text := output("check", "config", file, "--print"); !strings.Contains(text, "backends") {
+			t.Errorf("%s: %s", backends, text)
+		}
 	}
 }
 

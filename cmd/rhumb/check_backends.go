@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,8 @@ func newCheckBackends() *cobra.Command {
 		Long: `Have an agent of each region send tiny requests to each model of each provider,
 and to one pod for each engine and model. They have the names of the fields in
 clients' recent chats, with made-up values. Providers charge for them; --dry-run
-only says what they would get. Exits with 1 if a request or a field is refused.`,
+only says what they would get. Pods that are left out are listed with the reason.
+Exits with 1 if there is one, or if a request or a field is refused.`,
 		Example: "  rhumb check backends --dry-run\n  rhumb check backends --region eu-west",
 	}
 	addFilterFlags(cmd, "region")
@@ -31,7 +33,7 @@ only says what they would get. Exits with 1 if a request or a field is refused.`
 		}
 		cmd.PrintErr(terminalWarnings(list.Warnings))
 		list.Backends = slices.CompactFunc(list.Backends, backends.Alike)
-		if len(list.Backends) == 0 {
+		if len(list.Backends)+len(list.LeftOut) == 0 {
 			return errors.New("nothing to check: there is no provider, and no pod takes requests")
 		}
 		cmd.PrintErrf("requests have the prompt %s, a limit of %s tokens, and the fields %q\n", backends.Prompt, backends.MaxOutput, list.Fields)
@@ -39,6 +41,7 @@ only says what they would get. Exits with 1 if a request or a field is refused.`
 			cmd.PrintErrf("%s gets up to %d paid requests\n", describeBackend(b), backends.ExtraProbes+len(list.Fields))
 		}
 		if *dryRun {
+			cmd.PrintErr(formatLeftOut(list.LeftOut))
 			return nil
 		}
 		send := func(p backends.Probe) (reply backends.Reply) {
@@ -48,9 +51,10 @@ only says what they would get. Exits with 1 if a request or a field is refused.`
 			return reply
 		}
 		all := mapSlice(list.Backends, func(b backends.Backend) backends.Result { return backends.Check(b, list.Fields, send) })
+		all = append(all, mapSlice(list.LeftOut, backends.LeftOutResult)...)
 		err := show(cmd, backendResults(all))
 		if slices.ContainsFunc(all, func(r backends.Result) bool { return len(r.Problems) > 0 }) {
-			return cmp.Or(err, errors.New("some requests would fail"))
+			return cmp.Or(err, errors.New("some backends do not work"))
 		}
 		return err
 	})
@@ -58,7 +62,7 @@ only says what they would get. Exits with 1 if a request or a field is refused.`
 }
 
 func describeBackend(b backends.Backend) string {
-	return terminalCell(destination("pod "+b.Pod, "", b.Provider) + " (" + b.Model + " in " + b.Region + ")")
+	return terminalCell(destination("pod "+b.Pod, "", b.Provider) + " (" + strings.TrimSpace(b.Model+" in "+b.Region) + ")")
 }
 
 // backendResults is the output of rhumb check backends.

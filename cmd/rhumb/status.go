@@ -47,9 +47,10 @@ SHARE is the region's part of the model's recent requests.
 
 Figures from a status that is not current are shown as "-".
 
-Below the table are the members' versions, and what needs attention, most harmful
-first, with its start and its runbook entry. That includes each member's rejected
-files, pending restart and failed writes. With -o json, it goes to standard error.`,
+Below the table are the members' versions, the pods that are left out, and what
+needs attention, most harmful first, with its start and its runbook entry. That
+includes each member's rejected files, pending restart and failed writes. With
+-o json, it goes to standard error.`,
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.AddCommand(newStatusMembers(daemon), newStatusPods(daemon), newStatusDistances(daemon))
@@ -76,7 +77,7 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // older directors do not have this route
 	var overview adminapi.Overview
 	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
-	attention := formatProviders(overview.Providers) + formatFindings(overview.Attention, warnings)
+	attention := formatProviders(overview.Providers) + formatLeftOut(overview.LeftOut) + formatFindings(overview.Attention, warnings)
 	if wantsJSON(cmd) {
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
@@ -104,6 +105,16 @@ func formatProviders(hosted []backends.Backend) string {
 			b.LastError += " (" + b.ErrorTime.Local().Format(timeLayout) + ")"
 		}
 		return []any{b.Provider, b.Model, b.Agent, b.State, b.LastError}
+	}) + "\n"
+}
+
+// formatLeftOut returns a table of the pods that get no requests, if there are any.
+func formatLeftOut(pods []backends.LeftOut) string {
+	if len(pods) == 0 {
+		return ""
+	}
+	return "\n" + textTable("LEFT OUT\tAGENT\tREASON", pods, func(l backends.LeftOut) []any {
+		return []any{l.Pod, cmp.Or(l.Agent, l.Region), l.Reason}
 	}) + "\n"
 }
 

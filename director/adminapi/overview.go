@@ -27,6 +27,8 @@ type Overview struct {
 	Retired []RetiredModel `json:"retired,omitempty"`
 	// Providers has each agent's view of each model at a hosted provider, from a few seconds ago.
 	Providers []backends.Backend `json:"providers,omitempty"`
+	// LeftOut has each agent's pods that get no requests, with the reason, from a few seconds ago.
+	LeftOut []backends.LeftOut `json:"left_out,omitempty"`
 	// Members are the daemons, with their versions. Their problems are also in Attention.
 	Members []trouble.Member `json:"members,omitempty"`
 	// NameServers are those of the zone, as this director serves it.

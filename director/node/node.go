@@ -234,7 +234,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
 	g.Go(func() error { return n.serveTotals(parts) })
-	g.Go(func() error { return n.usage.WatchProviders(parts, n.dashboard.providers.Store) })
+	g.Go(func() error { return n.usage.WatchBackends(parts, n.dashboard.backends.Store) })
 	if n.shadow == nil {
 		g.Go(func() error { return n.dns.Run(parts) })
 		g.Go(func() error { return n.spill(parts, n.planned) })

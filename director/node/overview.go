@@ -44,7 +44,7 @@ type dashboardState struct {
 	// read is signaled whenever an overview is built, and keeps the resilience check running.
 	read       chan struct{}
 	resilience atomic.Pointer[adminapi.Resilience] // nil while no client reads the overview
-	providers  atomic.Pointer[[]backends.Backend]
+	backends   atomic.Pointer[backends.List]
 
 	// whatIfMu is held while planning, so that what-if requests together use at most one CPU. It guards the fields below.
 	whatIfMu    sync.Mutex
@@ -92,8 +92,8 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		Demo: n.opts.Demo != nil, Aliases: overview.Aliases(n.snapshot()), Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
 		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
 	}
-	if hosted := d.providers.Load(); hosted != nil {
-		o.Providers = *hosted
+	if list := d.backends.Load(); list != nil {
+		o.Providers, o.LeftOut = list.Providers(), list.LeftOut
 	}
 	o.Models = traffic(w.table, &w.inputs, o.Regions)
 	d.recorder.MarkMissed(o.Models)

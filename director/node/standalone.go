@@ -86,9 +86,10 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 
 func (s *Standalone) overview() *adminapi.Overview {
 	now := time.Now()
-	hosted := s.Backends().Providers()
+	list := s.Backends()
+	hosted := list.Providers()
 	o := overview.Standalone(&s.regions(now)[0], overview.Aliases(s.snapshot(now)), now, append(s.problems(), overview.Providers(hosted)...))
-	o.Providers = hosted
+	o.Providers, o.LeftOut = hosted, list.LeftOut
 	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()

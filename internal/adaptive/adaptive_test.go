@@ -35,3 +35,22 @@ func TestTimeoutGrowsWithSchedulingDelay(t *testing.T) {
 		})
 	}
 }
+
+func TestDistanceStretchesTimeoutsOnlyWhileAllResponsesAreSlow(t *testing.T) {
+	const timeout = 400 * time.Millisecond
+	var d Distance
+	start := time.Unix(0, 0)
+	for _, step := range []struct{ at, took, want time.Duration }{
+		{0, 900 * time.Millisecond, 1800 * time.Millisecond},
+		{time.Second, time.Millisecond, timeout},
+		{2 * time.Second, time.Second, timeout},
+		{time.Hour, time.Second, timeout},
+		{time.Hour + distanceWindow, time.Minute, 2 * time.Second},
+		{2 * time.Hour, time.Minute, 2 * maxDistance},
+	} {
+		d = d.Add(start.Add(step.at), step.took)
+		if got := d.Stretch(timeout, 1); got != step.want {
+			t.Errorf("%+v: got %v", step, got)
+		}
+	}
+}

@@ -27,6 +27,7 @@ const (
 // List holds the backends of an agent or a fleet.
 type List struct {
 	Backends []Backend `json:"backends"`
+	LeftOut  []LeftOut `json:"left_out,omitempty"`
 	Fields   []string  `json:"fields,omitempty"` // the names in clients' recent chat requests
 	Warnings []string  `json:"warnings,omitempty"`
 }
@@ -40,6 +41,14 @@ type Backend struct {
 	Pod      string `json:"pod,omitempty"`
 	Engine   string `json:"engine,omitempty"`
 	Health
+}
+
+// LeftOut is a pod that is configured or discovered, but gets no requests.
+type LeftOut struct {
+	Region string `json:"region"`
+	Agent  string `json:"agent,omitempty"`
+	Pod    string `json:"pod"`
+	Reason string `json:"reason"`
 }
 
 // Health is an agent's experience of a model at a provider.

@@ -45,6 +45,11 @@ func Check(b Backend, fields []string, send func(Probe) Reply) Result {
 	return r
 }
 
+// LeftOutResult returns the outcome for a pod that cannot be checked.
+func LeftOutResult(l LeftOut) Result {
+	return Result{Backend: Backend{Region: l.Region, Agent: l.Agent, Pod: l.Pod}, Problems: []string{"it is left out: " + l.Reason}}
+}
+
 func (r *Reply) deniesAccess() bool {
 	return r.Status >= http.StatusUnauthorized && r.Status <= http.StatusForbidden
 }

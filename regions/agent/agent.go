@@ -44,6 +44,7 @@ type Agent struct {
 	pool     *pool.Pool
 	prefixes prefix.Index
 	runner   *probe.Runner
+	sleepers *sleepers // nil unless pods may sleep
 	verdicts *verdicts
 	canary   *canary
 	signals  *signals.Signals
@@ -108,6 +109,7 @@ type Agent struct {
 	removed  map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
 	retired  []regions.ModelName        // by operators, sorted; written under podsMu
 	pods     *discovery.Union           // guarded by podsMu
+	sources  []discovery.Source         // those that run; guarded by podsMu
 	podNames map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
 	peers    map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
 }

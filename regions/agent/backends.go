@@ -14,10 +14,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// Backends lists the providers' models, and one pod in rotation for each engine and model.
+// Backends lists the providers' models, one pod in rotation for each engine and model, and the pods that are left out.
 func (a *Agent) Backends() backends.List {
 	all := append([]backends.Backend{}, a.providers.Backends()...)
-	for _, p := range a.pool.Pods() {
+	pods := a.pool.Pods()
+	for _, p := range pods {
 		if p.State.Takes() {
 			all = append(all, backends.Backend{Model: string(p.Model), Pod: string(p.ID), Engine: a.engine(p.ID)})
 		}
@@ -26,7 +27,7 @@ func (a *Agent) Backends() backends.List {
 		all[i].Region = string(a.opts.Region)
 	}
 	slices.SortStableFunc(all, backends.Compare)
-	return backends.List{Backends: slices.CompactFunc(all, backends.Alike), Fields: a.fields.Names()}
+	return backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
 }
 
 // probeBackend serves [backends.ProbePath].

@@ -58,7 +58,36 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 			c.settings[m.Name] = m
 		}
 	}
+	c.configureDiscovered()
 	return c
+}
+
+// configureDiscovered applies the configured models to the pods whose source names none. A pod without a model list
+// gets the configured model that no pod has, if there is exactly one.
+func (c *catalog) configureDiscovered() {
+	served := map[regions.ModelName]bool{}
+	for _, p := range c.Pods {
+		for i, m := range p.Models {
+			served[m.Name] = true
+			if c.Discovered[m.Name] {
+				p.Models[i].Slots = cmp.Or(m.Slots, c.settings[m.Name].Slots)
+			}
+		}
+	}
+	unserved := slices.DeleteFunc(slices.Clone(c.configured), func(m Model) bool { return served[m.Name] || c.Adapters[m.Name].Base != "" })
+	if len(unserved) != 1 {
+		return
+	}
+	for i, p := range c.Pods {
+		if slices.Contains(c.Unlisted, p.ID) {
+			c.Pods[i].Models = []regions.PodModel{{Name: unserved[0].Name, Slots: unserved[0].Slots}}
+		}
+	}
+}
+
+// lacksModel reports whether a pod has no model list, and the configuration does not make up for that.
+func (c *catalog) lacksModel(id regions.PodID) bool {
+	return slices.Contains(c.Unlisted, id) && slices.ContainsFunc(c.Pods, func(p regions.Pod) bool { return p.ID == id && len(p.Models) == 0 })
 }
 
 // applyLocked rebuilds the catalog and passes it to the agent's components.
@@ -78,6 +107,11 @@ func (a *Agent) applyLocked(configured []Model) {
 	c.withdraw(a.retired)
 	if c.Dropped > last.Dropped {
 		a.log.Warn("pods list too many models; name the ones to serve in agent.models", "dropped", c.Dropped)
+	}
+	for _, id := range c.Unlisted {
+		if c.lacksModel(id) && !last.lacksModel(id) {
+			a.log.Warn("pod is left out", "pod", id, "why", noModelList)
+		}
 	}
 	routes := map[regions.ModelName]proxy.Route{}
 	for name, m := range c.settings {
@@ -108,6 +142,7 @@ func (a *Agent) applyLocked(configured []Model) {
 	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)
 	a.proxy.Keep(c.Pods)
+	a.sleepers.setPods(now, c.Pods)
 	a.runner.SetPods(c.Pods) // last, because probe results go to the components above
 }
 

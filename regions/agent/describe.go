@@ -29,8 +29,12 @@ func (a *Agent) newForwarder() forwarder {
 	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, fetch), a.newOllamaCollector(client)}
 }
 
-// loading reports whether a model that is unknown now may be that of a pod that is still starting.
-func (a *Agent) loading() bool { return a.inventory.Loading(a.opts.Now(), len(a.models()) > 0) }
+// loading reports whether a model that is unknown now may be that of a pod that is still starting. It is called
+// for a client that asks for such a model.
+func (a *Agent) loading() bool {
+	a.sleepers.wakeUnknown(a.opts.Now())
+	return a.inventory.Loading(a.opts.Now(), len(a.models()) > 0)
+}
 
 // Loading tells the gateway the result of [Agent.loading].
 func (p forwarder) Loading() bool { return p.agent.loading() }

@@ -160,6 +160,9 @@ type Model struct {
 	// weights if the model's version and configuration are equal. That backend does not report its
 	// weights, and a stream may resume only on a pod with the same ones.
 	TrustVersion bool
+	// Slots is the most requests that a pod gets if the model was found in its list, or 0. Sources give the slots of the
+	// models that they name.
+	Slots int
 	// WorkerSlots is the most requests that one worker behind a router gets, or 0.
 	WorkerSlots int
 }
@@ -171,6 +174,8 @@ type Probe struct {
 	// Timeout is how long a pod has to accept a connection, or to report a model ready on its KServe port. Its other
 	// ports have 2 s to respond, or Timeout if that is longer.
 	Timeout time.Duration
+	// LetSleep spares idle pods all requests, and has clients wait for a pod to start as long as for a busy one.
+	LetSleep bool
 }
 
 // Upstream holds the credential and TLS settings for requests and probes to pods.
@@ -178,8 +183,8 @@ type Probe struct {
 type Upstream struct {
 	// Credential is the pods' API key. It may be empty.
 	Credential string
-	// Header is the header that carries Credential. If it is empty or
-	// "Authorization", the credential is sent as a bearer token.
+	// Header is the header that carries Credential. If it is empty, or if it is
+	// "Authorization" and Credential has no scheme such as "Basic ", the credential is sent as a bearer token.
 	Header string
 	// TLS, if not nil, is used to connect to pods.
 	TLS *tls.Config
@@ -239,6 +244,9 @@ func (o *Options) complete() error {
 		if _, err := balance.ByName(name, nil); err != nil {
 			errs = append(errs, err)
 		}
+	}
+	if o.Probe.LetSleep && o.Admit.StalledWait > 0 {
+		o.Admit.StalledWait = max(o.Admit.StalledWait, o.Admit.LongestWait)
 	}
 	if o.ListenStream == nil {
 		o.ListenStream = new(net.ListenConfig).Listen

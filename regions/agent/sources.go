@@ -40,17 +40,21 @@ func (a *Agent) discover(ctx context.Context) error {
 		}
 		a.instrument(sources)
 		a.podsMu.Lock()
+		a.sources = sources
 		a.pods.Reset(len(sources))
 		a.podsMu.Unlock()
 	}
 }
 
-// instrument passes a logger and metrics to the discovery sources that accept
+// instrument passes a logger, metrics and settings to the discovery sources that accept
 // them.
 func (a *Agent) instrument(sources []discovery.Source) {
 	for _, s := range sources {
 		if r, ok := s.(reporter); ok {
 			r.Report(a.opts.Logger.With("region", a.opts.Region), a.sourceMetrics)
+		}
+		if r, ok := s.(namedSource); ok && a.opts.Probe.LetSleep {
+			r.LetSleep()
 		}
 	}
 }
@@ -63,6 +67,12 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.pods.Set(source, pods)
 	a.inventory.SetPods(a.pods.Pods())
 	a.applyLocked(a.catalog.Load().configured)
+}
+
+// namedSource is a discovery source whose pods may have host names.
+type namedSource interface {
+	LetSleep()
+	LeftOut() map[regions.PodID]string
 }
 
 // reporter is a discovery source that accepts a logger and metrics. Report is

@@ -82,6 +82,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
+	a.sources = o.Sources
 	a.instrument(o.Sources)
 	a.assembleProbes()
 }
@@ -114,6 +115,7 @@ func (a *Agent) assembleProbes() {
 	scrapes.Registry = o.Registry
 	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
 	scrapes.RouterSlots = a.routerSlots
+	scrapes.Timeout = time.Minute // the inventory sets a shorter one, by the pod's distance
 	scrapes.Pause = a.scrapePause
 	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
 
@@ -128,6 +130,9 @@ func (a *Agent) assembleProbes() {
 	probes.Registry = o.Registry
 	probes.OnChecks = a.podChecked
 	probes.OnSuspect = a.pool.SetSuspect
+	if o.Probe.LetSleep {
+		a.letSleep(&probes)
+	}
 	a.runner = probe.NewRunner(probes, nil)
 }
 
@@ -156,8 +161,8 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 	}
-	to.Observe = a.runner.Observe
-	to.Check = a.runner.Check
+	to.Observe = a.observe
+	to.Check = a.checkPod
 	to.Load = a.handleLoadReport
 	to.ReportsLoad = a.signals.WantsReport
 	to.DialPod = a.inventory.Dial

@@ -15,7 +15,7 @@ import (
 // Source reports the current set of a region's pods.
 type Source interface {
 	// Run emits the pod set at startup and on every change, from one goroutine.
-	// Each set passes [Validate], unless two host names lead to one server, which
+	// Each set passes [Validate], unless a host name leads to another pod's address, which
 	// [Union] counts once. The set is owned by the receiver and replaces the
 	// previous one. Run returns nil when ctx is canceled, or an error on
 	// permanent failure.
@@ -25,12 +25,12 @@ type Source interface {
 // Validate returns the problems in a pod set, each with the pod's position. An
 // empty set is valid, since a pool may be scaled to zero.
 //
-// Two pods must not share an address. Their slots would be counted twice, and
-// the server would get twice the load it can handle.
+// Two pods may share an address only if they differ in their paths or host names. Otherwise their slots
+// would be counted twice, and the server would get twice the load it can handle.
 func Validate(pods []regions.Pod) error {
 	var errs []error
 	ids := make(map[regions.PodID]int, len(pods))
-	at := make(map[netip.AddrPort]regions.PodID, len(pods))
+	at := make(servers, len(pods))
 	for i, p := range pods {
 		bad := func(format string, args ...any) {
 			errs = append(errs, fmt.Errorf("pod %d (%q): %s", i+1, string(p.ID), fmt.Sprintf(format, args...)))
@@ -44,10 +44,10 @@ func Validate(pods []regions.Pod) error {
 		}
 		if err := validateAddresses(p); err != nil {
 			bad("%v", err)
-		} else if other, ok := at[p.Addr()]; ok {
+		} else if other, ok := at.find(&p); ok {
 			bad("pod %q has the same HTTP address %s; list each server once, with all of its models", string(other), p.Addr())
 		} else {
-			at[p.Addr()] = p.ID
+			at.add(&p)
 		}
 		if err := validatePath(p.Path); err != nil {
 			bad("%v", err)

@@ -39,6 +39,7 @@ type FileOptions struct {
 // missing, the last valid set is kept.
 type File struct {
 	*Journal
+	naming
 	opts FileOptions
 }
 
@@ -47,7 +48,7 @@ func NewFile(o FileOptions) (*File, error) {
 	if o.Path == "" {
 		return nil, errors.New("file discovery: path is required")
 	}
-	return &File{NewJournal(o.Path), o}, nil
+	return &File{Journal: NewJournal(o.Path), opts: o}, nil
 }
 
 // fileState is the state kept between polls.
@@ -67,7 +68,7 @@ type fileState struct {
 // any pod.
 func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	defer f.End()
-	r := &hostResolver{journal: f.Journal, lookup: net.DefaultResolver.LookupNetIP, emit: emit}
+	r := f.newResolver(f.Journal, net.DefaultResolver.LookupNetIP, emit)
 	defer r.workers.Wait()
 	var w fileState
 	for range wakeup.Every(ctx, pollInterval) {
@@ -138,6 +139,6 @@ func equalPods(a, b []regions.Pod) bool {
 	return slices.EqualFunc(a, b, func(x, y regions.Pod) bool {
 		return slices.Equal(x.Models, y.Models) && x.ID == y.ID && x.HTTP == y.HTTP && x.GRPC == y.GRPC &&
 			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating && x.Host == y.Host && x.TLS == y.TLS &&
-			x.Path == y.Path && x.FindPorts == y.FindPorts
+			x.Path == y.Path && x.BasicAuth == y.BasicAuth && x.FindPorts == y.FindPorts
 	})
 }

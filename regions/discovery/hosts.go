@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -64,6 +65,30 @@ func validateNamed(pods []regions.Pod) error {
 	return Validate(pods)
 }
 
+// naming is the part of a source whose pods may have host names.
+type naming struct {
+	latest    atomic.Pointer[hostResolver]
+	letsSleep atomic.Bool
+}
+
+func (n *naming) newResolver(journal *Journal, lookup lookupFunc, emit func([]regions.Pod)) *hostResolver {
+	r := &hostResolver{journal: journal, lookup: lookup, emit: emit, letsSleep: n.letsSleep.Load()}
+	n.latest.Store(r)
+	return r
+}
+
+// LetSleep keeps the source from connecting to an address that has worked, which could wake the pod. Call it before Run.
+func (n *naming) LetSleep() { n.letsSleep.Store(true) }
+
+// LeftOut returns the reason for each pod whose host name has not led to an address.
+func (n *naming) LeftOut() map[regions.PodID]string {
+	r := n.latest.Load()
+	if r == nil {
+		return nil
+	}
+	return *cmp.Or(r.unresolved.Load(), new(map[regions.PodID]string))
+}
+
 // hostResolver turns a source's pods that have host names into pods with addresses, and follows the names as they change.
 // A name is one pod even if it has several addresses. If a lookup fails, the pod keeps its last address.
 type hostResolver struct {
@@ -71,6 +96,9 @@ type hostResolver struct {
 	lookup  lookupFunc
 	emit    func([]regions.Pod)
 	workers sync.WaitGroup
+
+	letsSleep  bool
+	unresolved atomic.Pointer[map[regions.PodID]string] // the error of each pod that has no address
 
 	mu        sync.Mutex // guards the fields below, and is held while using journal and emit
 	listed    []regions.Pod
@@ -125,15 +153,15 @@ func (r *hostResolver) setListError(err error) {
 
 // follow looks up one name until ctx is canceled. Each name has its own goroutine, so a slow one delays no other.
 func (r *hostResolver) follow(ctx context.Context, t target, f *followed) {
-	var addr netip.Addr
+	var last choice
 	for {
-		found, err := resolve(ctx, r.lookup, t, addr)
+		found, err := r.resolve(ctx, t, last)
 		if ctx.Err() != nil {
 			return
 		}
-		addr = found
+		last = found
 		r.mu.Lock()
-		f.tried, f.addr, f.err = true, addr, err
+		f.tried, f.addr, f.err = true, found.addr, err
 		r.publishLocked()
 		pause := max(retryDelay, time.Duration(len(r.names))*pausePerHost)
 		r.mu.Unlock()
@@ -149,6 +177,7 @@ func (r *hostResolver) publishLocked() {
 	var pods []regions.Pod
 	var failed error
 	complete := r.hasListed
+	unresolved := map[regions.PodID]string{}
 	for _, p := range r.listed {
 		t, named := targetOf(&p)
 		if !named {
@@ -160,8 +189,11 @@ func (r *hostResolver) publishLocked() {
 		failed = cmp.Or(failed, f.err)
 		if f.addr.IsValid() {
 			pods = append(pods, withAddress(p, f.addr))
+		} else if f.err != nil {
+			unresolved[p.ID] = f.err.Error()
 		}
 	}
+	r.unresolved.Store(&unresolved)
 	if r.listErr != nil {
 		r.journal.Wrong(r.listErr)
 	} else {
@@ -176,13 +208,19 @@ func (r *hostResolver) publishLocked() {
 	r.emit(clone(pods))
 }
 
+// choice is one of a host's addresses.
+type choice struct {
+	addr     netip.Addr
+	accepted bool // it has accepted a connection
+}
+
 // resolve returns an address of the host, or current with an error. It prefers addresses that accept connections,
 // because a server on localhost often listens on only one address family. The address in current is tried first, so that
 // the pod keeps its address while that works.
-func resolve(ctx context.Context, lookup lookupFunc, t target, current netip.Addr) (netip.Addr, error) {
+func (r *hostResolver) resolve(ctx context.Context, t target, current choice) (choice, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	addrs, err := lookup(ctx, "ip", t.host)
+	addrs, err := r.lookup(ctx, "ip", t.host)
 	if err != nil {
 		return current, err
 	}
@@ -192,7 +230,10 @@ func resolve(ctx context.Context, lookup lookupFunc, t target, current netip.Add
 	if addrs = slices.DeleteFunc(addrs, netip.Addr.IsUnspecified); len(addrs) == 0 {
 		return current, errors.New(t.host + " has no address that can be dialed")
 	}
-	if i := slices.Index(addrs, current); i > 0 {
+	if i := slices.Index(addrs, current.addr); i >= 0 {
+		if r.letsSleep && current.accepted {
+			return current, nil
+		}
 		addrs[0], addrs[i] = addrs[i], addrs[0]
 	}
 	if len(addrs) > 1 {
@@ -200,9 +241,9 @@ func resolve(ctx context.Context, lookup lookupFunc, t target, current netip.Add
 		for _, at := range withPort(addrs, t.port) {
 			if conn, err := dialer.DialContext(ctx, "tcp", at.String()); err == nil {
 				_ = conn.Close()
-				return at.Addr(), nil
+				return choice{addr: at.Addr(), accepted: true}, nil
 			}
 		}
 	}
-	return addrs[0], nil
+	return choice{addr: addrs[0]}, nil
 }

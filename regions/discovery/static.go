@@ -14,6 +14,7 @@ import (
 
 // Static is a [Source] with a fixed list of pods. It may be run several times at once.
 type Static struct {
+	naming
 	pods   []regions.Pod
 	name   string
 	lookup lookupFunc
@@ -46,7 +47,7 @@ func (s *Static) Report(log *slog.Logger, m *Metrics) {
 // Run emits the pods, and again whenever a host name moves, until ctx is done. It returns nil.
 func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	journal := *cmp.Or(s.reporting.Load(), NewJournal(s.name))
-	r := &hostResolver{journal: &journal, lookup: s.lookup, emit: emit}
+	r := s.newResolver(&journal, s.lookup, emit)
 	defer r.journal.End()
 	r.set(ctx, s.pods)
 	<-ctx.Done()

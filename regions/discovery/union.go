@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -8,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Union merges the pod sets of several sources. If two pods share an address or
+// Union merges the pod sets of several sources. If two pods are one server or share an
 // ID, the earlier source wins, so slots are not counted twice. It is not safe
 // for concurrent use.
 type Union struct {
@@ -35,7 +36,7 @@ func NewUnion(sources int, log *slog.Logger, m *Metrics) *Union {
 // logged once.
 func (u *Union) Set(source int, pods []regions.Pod) {
 	u.sets[source] = append([]regions.Pod{}, pods...) // non-nil even if empty, to mark that the source has reported
-	ids, at := map[regions.PodID]bool{}, map[netip.AddrPort]regions.PodID{}
+	ids, at := map[regions.PodID]bool{}, servers{}
 	duplicates := map[duplicate]bool{}
 	u.all = nil
 	if u.Complete() {
@@ -43,12 +44,13 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 	}
 	for _, set := range u.sets {
 		for _, p := range set {
-			kept, taken := at[p.Addr()]
+			kept, taken := at.find(&p)
 			if ids[p.ID] {
 				kept, taken = p.ID, true
 			}
 			if !taken {
-				ids[p.ID], at[p.Addr()] = true, p.ID
+				ids[p.ID] = true
+				at.add(&p)
 				u.all = append(u.all, p)
 				continue
 			}
@@ -59,7 +61,7 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 		}
 	}
 	for _, p := range u.previous {
-		if _, taken := at[p.Addr()]; !taken && !ids[p.ID] {
+		if _, taken := at.find(&p); !taken && !ids[p.ID] {
 			u.all = append(u.all, p)
 		}
 	}
@@ -75,6 +77,18 @@ func (u *Union) Reset(sources int) {
 
 // Pods returns the merged set, which must not be modified.
 func (u *Union) Pods() []regions.Pod { return u.all }
+
+// LeftOut returns the reason for each pod that is ignored in favor of another.
+func (u *Union) LeftOut() map[regions.PodID]string {
+	reasons := map[regions.PodID]string{}
+	for d := range u.duplicates {
+		reasons[d.ignored] = fmt.Sprintf("it is the same server as %s, at %s; list each server once", d.kept, d.at)
+		if d.ignored == d.kept {
+			reasons[d.ignored] = fmt.Sprintf("the name is listed again, at %s; only the first pod with it is used", d.at)
+		}
+	}
+	return reasons
+}
 
 // Complete reports whether every source has emitted a set, even an empty one.
 func (u *Union) Complete() bool {

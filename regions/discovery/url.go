@@ -2,6 +2,7 @@ package discovery
 
 import (
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -16,28 +17,49 @@ import (
 
 // NewURL returns a source with a single pod: the server at an http or https
 // URL, which serves [regions.AnyModel]. A host name is resolved by the system,
-// and counts as one pod even if it has several addresses. The URL's path, without a final /v1, becomes the pod's Path.
+// and counts as one pod even if it has several addresses. The URL's path, without a final /v1, becomes the pod's Path,
+// and its user and password the pod's BasicAuth. The pod's ID is HOST:PORT.
 func NewURL(raw string) (Source, error) {
+	pod, err := ParseURL(raw)
+	if err != nil {
+		return nil, err
+	}
+	return NewPod(pod), nil
+}
+
+// NewPod returns a source with a single pod from [ParseURL], whose ID may have been changed.
+func NewPod(pod regions.Pod) Source {
+	return &Static{pods: []regions.Pod{pod}, name: string(pod.ID), lookup: net.DefaultResolver.LookupNetIP}
+}
+
+// ParseURL returns the pod that [NewURL] describes. With a host name, its address has only a port.
+func ParseURL(raw string) (regions.Pod, error) {
 	u, err := url.Parse(raw)
 	// The URL is not quoted in errors because it may contain a secret.
 	switch {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
-		return nil, errors.New("want an http or https URL, like http://localhost:8000")
-	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		return nil, errors.New("the URL must not have a user, query or fragment; put a credential in a file")
+		return regions.Pod{}, errors.New("want an http or https URL, like http://localhost:8000")
+	case u.RawQuery != "" || u.Fragment != "":
+		return regions.Pod{}, errors.New("the URL must not have a query or fragment; put a key in a file, and percent-encode a password")
+	case strings.Contains(u.Path, "@"):
+		return regions.Pod{}, errors.New("the URL has @ in its path; write a slash in a password as %2F")
 	}
 	path := strings.TrimSuffix(strings.TrimSuffix(u.EscapedPath(), "/"), "/v1")
 	if err := validatePath(path); err != nil {
-		return nil, err
+		return regions.Pod{}, err
 	}
 	number := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	port, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || port == 0 {
-		return nil, fmt.Errorf("the URL has the port %s; want 1 to 65535", number)
+		return regions.Pod{}, errors.New("the URL's port is out of range; want 1 to 65535")
 	}
 	id := net.JoinHostPort(u.Hostname(), number)
 	pod := regions.Pod{ID: regions.PodID(id), TLS: u.Scheme == "https", Path: path, Models: []regions.PodModel{{Name: regions.AnyModel}}}
 	pod.FindPorts = true
+	if u.User != nil {
+		password, _ := u.User.Password()
+		pod.BasicAuth = base64.StdEncoding.EncodeToString([]byte(u.User.Username() + ":" + password))
+	}
 	addr, err := netip.ParseAddr(u.Hostname())
 	if err != nil {
 		pod.Host = u.Hostname()
@@ -45,7 +67,7 @@ func NewURL(raw string) (Source, error) {
 		pod.Host, addr = "localhost", netip.Addr{} // engines print their wildcard listen address, which users copy
 	}
 	pod.HTTP = netip.AddrPortFrom(addr.Unmap(), uint16(port))
-	return &Static{pods: []regions.Pod{pod}, name: id, lookup: net.DefaultResolver.LookupNetIP}, nil
+	return pod, nil
 }
 
 var (

@@ -2,18 +2,22 @@ package discovery
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestNewURLRejects(t *testing.T) {
 	for _, raw := range []string{
-		"", "host:80", "ftp://host", "http://", "http://u:secret@host", "http://host?key=secret", "http://host/a/../v1", "http://host//v1", "http://host/a%20b", "http://host/v1/chat/completions",
+		"", "host:80", "ftp://host", "http://", "http://u:1/secret@host", "http://u:1#secret@host", "http://u:secret@host:0", "http://host?key=secret", "http://host/a/../v1", "http://host//v1", "http://host/a%20b", "http://host/v1/chat/completions",
 		"http://host:0", "http://host:65536",
 	} {
 		if _, err := NewURL(raw); err == nil || strings.Contains(err.Error(), "secret") {
@@ -52,5 +56,44 @@ func TestResetKeepsPodsUntilAllSourcesReport(t *testing.T) {
 	}
 	if u.Set(1, nil); len(u.Pods()) != 1 || u.Pods()[0].ID != "new" {
 		t.Errorf("after both sources: %v", u.Pods())
+	}
+}
+
+func TestUnresolvedNameIsLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, _ := NewURL("http://pod.test")
+		s := source.(*Static)
+		var known atomic.Bool
+		s.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+			if known.Load() {
+				return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil
+			}
+			return nil, errors.New("no such host")
+		}
+		go func() { _ = s.Run(t.Context(), func([]regions.Pod) {}) }()
+		synctest.Wait()
+		if got := s.LeftOut(); got["pod.test:80"] != "no such host" {
+			t.Errorf("left out: %v", got)
+		}
+		known.Store(true)
+		<-time.After(2 * retryDelay)
+		if got := s.LeftOut(); len(got) > 0 {
+			t.Errorf("still left out: %v", got)
+		}
+	})
+}
+
+func TestSleepingPodKeepsAnAddressThatHasWorked(t *testing.T) {
+	server := httptest.NewServer(nil)
+	defer server.Close()
+	at := netip.MustParseAddrPort(server.Listener.Addr().String())
+	closed := at.Addr().Next()
+	r := &hostResolver{letsSleep: true, lookup: func(context.Context, string, string) ([]netip.Addr, error) {
+		return []netip.Addr{closed, at.Addr()}, nil
+	}}
+	for accepted, want := range map[bool]netip.Addr{true: closed, false: at.Addr()} {
+		if got, err := r.resolve(t.Context(), target{"pod.test", at.Port()}, choice{closed, accepted}); err != nil || got.addr != want {
+			t.Errorf("accepted %v: got %v, %v; want %v", accepted, got, err, want)
+		}
 	}
 }

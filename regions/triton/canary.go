@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // queueErrors are the messages with which Triton's scheduler rejects a request
@@ -39,7 +40,7 @@ func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.Mo
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
 	took := time.Since(began)
 	if err != nil {
-		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", at, string(model), err)
+		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
 	}
 	return sight, took, nil
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // Options configure a [Client].
@@ -78,7 +79,7 @@ func New(o Options) *Client {
 func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", at, string(model), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
 	}
 	return sight, took, nil
 }
@@ -89,7 +90,7 @@ func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model region
 func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s: %w", at, err)
+		return sight, took, fmt.Errorf("check readiness of pod %s: %w", podaddr.Plain(at), err)
 	}
 	return sight, took, nil
 }
@@ -110,7 +111,7 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 	if f, ok := errors.AsType[*failure](err); ok {
 		sight = f.sight
 	}
-	return nil, sight, fmt.Errorf("%s %s%s: %w", method, at, path, err)
+	return nil, sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), path, err)
 }
 
 // fetch sends a request and returns the body of a 200 response.

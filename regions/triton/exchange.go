@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -66,7 +67,7 @@ func (e *StatusError) Error() string {
 		text += fmt.Sprintf(": %q", e.Message)
 	}
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
-		text += " (put the server's key in agent.upstream.credential_file, or --backend-key-file of rhumb serve; for Triton's --http-restricted-api, also set agent.upstream.header)"
+		text += " (put a user and password in the backend's URL, or the server's key in agent.upstream.credential_file, or --backend-key-file of rhumb serve; for Triton's --http-restricted-api, also set agent.upstream.header)"
 	}
 	return text
 }
@@ -147,8 +148,7 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (res
 
 // request serializes an HTTP/1.1 request with Connection: close.
 func (c *Client) request(at netip.AddrPort, req call) []byte {
-	host := netip.AddrPortFrom(at.Addr().WithZone(""), at.Port()) // a zone is meaningful only locally (RFC 6874 section 1)
-	r := &http.Request{Method: req.method, URL: &url.URL{Host: at.String()}, Host: host.String(), Header: http.Header{}}
+	r := &http.Request{Method: req.method, URL: &url.URL{Host: at.String()}, Host: podaddr.Host(at), Header: http.Header{}}
 	maps.Copy(r.Header, c.options.Header)
 	if c.options.Prepare != nil {
 		c.options.Prepare(r)

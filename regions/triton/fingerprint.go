@@ -15,6 +15,7 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // metadata holds the fields used from a KServe model metadata response.
@@ -62,7 +63,7 @@ func (m *metadata) version() (uint32, error) {
 func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
 	mark, err := c.fingerprint(ctx, at, "/v2/models/"+url.PathEscape(string(model)))
 	if err != nil {
-		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", at, string(model), err)
+		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
 	}
 	return mark, nil
 }

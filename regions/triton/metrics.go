@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // Metrics holds the GPU, queue and backend metrics of a Triton server. Missing
@@ -117,11 +118,11 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
-		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", at, err)
+		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", podaddr.Plain(at), err)
 	}
 	m, err := DecodeMetrics(page)
 	if err != nil {
-		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, err)
+		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", podaddr.Plain(at), err)
 	}
 	return m, nil
 }

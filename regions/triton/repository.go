@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // ModelState is Triton's state of one model version in a repository.
@@ -36,11 +37,11 @@ type IndexEntry struct {
 func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, error) {
 	body, err := c.fetch(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
 	if err != nil {
-		return nil, fmt.Errorf("fetch repository index of pod %s: %w", at, err)
+		return nil, fmt.Errorf("fetch repository index of pod %s: %w", podaddr.Plain(at), err)
 	}
 	entries, err := decodeIndex(body)
 	if err != nil {
-		return nil, fmt.Errorf("read the repository index of pod %s: %w", at, err)
+		return nil, fmt.Errorf("read the repository index of pod %s: %w", podaddr.Plain(at), err)
 	}
 	return entries, nil
 }

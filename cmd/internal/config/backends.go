@@ -2,27 +2,32 @@ package config
 
 import (
 	"fmt"
-	"net/url"
-	"strings"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
-// BackendSources returns a source of pods for each URL. An error starts with the URL's position, and does not quote it
-// because it may hold a secret.
-func BackendSources(backends []string) (sources []discovery.Source, err error) {
-	paths := map[string]string{} // by server
-	for i, backend := range backends {
-		source, err := discovery.NewURL(backend)
+// BackendSources returns a source of pods for each URL. A pod is named HOST:PORT, followed by its path if that server is
+// listed with several. An error starts with the URL's position, and does not quote it because it may hold a secret.
+func BackendSources(urls []string) ([]discovery.Source, error) {
+	pods := make([]regions.Pod, len(urls))
+	paths, hasSeveralPaths := map[regions.PodID]string{}, map[regions.PodID]bool{}
+	for i, url := range urls {
+		pod, err := discovery.ParseURL(url)
 		if err != nil {
-			return nil, fmt.Errorf("%d of %d: %w", i+1, len(backends), err)
+			return nil, fmt.Errorf("%d of %d: %w", i+1, len(urls), err)
 		}
-		u, _ := url.Parse(backend) // NewURL has parsed it
-		server, path := u.Scheme+"://"+u.Host, strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/v1")
-		if other, listed := paths[server]; listed && other != path {
-			return nil, fmt.Errorf("%d of %d: %s is listed with two paths; each backend needs its own host or port", i+1, len(backends), server)
+		if other, listed := paths[pod.ID]; listed && other != pod.Path {
+			hasSeveralPaths[pod.ID] = true
 		}
-		sources, paths[server] = append(sources, source), path
+		pods[i], paths[pod.ID] = pod, pod.Path
+	}
+	var sources []discovery.Source
+	for _, pod := range pods {
+		if hasSeveralPaths[pod.ID] {
+			pod.ID += regions.PodID(pod.Path)
+		}
+		sources = append(sources, discovery.NewPod(pod))
 	}
 	return sources, nil
 }

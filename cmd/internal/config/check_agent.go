@@ -215,6 +215,9 @@ func (c *checker) probe(p Probe) {
 		c.fail("agent.probe.canary", err.Error(), "use off or an interval, like 30s")
 	} else if every != 0 {
 		between(c, "agent.probe.canary", every, minCanaryInterval, maxCanaryInterval)
+		if p.LetSleep {
+			c.fail("agent.probe.canary", "would wake the pods that let_sleep leaves alone", "remove one of them")
+		}
 	}
 	if p.CanaryText == "" || len(p.CanaryText) > maxCanaryText {
 		c.fail("agent.probe.canary_text", fmt.Sprintf("has %d bytes", len(p.CanaryText)), fmt.Sprintf("use a prompt of 1 to %d bytes", maxCanaryText))

@@ -71,6 +71,8 @@ type Probe struct {
 	Canary string `mapstructure:"canary" default:"off"`
 	// The probe's prompt.
 	CanaryText string `mapstructure:"canary_text" default:"Hello"`
+	// Sends nothing to idle pods, so that a serverless GPU can stop. With false, checks keep it running and billed; see docs/engines.md.
+	LetSleep bool `mapstructure:"let_sleep" default:"false"`
 }
 
 // Location is a latitude and longitude. In YAML it can also be a cloud region, such as
@@ -176,7 +178,8 @@ type Pod struct {
 	// Required. Unique name.
 	Name string `mapstructure:"name"`
 	// The KServe HTTP API, as HOST:PORT or a URL. A name is one pod, and is resolved again as it changes. An https URL
-	// encrypts all of the pod's ports. A URL's path, without a final /v1, precedes that of each request.
+	// encrypts all of the pod's ports. A URL's path, without a final /v1, precedes that of each request. Its user
+	// and password are sent as basic authentication.
 	HTTP string `mapstructure:"http"`
 	// The gRPC API, in the same form.
 	GRPC string `mapstructure:"grpc"`
@@ -265,7 +268,8 @@ type Auth struct {
 type Upstream struct {
 	// File containing the pods' API key.
 	CredentialFile string `mapstructure:"credential_file" reload:"live"`
-	// Header that carries the key. Defaults to a bearer token in Authorization.
+	// Header that carries the key. Defaults to a bearer token in Authorization. If set to Authorization, a key that begins with
+	// a scheme, such as Basic, is sent as it is.
 	Header string `mapstructure:"header" reload:"live"`
 	// Encryption of connections to pods.
 	TLS UpstreamTLS `mapstructure:"tls"`

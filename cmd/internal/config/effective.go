@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 )
 
 // Values holds settings by their keys.
@@ -23,7 +24,7 @@ func (v Values) String() string {
 }
 
 // Effective returns the settings that apply, by their keys, after defaults and overrides. It omits empty settings that
-// have no default. Secrets are in files, so only their paths appear.
+// have no default. It hides credentials in URLs. Other secrets are in files, so only their paths appear.
 func (c *Config) Effective() Values {
 	all := effectiveMapping(reflect.ValueOf(c).Elem())
 	if c.loaded.standalone {
@@ -51,6 +52,9 @@ func effectiveValue(v reflect.Value) any {
 	}
 	if _, ok := v.Interface().(fmt.Stringer); ok {
 		return short(v.Interface())
+	}
+	if v.Kind() == reflect.String {
+		return backends.Redact(v.String())
 	}
 	if v.Kind() != reflect.Slice {
 		return v.Interface()

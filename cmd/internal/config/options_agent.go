@@ -61,7 +61,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		}
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
-			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", WorkerSlots: m.WorkerSlots,
+			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", Slots: m.Slots, WorkerSlots: m.WorkerSlots,
 			NewestFirst: m.QueueOrder == "newest",
 		})
 	}
@@ -90,7 +90,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	}
 	o.Balance, o.StateFile = a.Balance, a.CountsFile()
 	c.applyAccess(&o)
-	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout}
+	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout, LetSleep: a.Probe.LetSleep}
 	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {
 		return o, fmt.Errorf("agent.probe.canary: %w", err)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/overlap"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -313,10 +314,10 @@ func (g servedGateway) Reload(o agent.Options) error {
 	return nil
 }
 
-func checkNoLoop(backends []string, own netip.AddrPort) error {
-	for _, backend := range backends {
+func checkNoLoop(urls []string, own netip.AddrPort) error {
+	for _, backend := range urls {
 		if pointsAt(backend, own) {
-			return fmt.Errorf("--backend %s is this command's own address; choose another --listen", backend)
+			return fmt.Errorf("--backend %s is this command's own address; choose another --listen", backends.Redact(backend))
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package fleetusage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// providersEvery is how often the state of providers is read.
-const providersEvery = 5 * time.Second
+// backendsEvery is how often the state of backends is read.
+const backendsEvery = 5 * time.Second
 
 // Backends returns each agent's backends, and the fields that any agent's clients send.
 func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List {
@@ -26,18 +27,23 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 			b.Region, b.Agent = string(r.from.Region), r.from.Name
 			all.Backends = append(all.Backends, b)
 		}
+		for _, l := range r.body.LeftOut {
+			l.Region, l.Agent = string(r.from.Region), r.from.Name
+			all.LeftOut = append(all.LeftOut, l)
+		}
 		all.Fields = append(all.Fields, r.body.Fields...)
 	}
 	slices.SortStableFunc(all.Backends, backends.Compare)
+	slices.SortStableFunc(all.LeftOut, func(a, b backends.LeftOut) int { return cmp.Compare(a.Agent, b.Agent) })
 	slices.Sort(all.Fields)
 	all.Fields = slices.Compact(all.Fields)
 	return all
 }
 
-// WatchProviders passes the fleet's providers to update until ctx is canceled.
-func (c *Collector) WatchProviders(ctx context.Context, update func(*[]backends.Backend)) error {
-	for wakeup.Sleep(ctx, providersEvery) {
-		update(new(c.Backends(ctx, usage.Filter{Limit: 1, Minutes: 1}).Providers()))
+// WatchBackends passes the fleet's backends to update until ctx is canceled.
+func (c *Collector) WatchBackends(ctx context.Context, update func(*backends.List)) error {
+	for wakeup.Sleep(ctx, backendsEvery) {
+		update(new(c.Backends(ctx, usage.Filter{Limit: 1, Minutes: 1})))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -54,7 +55,7 @@ func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial Dia
 	}
 	pod := v.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
-		return nil, fmt.Errorf("%s is no longer the address of a pod", addr)
+		return nil, fmt.Errorf("%s is no longer the address of a pod", podaddr.Plain(at))
 	}
 	return v.dialPod(ctx, network, &pod, at, dial)
 }
@@ -62,12 +63,12 @@ func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial Dia
 // dialPod connects to one of a pod's addresses.
 func (v *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
 	access := v.access.Load()
-	conn, err := dial(ctx, network, at.String())
+	conn, err := dial(ctx, network, podaddr.Plain(at).String())
 	if err != nil || !access.encrypts(pod, at) {
 		return conn, err
 	}
 	config := cmp.Or(access.TLS.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
-	config.ServerName = cmp.Or(config.ServerName, pod.Host, at.Addr().WithZone("").String())
+	config.ServerName = cmp.Or(config.ServerName, pod.Host, podaddr.Plain(at).Addr().WithZone("").String())
 	config.NextProtos = []string{"http/1.1"}
 	if at == pod.GRPC {
 		config.NextProtos = []string{"h2"}
@@ -97,22 +98,38 @@ func (v *Inventory) Prepare(r *http.Request) {
 		host = cmp.Or(host, access.TLS.ServerName)
 	}
 	switch {
+	case host == "" && at.Addr().Zone() == "":
 	case host == "":
+		r.Host = podaddr.Host(at)
 	case secure && at.Port() == 443, !secure && at.Port() == 80:
 		r.Host = host
 	default:
 		r.Host = net.JoinHostPort(host, strconv.Itoa(int(at.Port())))
 	}
+	access.authorize(r)
+	if pod.BasicAuth != "" {
+		r.Header.Set("Authorization", "Basic "+pod.BasicAuth)
+	}
+}
+
+// hasCredential reports whether requests to a pod carry a credential of the agent.
+func (v *Inventory) hasCredential(pod *regions.Pod) bool {
+	return pod.BasicAuth != "" || v.access.Load().Credential != ""
+}
+
+// authorize adds the credential that all pods share to a request.
+func (a *Access) authorize(r *http.Request) {
+	lacksScheme := strings.EqualFold(a.Header, "Authorization") && !strings.Contains(a.Credential, " ")
 	switch {
-	case access.Credential == "":
-	case access.Header == "" || strings.EqualFold(access.Header, "Authorization"):
-		r.Header.Set("Authorization", "Bearer "+access.Credential)
+	case a.Credential == "":
+	case a.Header == "", lacksScheme:
+		r.Header.Set("Authorization", "Bearer "+a.Credential)
 	default:
-		r.Header.Set(access.Header, access.Credential)
+		r.Header.Set(a.Header, a.Credential)
 		if rpc.IsType(r.Header.Get("Content-Type")) {
 			// Triton's --grpc-restricted-protocol expects its header name to have
 			// this prefix.
-			r.Header.Set("Triton-Grpc-Protocol-"+access.Header, access.Credential)
+			r.Header.Set("Triton-Grpc-Protocol-"+a.Header, a.Credential)
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Catalog struct {
 	Discovered map[regions.ModelName]bool
 	// Details holds the engines' fields for each name in their model lists.
 	Details map[regions.ModelName]engine.Details
+	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
+	Unlisted []regions.PodID
 	// Dropped is the number of names left out because of maxModels or maxAdapters.
 	Dropped int
 }
@@ -70,6 +72,9 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 		pod.Models = s.withAdapterNames(pod.Models)
 		if slots, ok := wildcard(pod); ok {
 			pod.Models = nil
+			if s.server.unlisted {
+				c.Unlisted = append(c.Unlisted, pod.ID)
+			}
 			for _, m := range s.server.Models {
 				if c.Discovered[m.Name] {
 					pod.Models = append(pod.Models, regions.PodModel{Name: m.Name, Slots: slots})

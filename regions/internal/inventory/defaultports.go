@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
 // tritonHTTPPort is Triton's default. If a pod has another, the other default ports are likely a second server's.
@@ -61,7 +62,7 @@ func (v *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bo
 			continue
 		}
 		all.Go(func() {
-			within, cancel := context.WithTimeout(ctx, v.timeouts.Answer)
+			within, cancel := v.withTimeout(ctx, pod.HTTP, v.timeouts.Answer, 3)
 			defer cancel()
 			found, err := v.verify(within, pod, port)
 			if onlySlow := err != nil && within.Err() != nil; onlySlow && known[i].match != unmatched {
@@ -81,8 +82,8 @@ func (v *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPor
 		return unmatched, errOtherHTTPPort
 	}
 	at := netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
-	if other := v.podAt(at).ID; other != "" && other != pod.ID {
-		return unmatched, fmt.Errorf("%s belongs to the pod %s", at, other)
+	if other := v.otherPodAt(at, pod.ID); other != "" {
+		return unmatched, fmt.Errorf("%s belongs to the pod %s", podaddr.Plain(at), other)
 	}
 	before, err := v.readHTTPCounters(ctx, pod.HTTP)
 	if err != nil || len(before) == 0 {
@@ -102,11 +103,23 @@ func (v *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPor
 		return unmatched, err
 	case found == unmatched:
 		return unmatched, fmt.Errorf("port %d: %w", port.number, errOtherServer)
-	case found == alike && v.access.Load().Credential != "":
+	case found == alike && v.hasCredential(&pod):
 		return unmatched, fmt.Errorf("port %d: %w", port.number, errUnproven)
 	default:
 		return found, nil
 	}
+}
+
+// otherPodAt returns a pod other than own that has an address, under any host name, or "".
+func (v *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.PodID {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for other, e := range v.byAddr {
+		if e.pod.ID != own && podaddr.Plain(other) == podaddr.Plain(at) {
+			return e.pod.ID
+		}
+	}
+	return ""
 }
 
 // recordMatch applies the result of verifying the default port with the given index.
@@ -133,7 +146,7 @@ func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	v.mu.Unlock()
 	switch {
 	case err == nil && changed:
-		v.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", at)
+		v.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", podaddr.Plain(at))
 	case known.warned && !last.warned:
 		v.log.Warn("a port of Triton is not used; to name it, list the pod as "+
 			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT} in a joined machine's pods.yaml, or set "+

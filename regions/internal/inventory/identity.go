@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
@@ -119,7 +120,7 @@ func callWithoutFields(ctx context.Context, dial DialFunc, at netip.AddrPort, me
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 	}
 	transport.Protocols.SetUnencryptedHTTP2(true)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+at.String()+method, bytes.NewReader(prefix[:]))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+podaddr.Host(at)+method, bytes.NewReader(prefix[:]))
 	if err != nil {
 		return nil, err
 	}

@@ -38,6 +38,8 @@ type Server struct {
 	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
 	// because llama.cpp serves its health path and model list without authentication.
 	rejectsKey bool
+	// unlisted reports that the server has no model list.
+	unlisted bool
 	// sleeping reports that the engine has unloaded its model until the next request.
 	sleeping bool
 }
@@ -96,7 +98,7 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	if ctx.Err() != nil {
 		return s
 	}
-	v.report(e, "inspection", err)
+	v.report(e, inspection, err)
 	switch {
 	case !s.pod.FindPorts:
 	case found.KServe:
@@ -130,16 +132,18 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 // inspect identifies a pod. It may return a partial result along with an error. settled means that nothing suggests
 // another server than before, in which case the rounds have told most of what there is to know about a one-port pod.
 func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Server, error) {
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
-	defer cancel()
 	pod := last.pod
+	first, cancel := v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerCheck)
+	defer cancel()
 	if settled && last.listIsFresh && last.server.identified() && !last.server.KServe && pod.Addr() == cmp.Or(pod.OpenAI, pod.HTTP) {
-		return v.addInfo(ctx, pod.Addr(), last.server)
+		return v.addInfo(first, pod.Addr(), last.server)
 	}
-	kserve, kserveErr := v.hasKServe(ctx, pod, last.server.KServe)
+	kserve, kserveErr := v.hasKServe(first, pod, last.server.KServe)
 	if kserve && kserveErr != nil {
 		return Server{}, kserveErr
 	}
+	ctx, cancel = v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerInspection) // the first step has shown the distance
+	defer cancel()
 	if !kserve {
 		pod.OpenAI = cmp.Or(pod.OpenAI, pod.HTTP)
 	}
@@ -147,10 +151,13 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		list engine.List
 		err  error
 	)
-	if !kserve && last.listIsFresh {
+	if !kserve && last.listIsFresh && !last.server.unlisted {
 		list = last.list
 	} else if pod.OpenAI.IsValid() {
 		list, err = v.readListAgain(ctx, last, pod.OpenAI)
+	}
+	if !kserve && lacksList(err) {
+		return v.inspectUnlisted(ctx, pod.OpenAI, errors.Join(err, kserveErr))
 	}
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)
@@ -192,7 +199,7 @@ func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (S
 	// A 401 means that the pod rejects the agent's key only if the agent sent one. If the agent has
 	// no credential, clients may be sending the pod's key themselves, so the pod can still serve
 	// them.
-	s.rejectsKey = statusOf(err) == http.StatusUnauthorized && v.access.Load().Credential != ""
+	s.rejectsKey = statusOf(err) == http.StatusUnauthorized && v.hasCredential(new(v.podAt(at)))
 	return s, err
 }
 
@@ -227,7 +234,7 @@ func (v *Inventory) isOpenAICatchAll(ctx context.Context, at netip.AddrPort, sta
 	if _, err := v.get(ctx, at, engine.AbsentPath); responseStatus(err) != status {
 		return false
 	}
-	_, err := readList(ctx, v.client, at)
+	_, err := v.readList(ctx, v.client, at)
 	return err == nil
 }
 
@@ -312,13 +319,13 @@ func (v *Inventory) readListAgain(ctx context.Context, s *state, at netip.AddrPo
 			return engine.ParseModels(body)
 		}
 	}
-	return readList(ctx, v.client, at)
+	return v.readList(ctx, v.client, at)
 }
 
-func readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
-	body, sight, err := c.Fetch(ctx, at, engine.ModelsPath, "")
+func (v *Inventory) readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
+	body, err := v.getWith(ctx, c, at, engine.ModelsPath)
 	if err != nil {
-		return engine.List{}, &requestError{sight, err}
+		return engine.List{}, err
 	}
 	return engine.ParseModels(body)
 }
@@ -354,7 +361,13 @@ func (e *requestError) Error() string { return e.err.Error() }
 func (e *requestError) Unwrap() error { return e.err }
 
 func (v *Inventory) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
-	body, sight, err := v.client.Fetch(ctx, at, path, "")
+	return v.getWith(ctx, v.client, at, path)
+}
+
+func (v *Inventory) getWith(ctx context.Context, c *triton.Client, at netip.AddrPort, path string) ([]byte, error) {
+	began := time.Now()
+	body, sight, err := c.Fetch(ctx, at, path, "")
+	v.recordResponse(at, began, err)
 	if err != nil {
 		return nil, &requestError{sight, err}
 	}

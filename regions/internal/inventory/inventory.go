@@ -5,16 +5,21 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
@@ -26,6 +31,8 @@ const (
 	maxInspectGap    = 20 * time.Second
 	// inspectTimeout bounds each step of an inspection.
 	inspectTimeout = 3 * time.Second
+	// inspection is the name of that check in the log.
+	inspection = "inspection"
 	// maxInspections is the maximum number of pods inspected concurrently.
 	maxInspections = 128
 )
@@ -61,19 +68,21 @@ type entry struct {
 	early     float64             // drawn from [0, 1) at that time; see inspectionGap
 	checked   time.Time           // when the pod's secondary ports last responded
 	unready   time.Time           // since when inspections have got status 503; zero if the last did not
-	logged    map[string]string   // the last problem logged, by check
+	problems  map[string]error    // the last of each check that is failing
 	ready     []regions.ModelName // see takeTurns; never modified
 	verified  [len(defaultPorts)]verification
 }
 
 // state is what is known about a pod. Its slices are never modified.
 type state struct {
-	pod    regions.Pod // as discovered, with the default ports that were found
+	pod    regions.Pod // as discovered, with labeled addresses and the default ports that were found
 	server Server
 	ports  [regions.OpenAI + 1]portState
 	asleep bool // according to its last metrics
 	kept   *keptConns
 	survey survey
+
+	distance adaptive.Distance
 
 	// These spare a pod without KServe from being asked again for what a round has just read.
 	list        engine.List   // the last that was read
@@ -100,24 +109,40 @@ func New(dial DialFunc, requests func(regions.PodID) int, access Access, timeout
 // Changed receives a value when [Inventory.Catalog] may have a new result.
 func (v *Inventory) Changed() <-chan struct{} { return v.changed }
 
-// SetPods replaces the set of pods. Findings are kept while a pod's ID and addresses stay the same.
+// SetPods replaces the set of pods. Findings are kept while a pod's ID and addresses stay the same. If its host name
+// has moved, its models are kept until it has been inspected again.
 func (v *Inventory) SetPods(pods []regions.Pod) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	old := v.byID
 	v.entries, v.byID = nil, map[regions.PodID]*entry{}
 	for _, p := range pods {
+		p = podaddr.Label(p)
 		e := old[p.ID]
 		if e != nil && e.pod.FindPorts && p.FindPorts && e.pod.HTTP == p.HTTP {
 			p.GRPC, p.Metrics = e.pod.GRPC, e.pod.Metrics
 		}
 		if e == nil || e.pod.FindPorts != p.FindPorts || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
-			e = &entry{state: state{kept: new(keptConns)}, logged: map[string]string{}}
+			e = newEntry(&p, e)
 		}
 		e.pod = p
 		v.entries, v.byID[p.ID] = append(v.entries, e), e
 	}
 	v.indexLocked()
+}
+
+// newEntry returns the entry of a pod. last is that of an earlier pod with its ID, or nil.
+func newEntry(p *regions.Pod, last *entry) *entry {
+	e := &entry{state: state{kept: new(keptConns)}, problems: map[string]error{}}
+	if last != nil && hasSameURL(p, &last.pod) {
+		e.server, e.list, e.distance = last.server, last.list, last.distance
+	}
+	return e
+}
+
+// hasSameURL reports whether two pods have one host name, path and ports for HTTP.
+func hasSameURL(p, q *regions.Pod) bool {
+	return p.Host != "" && p.Host == q.Host && p.Path == q.Path && p.HTTP.Port() == q.HTTP.Port() && p.OpenAI.Port() == q.OpenAI.Port()
 }
 
 // indexLocked rebuilds byAddr.
@@ -152,7 +177,7 @@ func (v *Inventory) Server(id regions.PodID) Server {
 	return Server{}
 }
 
-// Pod returns a pod as it was discovered, or the zero Pod.
+// Pod returns a pod as it was discovered, with labeled addresses, or the zero Pod.
 func (v *Inventory) Pod(id regions.PodID) regions.Pod { return v.find(id).pod }
 
 // find returns a copy of a pod's state, or the zero state.
@@ -210,14 +235,25 @@ func (v *Inventory) updateAt(addr netip.AddrPort, change func(*state)) {
 func (v *Inventory) report(e *entry, check string, err error) {
 	v.mu.Lock()
 	if err == nil {
-		delete(e.logged, check)
+		delete(e.problems, check)
 		v.mu.Unlock()
 		return
 	}
-	id, last, kind := e.pod.ID, e.logged[check], kindOf(err)
-	e.logged[check] = kind
+	id, last := e.pod.ID, e.problems[check]
+	e.problems[check] = err
 	v.mu.Unlock()
-	if kind != last {
+	if last == nil || kindOf(err) != kindOf(last) {
 		v.log.Warn("pod check failed", "pod", id, "check", check, "error", err)
 	}
+}
+
+// Problem returns the error that best explains why a pod does not serve, or nil.
+func (v *Inventory) Problem(id regions.PodID) error {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	e := v.byID[id]
+	if e == nil || len(e.problems) == 0 {
+		return nil
+	}
+	return cmp.Or(e.problems[inspection], e.problems[slices.Min(slices.Collect(maps.Keys(e.problems)))])
 }

@@ -11,6 +11,8 @@ import (
 
 // Layout reads how the Triton server at an address schedules a model. Other servers have the zero layout.
 func (v *Inventory) Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error) {
+	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerInspection)
+	defer cancel()
 	s := v.at(at)
 	if !s.addresses().HTTP.IsValid() {
 		return modelconfig.Layout{}, nil

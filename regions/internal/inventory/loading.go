@@ -22,7 +22,7 @@ func (v *Inventory) Loading(now time.Time, knowsModels bool) bool {
 	defer v.mu.RUnlock()
 	for _, e := range v.entries {
 		if e.server.identified() {
-			knowsModels = true
+			knowsModels = knowsModels || !e.server.unlisted
 		} else if _, listsModels := wildcard(e.pod); listsModels && now.Sub(e.unready) < maxLoading {
 			return true
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
@@ -97,7 +98,7 @@ func (v *Inventory) reopen(ctx context.Context, e *entry) {
 			continue
 		}
 		s := v.snapshot(e)
-		ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+		ctx, cancel := v.withTimeout(ctx, s.pod.Addr(), inspectTimeout, 1)
 		if v.ping(ctx, &s, regions.Frontend(f)) == nil {
 			v.recordPort(e, regions.Frontend(f), nil)
 		}
@@ -146,7 +147,7 @@ func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 		return &requestError{transportSight(ctx, err, regions.SawClosed), err}
 	}
 	if header[frameType] != unary.EmptySettings[frameType] {
-		return fmt.Errorf("%s does not speak HTTP/2", at)
+		return fmt.Errorf("%s does not speak HTTP/2", podaddr.Plain(at))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
@@ -21,6 +22,8 @@ import (
 // converted to the fields that Triton's TensorRT-LLM backend fills, so that callers can treat all
 // engines alike. It also notes for the next round whether the engine is asleep.
 func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error) {
+	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+	defer cancel()
 	s := v.at(at)
 	e := s.server.Engine
 	if s.addresses().HTTP.IsValid() || e.Metrics.Running == "" {
@@ -37,11 +40,11 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	v.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
 	models := gauges.Models
 	if parseErr != nil {
-		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", at, parseErr)
+		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", podaddr.Plain(at), parseErr)
 	}
 	if len(models) == 0 && (err != nil || e.Metrics.ModelLabel == "" || e.Router == nil) { // a router's series begin with a model's first request
 		v.noticeRouter(&s, at, page)
-		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", at, e.Metrics.Running))
+		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", podaddr.Plain(at), e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
 	if len(models) == 1 && e.Metrics.ModelLabel == "" { // a server may list one model under several names
@@ -71,13 +74,15 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 // Fingerprint identifies a model on the pod at the given address. It uses nothing older than the pod's last model
 // list, because the pod may just have restarted.
 func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+	defer cancel()
 	s := v.at(at)
 	if s.addresses().HTTP.IsValid() {
 		return v.client.Fingerprint(ctx, at, s.kserveName(model))
 	}
 	m, listed := s.server.Engine.Find(s.list.Models, model)
 	if !listed {
-		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", at, model)
+		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", podaddr.Plain(at), model)
 	}
 	e := s.list.Engine
 	if !s.infoIsFresh {
@@ -98,6 +103,8 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 // vLLM backend reads the name of the weights from model.json, which no API exposes, so the model
 // configuration must also name them in a "model" parameter.
 func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
+	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+	defer cancel()
 	s := v.at(at)
 	if !s.addresses().HTTP.IsValid() {
 		return nil
@@ -149,7 +156,7 @@ func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.M
 		Choices []json.RawMessage `json:"choices"`
 	}
 	if json.Unmarshal(body, &response) != nil || len(response.Choices) == 0 {
-		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", pod.OpenAI)
+		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", podaddr.Plain(pod.OpenAI))
 	}
 	return regions.SawReady, nil
 }

@@ -22,7 +22,7 @@ import (
 // maxChecks is how many checks may hang at once without delaying others. Each holds a file descriptor.
 const maxChecks = 256
 
-// Timeouts bound the checks of a round. Both stretch while this process is starved of CPU.
+// Timeouts bound the checks of a round. Both stretch for a pod that is far away, and while this process is starved of CPU.
 type Timeouts struct {
 	// Reach is for connecting to a pod, and for a model's readiness on a KServe port.
 	Reach time.Duration
@@ -54,22 +54,38 @@ func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regi
 	}
 	sight := regions.SawReady
 	if v.portsAreDue(e) {
-		sight = v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
+		sight = v.within(ctx, pod.Addr(), v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
 	}
 	for _, name := range passed {
 		report(name, sight)
 	}
 }
 
-// within runs a check under a timeout, once fewer than maxChecks others are running.
-func (v *Inventory) within(ctx context.Context, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
+// Presume reports the results that a pod's last findings suggest, and sends it nothing.
+func (v *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+	s := v.find(pod.ID)
+	if !s.server.identified() {
+		return
+	}
+	s.kept.close()
+	for _, m := range pod.Models {
+		_, has := s.server.Engine.Find(s.server.Models, m.Name)
+		mayHave := has || s.server.KServe || s.server.unlisted
+		if mayHave && !s.server.rejectsKey {
+			report(m.Name, regions.SawReady)
+		}
+	}
+}
+
+// within runs a check of the pod at an address under a timeout, once fewer than maxChecks others are running.
+func (v *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
 	select {
 	case <-ctx.Done():
 		return 0
 	case v.checking <- struct{}{}:
 	}
 	defer func() { <-v.checking }()
-	ctx, cancel := adaptive.WithTimeout(ctx, timeout)
+	ctx, cancel := adaptive.WithTimeout(ctx, v.stretch(at, timeout, requestsPerCheck))
 	defer cancel()
 	sight := check(ctx)
 	if sight == 0 && adaptive.Expired(ctx) {
@@ -128,7 +144,7 @@ func (v *Inventory) checkModel(ctx context.Context, e *entry, at netip.AddrPort,
 	v.mu.RLock()
 	name = e.kserveName(name)
 	v.mu.RUnlock()
-	return v.within(ctx, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
+	return v.within(ctx, at, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
 		sight, _, err := v.client.ModelReady(ctx, at, name)
 		if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
 			v.report(e, "access", err)
@@ -148,13 +164,16 @@ func (s *state) kserveName(name regions.ModelName) regions.ModelName {
 // returns the others. It reads the list in every round in which that is harmless, because some engines answer a request
 // for any model name, so a request sent to the wrong model would not fail.
 func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) (passed []regions.ModelName) {
-	health := v.within(ctx, v.timeouts.Answer, func(ctx context.Context) regions.Sight {
+	health := v.within(ctx, pod.OpenAI, v.timeouts.Answer, func(ctx context.Context) regions.Sight {
 		if s := v.snapshot(e); !s.listIsDue(time.Now(), v.requests(pod.ID)) {
 			if sight, conclusive := v.checkResponds(ctx, e, pod.OpenAI); conclusive {
 				return sight
 			}
 		}
-		list, err := readList(ctx, v.reacher, pod.OpenAI)
+		list, err := v.readList(ctx, v.reacher, pod.OpenAI)
+		if lacksList(err) && v.identify(ctx, e).server.unlisted {
+			list, err = configuredList(&pod), nil
+		}
 		v.recordList(e, list, err)
 		// A router may pass this request to one of its workers, whose failure says nothing about the others.
 		workerFailed := statusOf(err) >= 500 && v.snapshot(e).survey.ok
@@ -167,6 +186,9 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 	runs := &s.server.Engine
 	for _, m := range pod.Models {
 		_, has := runs.Find(s.list.Models, m.Name)
+		if has {
+			v.report(e, "model "+string(m.Name), nil)
+		}
 		switch {
 		case s.listIsFresh && !has:
 			v.report(e, "model "+string(m.Name), missingModel(m.Name, s.list.Models))
@@ -225,13 +247,19 @@ func missingModel(name regions.ModelName, listed []engine.Model) error {
 		"use the engine's name for the model, or set the pod's models", name, names)
 }
 
+// identify returns a pod's state, after an inspection if none has succeeded yet.
+func (v *Inventory) identify(ctx context.Context, e *entry) state {
+	if s := v.snapshot(e); s.server.identified() {
+		return s
+	}
+	return v.update(ctx, e)
+}
+
 // checkEngine checks whether a pod's engine can serve, in the way that its row in the engine table describes.
 func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
-	s := v.snapshot(e)
+	s := v.identify(ctx, e)
 	if !s.server.identified() {
-		if s = v.update(ctx, e); !s.server.identified() {
-			return 0
-		}
+		return 0
 	}
 	if s.server.rejectsKey {
 		return regions.SawNotReady
@@ -240,6 +268,9 @@ func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) 
 		_, err := v.get(ctx, pod.OpenAI, path)
 		if statusOf(err) == http.StatusServiceUnavailable && s.server.Engine.UnreadyMeansPaused {
 			return regions.SawPaused
+		}
+		if s.server.unlisted {
+			return v.recordSignOfLife(e, err)
 		}
 		if err != nil {
 			return healthOf(err)
@@ -268,8 +299,9 @@ func healthOf(err error) regions.Sight {
 // reach is [Inventory.Dial] with the timeout for the first connection of a round, so that a lost host is detected
 // sooner than a slow server.
 func (v *Inventory) reach(ctx context.Context, network, addr string) (net.Conn, error) {
+	at, _ := netip.ParseAddrPort(addr) // dialWith reports the error
 	return v.dialWith(ctx, network, addr, func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := adaptive.WithTimeout(ctx, v.timeouts.Reach)
+		ctx, cancel := adaptive.WithTimeout(ctx, v.stretch(at, v.timeouts.Reach, 1))
 		defer cancel()
 		conn, err := v.dial(ctx, network, addr)
 		if err != nil && adaptive.Expired(ctx) {

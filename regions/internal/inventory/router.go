@@ -77,7 +77,7 @@ func (v *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engi
 func (v *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.Engine) (bool, error) {
 	if len(row.Router.Fronts) == 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, v.timeouts.Answer/4)
+		ctx, cancel = v.withTimeout(ctx, pod.Addr(), v.timeouts.Answer/4, 1)
 		defer cancel()
 	}
 	return row.Router.Detect(v.frontend(ctx, pod, row))
@@ -136,7 +136,7 @@ func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
 		}
 	}
 	began := time.Now()
-	within, cancel := context.WithTimeout(ctx, inspectTimeout)
+	within, cancel := v.withTimeout(ctx, s.pod.Addr(), inspectTimeout, requestsPerInspection)
 	defer cancel()
 	workers, err := s.server.Engine.Router.Workers(v.frontend(within, &s.pod, &s.server.Engine), models)
 	if ctx.Err() == nil {

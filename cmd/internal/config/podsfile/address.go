@@ -20,8 +20,8 @@ type Addresses struct{ HTTP, GRPC, OpenAI, Metrics string }
 // TritonPorts is a hint for errors about mixed-up ports.
 const TritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI"
 
-// Parse sets the addresses, Host, TLS and Path of p, and calls fail for each key that is wrong. An address with a host name gets
-// only its port; package discovery resolves the name. Parse returns the key and the HOST:PORT that identify the server.
+// Parse sets the addresses, Host, TLS, Path and BasicAuth of p, and calls fail for each key that is wrong. An address with a host name gets
+// only its port; package discovery resolves the name. Parse returns the key and the HOST:PORT/PATH that identify the server.
 func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (key, server string) {
 	keys, scheme := map[string]string{}, ""
 	for _, x := range [...]struct {
@@ -35,7 +35,7 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 		other, duplicate := keys[at.String()]
 		switch {
 		case !ok && strings.ContainsAny(x.text, "@?"): // not quoted, because it may hold a secret
-			fail(x.key, "has a user or a query", "put the pods' credential in agent.upstream.credential_file")
+			fail(x.key, "has a query, or is not a valid URL", "write it like https://USER:PASSWORD@HOST with the password percent-encoded, or use agent.upstream.credential_file")
 		case !ok:
 			fail(x.key, fmt.Sprintf("%q is not the address of a pod", x.text), "write it like 10.0.0.1:8000, [fd00::1]:8000, gpu-1:8000 or https://gpu-1.example.com")
 		case duplicate && (other == "grpc" || x.key != "openai" && other != "openai"):
@@ -44,13 +44,16 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 			fail(x.key, fmt.Sprintf("the pod already has the host name %s", p.Host), "use one name for all of a pod's ports")
 		case at.scheme != "" && scheme != "" && at.scheme != scheme:
 			fail(x.key, "the pod has both http and https URLs", "write HOST:PORT, and list the encrypted ports in agent.upstream.tls.ports")
+		case at.basicAuth != "" && p.BasicAuth != "" && at.basicAuth != p.BasicAuth:
+			fail(x.key, "the pod's URLs have different users or passwords", "write them in only one; they apply to all of the pod's ports")
 		case x.path == apiPath && server != "" && at.prefix != p.Path:
 			fail(x.key, "the http and openai addresses have different paths", "give both the same path, or only one of them")
 		default:
 			*x.into, keys[at.String()] = at.AddrPort, x.key
 			p.Host, scheme = cmp.Or(p.Host, at.name), cmp.Or(scheme, at.scheme)
+			p.BasicAuth = cmp.Or(p.BasicAuth, at.basicAuth)
 			if server == "" && (x.key == "http" || x.key == "openai") {
-				key, server, p.Path = x.key, at.String(), at.prefix
+				key, server, p.Path = x.key, at.String()+at.prefix, at.prefix
 			}
 		}
 	}
@@ -64,6 +67,7 @@ type address struct {
 	netip.AddrPort
 	scheme, name string
 	prefix       string // see [regions.Pod.Path]
+	basicAuth    string // see [regions.Pod.BasicAuth]
 }
 
 // String returns HOST:PORT.
@@ -85,20 +89,16 @@ const apiPath = "/v1"
 // prefix.
 func parseAddress(text, path string) (a address, ok bool) {
 	if strings.Contains(text, "://") {
-		u, err := url.Parse(text)
-		if err != nil || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+		pod, err := discovery.ParseURL(text)
+		if err != nil {
 			return a, false
 		}
-		if a.prefix = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), path); a.prefix != "" {
-			if _, err := discovery.NewURL(text); err != nil || path != apiPath {
-				return a, false
-			}
-		}
-		standard, known := map[string]string{"http": "80", "https": "443"}[u.Scheme]
-		if !known {
+		u, _ := url.Parse(text) // ParseURL has parsed it
+		a.prefix = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), path)
+		if a.prefix != "" && path != apiPath {
 			return a, false
 		}
-		a.scheme, text = u.Scheme, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), standard))
+		a.scheme, a.basicAuth, text = u.Scheme, pod.BasicAuth, string(pod.ID)
 	}
 	host, number, _ := net.SplitHostPort(text) // an error leaves number empty
 	port, err := strconv.ParseUint(number, 10, 16)

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
 )
 
@@ -53,12 +54,15 @@ func (d *Document) Err() error {
 	return d.problems.sorted(d.name)
 }
 
-// Report records a problem that carries its own source.
-func (d *Document) Report(p Problem) { d.problems = append(d.problems, p) }
+// Report records a problem that carries its own source. It hides the credentials of any URL that the problem quotes.
+func (d *Document) Report(p Problem) {
+	p.Path, p.What = backends.Redact(p.Path), backends.Redact(p.What)
+	d.problems = append(d.problems, p)
+}
 
 // Fail records a problem at a line of the file.
 func (d *Document) Fail(line int, path, what, remedy string) {
-	d.problems = append(d.problems, Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
+	d.Report(Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
 }
 
 // reject marks path as invalid (see [Document.Taint]), records a problem and returns false.
