@@ -249,6 +249,7 @@ test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM
 .PHONY: test-backends
 test-backends: build ## compare slow Ollama, llama.cpp, SGLang and LiteLLM servers, direct and through Rhumb; ARGS="--engine ollama --step idle"
 	$(ENGINES)/setup backends
+	.ci/install nginx-light openssl
 	PYTHONPATH=$(ENGINES) .tools/engines/sglang/bin/python -m backends_suite $(ARGS)
 
 .PHONY: test-resume
@@ -276,6 +277,9 @@ test-tutorials: build ## run the tutorials on llama-server and Triton and the re
 	.tools/engines/latest/bin/python $(ENGINES)/certificates.py
 	.tools/engines/latest/bin/python $(ENGINES)/tutorial_growth.py
 	.tools/engines/latest/bin/python $(ENGINES)/recipes.py
+	.ci/install openssh-client libwrap0
+	source $(ENGINES)/install.sh && once sshd openssh-server unpack_deb openssh-server
+	.tools/engines/latest/bin/python $(ENGINES)/tunnel_recipe.py
 
 .PHONY: test-changes
 test-changes: build ## time key revocations and a rollout on live processes, and one change among 100,000 keys and 200 members

@@ -50,6 +50,12 @@ install_node() {
   once "$1" "$(<"$here/$2/package-lock.json")" create_node_modules "$here/$2"
 }
 
+# unpack_deb PACKAGE FOLDER extracts a Debian package, without the service that installing it would enable.
+unpack_deb() {
+  mkdir "$2"
+  (cd "$2" && apt-get download -qq "$1" && dpkg-deb --extract ./*.deb . && rm ./*.deb)
+}
+
 create_go_programs() {
   go build -C "$1" -buildvcs=false -o "$2/bin/" ./...
 }

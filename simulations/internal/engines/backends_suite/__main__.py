@@ -10,6 +10,7 @@ from typing import Any
 from backends_suite.comparison import Backends
 from backends_suite.engines import LiteLLM, LlamaCppPython, LlamaServer, Ollama
 from backends_suite.healthy import behind_prompt, idle, long_prompt, quick, tool_call, unstreamed
+from backends_suite.ingress import ingress
 from backends_suite.ollama_api import own_api
 from backends_suite.pod import Pod
 from backends_suite.sglang_faults import FAULTS
@@ -23,7 +24,7 @@ Step = Callable[[Backends[Any]], str]
 COMMON = (idle, quick, long_prompt, unstreamed)
 ENGINES: dict[str, tuple[type[Pod], Sequence[Step]]] = {
     "ollama": (Ollama, (*COMMON, tool_call, other_case, own_api)),
-    "llama-server": (LlamaServer, (*COMMON, behind_prompt)),
+    "llama-server": (LlamaServer, (*COMMON, behind_prompt, ingress)),
     "llama-cpp-python": (LlamaCppPython, COMMON),
     "litellm": (LiteLLM, (*COMMON, behind_prompt)),
     "sglang": (SGLang, (*COMMON, behind_prompt, own_request_id, *FAULTS)),

@@ -1,0 +1,86 @@
+"""Reaches two servers at one address, through an NGINX with TLS and basic authentication."""
+
+import contextlib
+import copy
+import os
+import secrets
+import subprocess
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator, Sequence
+from unittest import mock
+
+from backends_suite.client import Exchange, Request
+from backends_suite.comparison import Backends, Side, concurrently
+from backends_suite.gateway import Gateway
+from backends_suite.pod import Pod
+from fleet import Failure, Fleet
+
+PORT = 8443
+TEMPORARY_PATHS = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+
+
+@contextlib.contextmanager
+def nginx(fleet: Fleet, pods: Sequence[Pod], secret: str) -> Iterator[list[Pod]]:
+    """Serves each pod under its own path and password, and yields the pods with those URLs."""
+    host, folder = fleet.host(3, 1), fleet.folder
+    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=ingress"
+    certificate += f" -addext subjectAltName=IP:{host} -keyout ingress.key -out ingress.pem"
+    subprocess.run(["openssl", *certificate.split()], cwd=folder, capture_output=True, check=True)
+    locations, fronted = "", [copy.copy(pod) for pod in pods]
+    for pod in fronted:
+        password = f"{secret}/@{pod.name}"
+        (folder / f"{pod.name}.users").write_text(f"rhumb:{{PLAIN}}{password}\n")
+        locations += f"""
+            location /{pod.name}/ {{
+                auth_basic {pod.name}; auth_basic_user_file {folder}/{pod.name}.users;
+                proxy_pass {pod.url}/; proxy_buffering off;
+            }}"""
+        pod.url = f"https://rhumb:{urllib.parse.quote(password, safe='')}@{host}:{PORT}/{pod.name}/v1"
+    (folder / "nginx.conf").write_text(f"""
+        daemon off; master_process off; user root; pid nginx.pid; events {{}}
+        http {{
+            access_log off; {" ".join(f"{name}_temp_path nginx-{name};" for name in TEMPORARY_PATHS)}
+            server {{
+                listen {host}:{PORT} ssl; ssl_certificate ingress.pem; ssl_certificate_key ingress.key;
+                {locations}
+            }}
+        }}""")
+    fleet.start("nginx", "/usr/sbin/nginx", "-e", "stderr", "-p", folder, "-c", folder / "nginx.conf")
+    try:
+        with mock.patch.dict(os.environ, SSL_CERT_FILE=str(folder / "ingress.pem")):
+            yield fronted
+    finally:
+        fleet.kill("nginx")
+
+
+def published_text(gateway: Gateway) -> str:
+    """Returns all that a gateway shows of its backends: commands' output, admin pages, its log and its files."""
+    text = ""
+    for command in (["status"], ["status", "pods"], ["check", "backends"]):
+        arguments = [str(gateway.fleet.rhumb), *command, "--admin", gateway.admin]
+        done = subprocess.run(arguments, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise Failure(f"rhumb {' '.join(command)} exited with {done.returncode}: {done.stdout}{done.stderr}")
+        text += done.stdout + done.stderr
+    for path in ("/metrics", "/api/v1/engines", "/api/v1/overview"):
+        with urllib.request.urlopen(gateway.admin + path, timeout=10) as response:
+            text += response.read().decode()
+    files = [gateway.fleet.folder / f"{gateway.name}.log", *gateway.home.rglob("*")]
+    return text + "".join(file.read_text(errors="replace") for file in files if file.is_file())
+
+
+def ingress(backends: Backends[Pod]) -> str:
+    def traffic(side: Side) -> list[Exchange]:
+        return concurrently(side.send, [Request(stream=stream) for stream in (True, False) * 2])
+
+    secret = secrets.token_hex()
+    before = [pod.generations().requests for pod in backends.pods]
+    with nginx(backends.fleet, backends.pods, secret) as pods, Gateway(backends.fleet, "ingress", pods) as gateway:
+        comparison = backends.compare(gateway, traffic)
+        shares = [pod.generations().requests - earlier for pod, earlier in zip(pods, before, strict=True)]
+        if not all(shares):
+            raise Failure(f"the servers got {shares} requests")
+        if secret in published_text(gateway):
+            raise Failure("the gateway shows a backend's password")
+    return f"{comparison}, by server: {shares}"
