@@ -13,8 +13,10 @@ import (
 
 // This file has what is particular to Ollama's own API. Its requests use a pod's OpenAI port.
 
-// routeShow is the route name of a request for a model's details.
-const routeShow = "show"
+const (
+	routeShow  = "show"  // a model's details
+	routeAdmin = "admin" // always refused, but logged, unlike an unknown path
+)
 
 const ollamaAdminText = "the gateway serves only the models that it lists, and does not pull, create or delete any; do that on the Ollama server"
 

@@ -165,7 +165,7 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	case isListed:
 		r.engine = "" // the operator knows that the pods have this path
 	case ollama.Administers(path):
-		return route{name: routeNone}, &refusal{status: http.StatusNotFound, text: ollamaAdminText}
+		return route{name: routeAdmin}, &refusal{status: http.StatusNotFound, text: ollamaAdminText}
 	case path == "/":
 		ok = isAllowed
 	}
