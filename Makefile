@@ -240,6 +240,7 @@ test-engines: build ## compare real SDKs on llama-server and Triton, direct and 
 test-clients: build ## test the SDK settings of docs/clients.md while regions fail (needs root); ARGS="--sdk openai-go"
 	$(ENGINES)/setup clients
 	.tools/engines/latest/bin/python $(ENGINES)/timeouts.py $(ARGS)
+	$(if $(ARGS),,.tools/engines/latest/bin/python $(ENGINES)/stock_sdks.py)
 
 .PHONY: test-vllm
 test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM; ARGS="--step sleep"

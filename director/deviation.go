@@ -77,7 +77,7 @@ func (p *planner) updateExpectedShares(m regions.ModelName, f *flow) {
 		case !again:
 			passed := max(0, p.now.Sub(p.in.Control.Landed))
 			l.Landed = approach(l.Landed, l.Follows, passed, countLifetime)
-			l.Follows = approach(l.Follows, share, passed, p.in.TTL)
+			l.Follows = approach(l.Follows, share, passed, p.in.answerLifetime())
 		case came > 0:
 			part := mulDiv(p.in.Demand.Came[m][p.places[i].ID], million, came)
 			l.Follows, l.Landed = part, part

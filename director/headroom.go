@@ -135,7 +135,7 @@ func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 	var total float64
 	for i, have := range s.Supply {
 		status := l.regions[i].Model(m)
-		if status == nil || have.Tier == Silent || t.Made.Sub(l.regions[i].Heard) > StaleAfter+in.TTL {
+		if status == nil || have.Tier == Silent || t.Made.Sub(l.regions[i].Heard) > StaleAfter+in.answerLifetime() {
 			continue // its clients count in the regions where they arrive next
 		}
 		// Load beyond a region's capacity is left out, or one stalled region's queue would grow the whole fleet.

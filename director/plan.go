@@ -12,7 +12,7 @@ import (
 func Plan(in Inputs, now time.Time) (*Table, Control) {
 	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), overrides: override.Stand(in.Overrides, now), hostLoad: map[regions.ModelName][]regions.MilliSlots{}}
 	t := &Table{
-		Made: now, TTL: in.TTL, Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
+		Made: now, TTL: in.answerLifetime(), Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
 		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[regions.ModelName]string{},
 		boundModels: map[regions.ModelName]regions.Residency{},
 	}
@@ -368,7 +368,7 @@ func (p *planner) demandIn(have *Supply) regions.MilliSlots {
 // regions' loads are not updated.
 func (p *planner) countsAsDemand(i int) bool {
 	gone := []State{Unknown, Lost, Draining}
-	return p.frozen || p.places[i].Verdict.presumedUp() || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.TTL
+	return p.frozen || p.places[i].Verdict.presumedUp() || !slices.Contains(gone, p.places[i].Verdict.State) || p.now.Sub(p.regions[i].Heard) < StaleAfter+p.in.answerLifetime()
 }
 
 // reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss,

@@ -14,8 +14,9 @@ import (
 type Table struct {
 	// Hash identifies the table: equal hashes give every client the same regions in the same order. It excludes
 	// explanatory data such as waits, RTTs and reasons.
-	Hash    uint64
-	Made    time.Time // not part of the hash
+	Hash uint64
+	Made time.Time // not part of the hash
+	// TTL is how long clients may go on using an answer: [Inputs.TTL], but at least 5 s.
 	TTL     time.Duration
 	Regions []Place // sorted by ID
 	// Services are by model; regions.Apex is the zone's apex.

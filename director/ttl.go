@@ -29,6 +29,10 @@ func (s ShortTTL) shorter(t ShortTTL) ShortTTL {
 	return t
 }
 
+// answerLifetime returns how long clients may go on using an answer. That is longer than a very short TTL, which many
+// resolvers raise.
+func (in *Inputs) answerLifetime() time.Duration { return max(in.TTL, minTTL) }
+
 // chooseTTLs returns the answer TTL for each region. A cached answer cannot be revoked, so the TTL is at most the
 // time that the region's headroom would last if no request finished. All TTLs are capped while any region is
 // degraded, leaving, failing or recently lost.

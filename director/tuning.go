@@ -103,7 +103,7 @@ const (
 	// unstableTTL caps the TTL while clients may have to move soon.
 	unstableTTL = 2 * TurnEvery
 
-	// minTTL is the lowest TTL. Many resolvers ignore lower ones.
+	// minTTL is the lowest TTL that plans choose or rely on. Many resolvers ignore lower ones.
 	minTTL = TurnEvery
 
 	// DefaultTTL is the default maximum TTL of answers. Clients with a cached answer keep connecting to a lost region

@@ -97,7 +97,7 @@ func (c *checker) world() {
 			c.place(path+".at", director.At) // default directors are at regions, whose locations are checked above
 		}
 	}
-	c.require(w.TTL >= time.Second && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "use a TTL from 1s to 1h (default 5s)")
+	c.require(w.TTL >= 0 && w.TTL <= time.Hour, "world.ttl", fmt.Sprintf("is %s", w.TTL), "use a TTL from 0s to 1h (default 5s)")
 	c.require(w.Network.Jitter >= 0 && w.Network.Jitter <= time.Minute, "world.network.jitter", fmt.Sprintf("is %s", w.Network.Jitter), "use a last-mile RTT from 0s to 1m")
 	c.fraction("world.network.loss", w.Network.Loss)
 }

@@ -167,7 +167,7 @@ a director. Prints how long clients were affected, for each routing method.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Net, "net", o.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
-	f.DurationVar(&x.TTL, "ttl", director.DefaultTTL, "TTL of DNS answers, 5s to 60s")
+	f.DurationVar(&x.TTL, "ttl", director.DefaultTTL, "TTL of DNS answers, 0s to 60s")
 	f.IntVar(&x.Runs, "runs", x.Runs, "number of runs per fault")
 	f.StringVar(&x.Only, "only", "", "run only faults whose name contains this `text`")
 	return cmd

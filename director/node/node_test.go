@@ -463,8 +463,8 @@ func TestNewRefuses(t *testing.T) {
 		spoil func(*Options)
 		want  string
 	}{
-		{"TTL too short", func(o *Options) { o.TTL = time.Second }, "between 5s and 60s"},
-		{"TTL too long", func(o *Options) { o.TTL = time.Hour }, "between 5s and 60s"},
+		{"negative TTL", func(o *Options) { o.TTL = -time.Second }, "between 0s and 60s"},
+		{"TTL too long", func(o *Options) { o.TTL = time.Hour }, "between 0s and 60s"},
 		{"no DNS", func(o *Options) { o.DNS = nil }, "DNS listen address"},
 		{"a shadow that answers", func(o *Options) { o.Shadow.Name = "chat.example.com" }, "does not serve clients"},
 		{"shadow mode without servers", func(o *Options) { o.Shadow.Name, o.DNS, o.Redirect = "chat.example.com", nil, nil }, "servers to query"},

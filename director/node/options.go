@@ -133,18 +133,15 @@ func DefaultOptions() Options {
 // clients than this; a policy written in reverse order or a country in the wrong place reroutes more.
 const DefaultMoves = 0.25
 
-// TTL limits. Resolvers ignore TTLs below 5 s, and a TTL above a minute would make failover too slow.
-const (
-	minTTL = 5 * time.Second
-	maxTTL = time.Minute
-)
+// maxTTL is the highest TTL. A higher one would make failover too slow.
+const maxTTL = time.Minute
 
 func (o *Options) isShadow() bool { return o.Shadow.Name != "" }
 
 func (o *Options) complete() error {
 	var errs []error
-	if o.TTL < minTTL || o.TTL > maxTTL {
-		errs = append(errs, errors.New("the TTL must be between 5s and 60s"))
+	if o.TTL < 0 || o.TTL > maxTTL {
+		errs = append(errs, errors.New("the TTL must be between 0s and 60s"))
 	}
 	if o.Moves < 0 || o.Moves > 1 {
 		errs = append(errs, errors.New("director.moves, the fraction of clients that a reload may reroute, must be between 0 and 1"))

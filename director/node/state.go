@@ -81,10 +81,10 @@ func (t *target) key() answers.Key {
 // fixed returns an answer that is the same for every client, reusing the previous answer (before) if
 // it is unchanged.
 func (w *routingState) fixed(addrs []netip.Addr, before *dnsserver.Answer) *dnsserver.Answer {
-	if before != nil && before.TTL == w.table.TTL && slices.Equal(before.Targets[0].Addrs, addrs) {
+	if before != nil && before.TTL == w.inputs.TTL && slices.Equal(before.Targets[0].Addrs, addrs) {
 		return before
 	}
-	return &dnsserver.Answer{TTL: w.table.TTL, Targets: []dnsserver.Target{{Addrs: addrs, Priority: 1}}}
+	return &dnsserver.Answer{TTL: w.inputs.TTL, Targets: []dnsserver.Target{{Addrs: addrs, Priority: 1}}}
 }
 
 func addrsOf(endpoints []regions.Endpoint) []netip.Addr {

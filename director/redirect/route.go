@@ -117,11 +117,14 @@ func (h *Handler) denyUnauthorized(r *http.Request) (a outcome, ok bool) {
 	return a, true
 }
 
+// minRouteTTL is the lowest TTL of a ranking. Its client fails over by itself, so a shorter one would only add lookups.
+const minRouteTTL = director.DefaultTTL
+
 // ranked lists a decision's candidates. It omits drained regions unless the client has asked for them, since most clients
 // would fail over to them too readily.
 func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool) outcome {
 	out := ranking{
-		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(d.TTL / time.Second),
+		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(max(d.TTL, minRouteTTL) / time.Second),
 		Endpoints: []endpoint{}, Geography: d.Residency, BoundModels: d.BoundModels,
 	}
 	var errs []error

@@ -277,7 +277,7 @@ func (r *Rhumb) Name() string {
 	}
 }
 
-// minTTL is the lowest TTL that a zone allows.
+// minTTL is the lowest TTL that all resolvers honor.
 const minTTL = 5 * time.Second
 
 func (r *Rhumb) ttl(d *simulations.Drill) time.Duration {

@@ -18,6 +18,8 @@ import (
 )
 
 const (
+	// minStaticTTL is the lowest TTL of a static record. Many resolvers raise lower ones.
+	minStaticTTL = 5 * time.Second
 	// maxStaticTTL is the highest TTL of a static record. A longer TTL saves few queries, prolongs
 	// mistakes, and could keep a DNSSEC signature in caches after it has expired.
 	maxStaticTTL = 24 * time.Hour
@@ -68,7 +70,7 @@ func (c *checker) staticRecords(z *Zone, zone *dnsserver.Zone) (valid []sourcedR
 		r.Name = z.relative(r.Name)
 		nameOK := c.recordName(at+".name", r.Name)
 		if r.TTL != 0 || c.doc.Has(at+".ttl") {
-			between(c, at+".ttl", r.TTL, minTTL, maxStaticTTL)
+			between(c, at+".ttl", r.TTL, minStaticTTL, maxStaticTTL)
 		}
 		if !dnsserver.IsType(r.Type) {
 			c.fail(at+".type", fmt.Sprintf("%q is not a DNS record type", r.Type), "write a type such as A, AAAA, CAA, CNAME, MX, SRV or TXT")

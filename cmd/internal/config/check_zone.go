@@ -9,12 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Bounds of the TTL of routed answers. Below 5 s caching is ineffective and many resolvers round
-// up; above 60 s cached answers delay failover.
-const (
-	minTTL = 5 * time.Second
-	maxTTL = 60 * time.Second
-)
+// maxTTL is the highest TTL of routed answers. Above it, cached answers delay failover.
+const maxTTL = 60 * time.Second
 
 // hostLabel checks a user-defined label in the zone.
 func (c *checker) hostLabel(path, label string) bool {
@@ -65,7 +61,7 @@ func (c *checker) zone(z *Zone) {
 	case !isName(z.Name):
 		c.fail("zone.name", fmt.Sprintf("%q is not a domain name", z.Name), "write it like inference.example.com")
 	}
-	between(c, "zone.ttl", z.TTL, minTTL, maxTTL)
+	between(c, "zone.ttl", z.TTL, 0, maxTTL)
 	if c.cfg.Director == nil {
 		return
 	}

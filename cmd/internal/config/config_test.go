@@ -119,7 +119,7 @@ func TestSettingsAreStrict(t *testing.T) {
 		{"unit", Source{Environ: []string{"RHUMB_ZONE_TTL=30"}},
 			`env RHUMB_ZONE_TTL: zone.ttl: "30" is not a duration with a unit; write a duration with a unit, like 20s`},
 		{"range", Source{Environ: []string{"RHUMB_ZONE_TTL=2m"}},
-			`env RHUMB_ZONE_TTL: zone.ttl: 2m is out of range; write a value from 5s to 1m`},
+			`env RHUMB_ZONE_TTL: zone.ttl: 2m is out of range; write a value from 0s to 1m`},
 		{"clash", Source{Environ: []string{"RHUMB_DIRECTOR_REDIRECT_LISTEN=:80,:8088"}},
 			`env RHUMB_DIRECTOR_REDIRECT_LISTEN: director.redirect.listen[1]: :8088 is already used by admin.listen; use a different address or port`},
 		{"unknown", Source{Environ: []string{"RHUMB_DIRECTOR_STATE_FLIE=x"}},

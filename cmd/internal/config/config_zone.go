@@ -14,11 +14,11 @@ type Zone struct {
 	Serial uint32 `mapstructure:"serial" reload:"live"`
 	// The zone's name servers.
 	NS []NameServer `mapstructure:"ns" reload:"live"`
-	// Routed hosts, besides the apex and one per model.
+	// Routed hosts, besides the apex. Each model has one by default; an entry with its `model` replaces that.
 	Names []ServiceName `mapstructure:"names" reload:"live"`
 	// Routing policies for `names`.
 	Policies []Policy `mapstructure:"policies" reload:"live"`
-	// Maximum TTL of routed answers, 5s to 60s.
+	// Maximum TTL of routed answers, 0s to 60s.
 	TTL time.Duration `mapstructure:"ttl" default:"5s" reload:"live"`
 	// Records that are not routed.
 	Static []Record `mapstructure:"static" reload:"live"`

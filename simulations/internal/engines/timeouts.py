@@ -109,7 +109,10 @@ class Client:
 
     def send(self, seconds: float = 0, stream: bool = False, host: str = "") -> Request:
         """Starts a request whose response takes the given time."""
-        url, tokens = http_url(f"{host or self.sdk.model}.{ZONE}"), max(1, int(seconds / TOKEN_SECONDS))
+        return self.send_to(http_url(f"{host or self.sdk.model}.{ZONE}"), seconds, stream)
+
+    def send_to(self, url: str, seconds: float = 0, stream: bool = False) -> Request:
+        tokens = max(1, int(seconds / TOKEN_SECONDS))
         line = {"id": len(self.requests), "url": url, "model": self.sdk.model, "tokens": tokens, "stream": stream}
         self.requests.append(Request())
         assert self.process.stdin
@@ -236,6 +239,7 @@ def use_resolver(fleet: Fleet) -> resolver.Server:
     address, config = fleet.host(3, 1), fleet.folder / "resolv.conf"
     config.write_text(f"nameserver {address}\n")
     subprocess.check_call(["mount", "--bind", config, "/etc/resolv.conf"])
+    fleet.cleanups.callback(subprocess.check_call, ["umount", "/etc/resolv.conf"])
     return resolver.Server(address, fleet.directors)
 
 
