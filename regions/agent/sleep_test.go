@@ -128,3 +128,17 @@ func TestBrokenBackendIsLeftAsleep(t *testing.T) {
 		}
 	})
 }
+
+// A distant pod's health check takes longer than a failed request usually waits for it.
+func TestFirstClientWakesADistantBackend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := &serverless{whileStarting: http.StatusBadGateway, lastUse: time.Now().Add(time.Minute)}
+		distant := func(w http.ResponseWriter, r *http.Request) {
+			sleepUnlessDone(r.Context(), 1200*time.Millisecond)
+			backend.ServeHTTP(w, r)
+		}
+		g := startIngress(t, sleepOptions(), 0, distant, behindIngress(t, "http://gpu.test:8000"))
+		g.wantQuiet(time.Minute)
+		g.wantServed("/v1/completions", `{"model":"m","prompt":"hi"}`, "from m")
+	})
+}

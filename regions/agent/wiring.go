@@ -163,6 +163,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	}
 	to.Observe = a.observe
 	to.Check = a.checkPod
+	to.CheckWait = a.inventory.CheckTime
 	to.Load = a.handleLoadReport
 	to.ReportsLoad = a.signals.WantsReport
 	to.DialPod = a.inventory.Dial

@@ -37,6 +37,8 @@ type Options struct {
 	Observe func(regions.Observation)
 	// Check has a pod's health checked now, and returns when the pool has the result or ctx is done. It may be nil.
 	Check func(ctx context.Context, pod regions.PodID)
+	// CheckWait returns how long to wait for Check, given the wait for a nearby pod. It may be nil.
+	CheckWait func(pod regions.PodID, nearby time.Duration) time.Duration
 	// Load receives the endpoint-load-metrics header of Triton's responses. It must not block. If
 	// it is nil, load reports are not requested.
 	Load func(pod regions.PodID, model regions.ModelName, report string)
@@ -183,6 +185,9 @@ func (o Options) withDefaults() Options {
 	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
 	if o.Observe == nil {
 		o.Observe = func(regions.Observation) {}
+	}
+	if o.CheckWait == nil {
+		o.CheckWait = func(_ regions.PodID, nearby time.Duration) time.Duration { return nearby }
 	}
 	if o.Check == nil {
 		o.Check = func(context.Context, regions.PodID) {}

@@ -176,7 +176,7 @@ func (a *attempt) rerun() retry.Rerun {
 	}
 }
 
-// checkWait bounds how long a failed request waits for a health check of its pod.
+// checkWait bounds how long a failed request waits for a health check of a nearby pod.
 const checkWait = time.Second
 
 // checkHealth finds out what has become of the attempt's destination. It checks only once.
@@ -202,9 +202,10 @@ func (a *attempt) checkHealth() {
 
 // check runs a health check of a lease's pod, and reports whether it ended in time.
 func (x *exchange) check(lease *pool.Lease) bool {
-	ctx, cancel := context.WithTimeout(x.ctx, checkWait)
+	pod := lease.Pod().ID
+	ctx, cancel := context.WithTimeout(x.ctx, x.proxy.opts.CheckWait(pod, checkWait))
 	defer cancel()
-	x.proxy.opts.Check(ctx, lease.Pod().ID)
+	x.proxy.opts.Check(ctx, pod)
 	return ctx.Err() == nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/netip"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -29,6 +31,11 @@ func (v *Inventory) recordResponse(at netip.AddrPort, began time.Time, err error
 			s.distance = s.distance.Add(now, now.Sub(began))
 		}
 	})
+}
+
+// CheckTime lengthens the time allowed for a round of checks if the pod is far away.
+func (v *Inventory) CheckTime(id regions.PodID, nearby time.Duration) time.Duration {
+	return v.find(id).distance.Stretch(nearby, requestsPerCheck)
 }
 
 // withTimeout returns a context for the given number of requests to the pod at an address.
