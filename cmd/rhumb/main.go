@@ -18,6 +18,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
 	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 )
 
 func main() {
@@ -109,7 +110,7 @@ func wrapArgErrors(cmd *cobra.Command) {
 				return nil
 			}
 			got := strings.Join(append([]string{cmd.CommandPath()}, args...), " ")
-			return fmt.Errorf("want %s, got %s", strings.TrimSuffix(cmd.UseLine(), " [flags]"), got)
+			return fmt.Errorf("want %s, got %s", strings.TrimSuffix(cmd.UseLine(), " [flags]"), backends.Redact(got))
 		}
 	}
 }

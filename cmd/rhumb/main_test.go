@@ -55,6 +55,7 @@ func TestExitCodes(t *testing.T) {
 		{"", exitOK, "Available Commands", ""},
 		{"vresion", exitUsage, "", "version"},
 		{"version --no-such-flag", exitUsage, "", "--no-such-flag"},
+		{"serve http://user:secret@host", exitUsage, "", "got rhumb serve http://xxxxx@host"},
 		{"check config", exitUsage, "", "want rhumb check config FILE, got"},
 		{"check confgi", exitUsage, "", `rhumb check: no such command "confgi"`},
 		{"check", exitUsage, "", "rhumb check: missing subcommand; see rhumb check --help"},

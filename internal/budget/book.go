@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -103,11 +104,14 @@ func (b *Book) setPrice(name string, read func(any) error) error {
 }
 
 // PriceOf returns the price of the first of a model's names that has one. At a provider, that provider's prices come
-// first.
+// first. A name with Ollama's default tag also has the price of the name without it.
 func (b *Book) PriceOf(provider string, names ...regions.ModelName) (Price, bool) {
 	for _, name := range names {
-		if p, ok := b.Prices[Item{name, provider}]; ok {
-			return p, true
+		untagged := regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
+		for _, spelling := range [...]regions.ModelName{name, untagged} {
+			if p, ok := b.Prices[Item{spelling, provider}]; ok {
+				return p, true
+			}
 		}
 	}
 	if provider != "" {

@@ -40,7 +40,7 @@ func TestBackendsShareAnAddress(t *testing.T) {
 		for _, name := range []string{"chat", "code", "a", "b", "chat"} {
 			g.wantModel(name)
 		}
-		g.wantLeftOut(map[string]string{"shared.test:8000/c": "401 Unauthorized", "192.0.2.1:8000": "same server as chat.test:8000"})
+		g.wantLeftOut(map[string]string{"shared.test:8000/c": "/c/v1/models: server returned 401", "192.0.2.1:8000": "same server as chat.test:8000"})
 
 		metrics, _ := g.opts.Registry.Gather()
 		shown := fmt.Sprint(g.logged(), g.Backends(), g.adminPods(), g.adminEngines(), metrics)

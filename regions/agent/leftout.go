@@ -66,9 +66,11 @@ func (a *Agent) whyLeftOut(c *catalog, id regions.PodID, verdict string) string 
 		return verdict
 	case c.lacksModel(id):
 		return noModelList
+	case server.Engine.Router != nil:
+		return "the router lists no model; start its workers"
 	case server.KServe, server.Engine.Name != "":
-		return "it lists no model that can be served"
+		return "it lists no model that the agent serves"
 	default:
-		return "it has not responded yet"
+		return "it has not responded yet; check its address and port"
 	}
 }

@@ -86,9 +86,10 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 	for _, p := range pods {
 		listed[p.ID] = true
 	}
-	for _, p := range a.catalog.Load().Pods {
+	c := a.catalog.Load()
+	for _, p := range c.Pods {
 		if !listed[string(p.ID)] {
-			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: a.whyNoModel(p.ID)})
+			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: a.whyLeftOut(c, p.ID, "")})
 		}
 	}
 	out := []regionPod{}
@@ -101,15 +102,4 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 		}
 	}
 	return map[string]any{"pods": out}
-}
-
-func (a *Agent) whyNoModel(pod regions.PodID) string {
-	switch server := a.inventory.Server(pod); {
-	case server.Engine.Router != nil:
-		return "the router lists no model; start its workers"
-	case server.KServe || server.Engine.Name != "":
-		return "it lists no model that the agent serves"
-	default:
-		return "it has not returned a model list; check its address and port, and the agent's log"
-	}
 }

@@ -45,7 +45,7 @@ type jobKey struct{}
 type jobPods struct{}
 
 func (jobPods) BaseOf(name regions.ModelName) regions.ModelName {
-	return map[regions.ModelName]regions.ModelName{"tuned": "llama"}[name]
+	return map[regions.ModelName]regions.ModelName{"tuned": "llama", "llama:alias": "llama"}[name]
 }
 
 func (jobPods) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
@@ -253,16 +253,19 @@ func TestWhichPriceApplies(t *testing.T) {
 				p.Book.Prices[budget.Item{Model: model}] = budget.Price{Output: 1e6 * cents * cent}
 			}
 		})
-		for model, cents := range map[string]usage.Money{"llama": 1, "tuned": 1, "falls-back": 1, "to-unpriced": 5, "alias": 7, "free": 0} {
+		for model, cents := range map[string]usage.Money{
+			"llama": 1, "tuned": 1, "falls-back": 1, "to-unpriced": 5, "alias": 7, "free": 0,
+			"llama:latest": 1, "llama:alias": 7,
+		} {
 			expectResponse(t, job{model: model, tokens: usage.Tokens{Output: 1}}.send(g, g.bob), 200)
 			if g.lastRecord().Cost != cents*cent || g.lastRecord().Team != "research" {
 				t.Errorf("%s: got %+v, want %d cents", model, g.lastRecord(), cents)
 			}
 		}
-		g.expectSpent(15 * cent)
+		g.expectSpent(23 * cent)
 		expectResponse(t, job{model: "new"}.send(g, g.bob), 403, "Rhumb-Reason", "no-price")
 		g.edit(func(p *gateway.Policy) {
-			p.Book.Teams["research"] = budget.Team{Limits: quota.Limits{TokensPerMonth: 9}}
+			p.Book.Teams["research"] = budget.Team{Limits: quota.Limits{TokensPerMonth: 11}}
 		})
 		expectResponse(t, job{model: "new"}.send(g, g.bob), 200)
 		g.edit(func(p *gateway.Policy) { clear(p.Book.Teams) })

@@ -111,7 +111,7 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 	if f, ok := errors.AsType[*failure](err); ok {
 		sight = f.sight
 	}
-	return nil, sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), path, err)
+	return nil, sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), c.prepared(at, method).URL.Path+path, err)
 }
 
 // fetch sends a request and returns the body of a 200 response.

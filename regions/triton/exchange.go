@@ -67,7 +67,7 @@ func (e *StatusError) Error() string {
 		text += fmt.Sprintf(": %q", e.Message)
 	}
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
-		text += " (put a user and password in the backend's URL, or the server's key in agent.upstream.credential_file, or --backend-key-file of rhumb serve; for Triton's --http-restricted-api, also set agent.upstream.header)"
+		text += " (the credential is missing or wrong: put a user and password in the backend's URL, or the server's key in agent.upstream.credential_file, or --backend-key-file of rhumb serve; for Triton's --http-restricted-api, also set agent.upstream.header)"
 	}
 	return text
 }
@@ -148,11 +148,7 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (res
 
 // request serializes an HTTP/1.1 request with Connection: close.
 func (c *Client) request(at netip.AddrPort, req call) []byte {
-	r := &http.Request{Method: req.method, URL: &url.URL{Host: at.String()}, Host: podaddr.Host(at), Header: http.Header{}}
-	maps.Copy(r.Header, c.options.Header)
-	if c.options.Prepare != nil {
-		c.options.Prepare(r)
-	}
+	r := c.prepared(at, req.method)
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rhumb\r\nConnection: close\r\n", req.method, r.URL.Path+req.path, r.Host)
 	if req.method == http.MethodPost {
@@ -162,6 +158,16 @@ func (c *Client) request(at netip.AddrPort, req call) []byte {
 	b.WriteString("\r\n")
 	b.WriteString(req.body)
 	return b.Bytes()
+}
+
+// prepared returns a request with the host, the headers and the path prefix for a pod.
+func (c *Client) prepared(at netip.AddrPort, method string) *http.Request {
+	r := &http.Request{Method: method, URL: &url.URL{Host: at.String()}, Host: podaddr.Host(at), Header: http.Header{}}
+	maps.Copy(r.Header, c.options.Header)
+	if c.options.Prepare != nil {
+		c.options.Prepare(r)
+	}
+	return r
 }
 
 // dialFailure classifies a failure to connect.
