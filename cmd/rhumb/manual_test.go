@@ -135,6 +135,9 @@ func (s *exampleSite) configure(example string) string {
 		upstream, _ := agent["upstream"].(map[string]any)
 		agent["backends"] = []string{s.startEngine(upstream["tls"] != nil).URL}
 	}
+	if hasSecureBackend := strings.Contains(fmt.Sprint(agent["backends"]), "https:"); hasSecureBackend && agent["upstream"] == nil {
+		agent["upstream"] = map[string]any{"tls": map[string]any{"enabled": true, "ca_file": s.localizeText("ca_file", "ca.pem")}}
+	}
 	text, err := yaml.Marshal(settings)
 	if err != nil {
 		s.t.Fatal(err)
