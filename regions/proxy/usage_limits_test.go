@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -121,9 +122,9 @@ func TestBackgroundResponseIsBilledOnce(t *testing.T) {
 	if r := g.want(usage.Open, exact(10, 0, 4000)); r.ID != first.ID || r.Key != "team" {
 		t.Errorf("got the record %+v after %+v", r, first)
 	}
-	if r := start(usage.Refused); r.Reason != "limit-tokens" {
-		t.Errorf("a later request was refused for %q", r.Reason)
-	}
+	// The response's place among the key's streams is released just after its record is written.
+	isRefusedForTokens := func() bool { return start(usage.Refused).Reason == "limit-tokens" }
+	regionstest.Eventually(t, patience, isRefusedForTokens, "a later request is refused for its tokens")
 
 	token = g.requireKey(t, keyring.Key{})
 	state.Store("queued")
