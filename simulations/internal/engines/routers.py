@@ -38,6 +38,8 @@ class Site:
 
 def start_rhumb(balance: str, site: Site) -> None:
     site.fleet.start_region("bench", "aws/eu-west-1", [site.host], site.pods, balance=balance)
+    # An agent that requires keys accepts no connection until it has waited for a director's changes.
+    site.fleet.wait_for(http_url(site.host) + "/v2/health/live")
 
 
 def start_haproxy(site: Site) -> None:
