@@ -46,6 +46,7 @@ protocols with realistic model latency and, like Triton, drains on SIGTERM.`,
 	f.StringVar(&o.OpenAIAddr, "openai", "", "`address` of the OpenAI frontend, such as 127.0.0.1:9000; empty to disable")
 	f.StringVar(&o.MetricsAddr, "metrics-listen", "127.0.0.1:8002", "`address` of the metrics endpoint; empty to disable")
 	f.StringArrayVar(&models, "model", []string{"llama"}, "`name` of a model to serve; can be repeated")
+	f.IntVar(&shape.Adapters, "adapters", 0, "LoRA adapters per model on the OpenAI frontend, named MODEL_lora_1 and so on")
 	f.IntVar(&shape.Slots, "slots", shape.Slots, "concurrent sequences per model")
 	f.DurationVar(&shape.InterToken, "inter-token", shape.InterToken, "`time` between two tokens")
 	f.DurationVar(&shape.PrefillPerToken, "prefill", shape.PrefillPerToken, "prefill `time` per prompt token")

@@ -73,6 +73,9 @@ type Model struct {
 	StopEvery int
 	// KVBlocks is the size of the KV cache in blocks of 64 tokens (TRTLLM).
 	KVBlocks int
+	// Adapters is the number of LoRA adapters that the OpenAI frontend lists and serves, as NAME_lora_1 and so on.
+	// They generate the model's own text.
+	Adapters int
 }
 
 // DefaultModel returns a small vLLM model: 8 slots, 0.2 ms of prefill per prompt token and 20 ms of
@@ -113,8 +116,8 @@ func (m Model) Validate() error {
 	case m.Flavour == TRTLLM && m.KVBlocks < 1:
 		return errors.New("KV blocks must be at least 1; start from DefaultModel")
 	case min(m.PrefillPerToken, m.InterToken, m.QueueTimeout, m.LoadDelay) < 0,
-		min(m.BatchPenalty, m.QueueLimit, m.StopEvery) < 0:
-		return errors.New("durations, BatchPenalty, QueueLimit and StopEvery must not be negative")
+		min(m.BatchPenalty, m.QueueLimit, m.StopEvery, m.Adapters) < 0:
+		return errors.New("durations, BatchPenalty, QueueLimit, StopEvery and Adapters must not be negative")
 	}
 	return nil
 }

@@ -4,10 +4,18 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 
-const ownedBy = "Triton Inference Server"
+const (
+	ownedBy = "Triton Inference Server"
+	// loraSeparator is the frontend's --lora-separator.
+	loraSeparator = "_lora_"
+)
 
 // model is an entry of the list of models.
 type model struct {
@@ -21,8 +29,22 @@ func (h *Handler) models() []model {
 	out := []model{}
 	for _, e := range h.core.Loaded() {
 		out = append(out, model{e.Model.Name, h.started.Unix(), "model", ownedBy})
+		for i := range e.Model.Adapters {
+			out = append(out, model{e.Model.Name + loraSeparator + strconv.Itoa(i+1), h.started.Unix(), "model", ownedBy})
+		}
 	}
 	return out
+}
+
+// lookup returns the engine of a ready model, or of the base model of an adapter.
+func (h *Handler) lookup(name string) (*core.Engine, *core.Error) {
+	base, adapter, _ := strings.Cut(name, loraSeparator)
+	if n, err := strconv.Atoi(adapter); err == nil && n >= 1 {
+		if eng, err := h.core.Lookup(base, ""); err == nil && n <= eng.Model().Adapters {
+			return eng, nil
+		}
+	}
+	return h.core.Lookup(name, "")
 }
 
 func (h *Handler) model(w http.ResponseWriter, name string) {

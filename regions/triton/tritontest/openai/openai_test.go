@@ -379,3 +379,18 @@ func TestStockFrontend(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAdapters(t *testing.T) {
+	m := fast("llama")
+	m.Adapters = 2
+	p := newPod(t, m)
+	if _, list, _ := call(t, p, "/v1/models", ""); strings.Count(list, `"id"`) != 3 || !strings.Contains(list, `"llama_lora_2"`) {
+		t.Errorf("the list is %s, want the model and two adapters", list)
+	}
+	for name, want := range map[string]int{"llama_lora_2": http.StatusOK, "llama_lora_3": http.StatusBadRequest} {
+		res, body, err := call(t, p, "/v1/completions", `{"model":"`+name+`","prompt":"a"}`)
+		if err != nil || res.StatusCode != want {
+			t.Errorf("%s: got %s, %v; want status %d", name, body, err, want)
+		}
+	}
+}

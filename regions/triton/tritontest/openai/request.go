@@ -132,7 +132,7 @@ func (h *Handler) decodeCompletion(body []byte, chat bool) (*core.Engine, reques
 
 // admit looks up the model and rejects options that the frontend does not support.
 func (h *Handler) admit(r request) (*core.Engine, *apiError) {
-	eng, err := h.core.Lookup(r.Model, "")
+	eng, err := h.lookup(r.Model)
 	switch {
 	case err != nil:
 		return nil, badRequest("Unknown model: %s", r.Model)
