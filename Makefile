@@ -315,6 +315,11 @@ bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HA
 	go build -o bin/instantpod ./simulations/internal/instantpod
 	.tools/engines/routers/bin/python $(ENGINES)/gateway.py $(ARGS)
 
+# Needs iproute2, nftables and user namespaces. A row takes three to four minutes.
+.PHONY: bench-fleet
+bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; ARGS=--help
+	python3 $(ENGINES)/idle_fleet.py $(ARGS)
+
 # The commit of the previous release, 0.4.0. PREVIOUS names a binary to use instead.
 PREVIOUS_COMMIT := e9a2818f
 PREVIOUS ?=

@@ -21,19 +21,9 @@ import dns.rdatatype
 import dns.rrset
 
 from fleet import ROOT, Failure, Fleet, open_fleet
+from machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
 from pages import Step, Terminal
-from tutorial_fleet import (
-    MACHINES,
-    SERVICES,
-    ZONE,
-    build_network,
-    eventually,
-    isolate,
-    serials,
-    shell,
-    start_authority,
-    start_resolver,
-)
+from tutorial_fleet import eventually, serials, start_authority, start_resolver
 
 VALIDATOR_PORT = 5300
 PERSPECTIVES = range(5301, 5305)  # each is the port of an unbound with its own cache

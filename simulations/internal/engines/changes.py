@@ -10,8 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from fleet import ROOT, Failure, open_fleet
-from joined import Machines, isolate
-from tutorial_fleet import MACHINES, eventually
+from joined import Machines
+from machines import MACHINES, isolate
+from tutorial_fleet import eventually
 
 REVOCATION_SECONDS = 2
 HEALING_SECONDS = 5

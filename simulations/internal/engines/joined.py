@@ -2,27 +2,18 @@
 
 import http.client
 import json
-import os
 import re
 import socket
 import ssl
 import subprocess
-import sys
 
 from fleet import Failure, Fleet
+from machines import MACHINES, ZONE, build_network, shell
 from pages import Step, Terminal
-from tutorial_fleet import MACHINES, ZONE, build_network, eventually, shell
+from tutorial_fleet import eventually
 
 LOCATIONS = {"us-east": "aws/us-east-1", "eu-west": "aws/eu-west-1", "tokyo": "aws/ap-northeast-1"}
 DIRECTORS = {"us-east": "ns1", "eu-west": "ns2"}
-
-
-def isolate() -> None:
-    """Restarts this program in its own network and mount namespaces, unless it is in them."""
-    if not os.environ.get("ISOLATED"):
-        os.environ["ISOLATED"] = "1"
-        os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", sys.executable, *sys.argv])
-    shell("ip link set lo up")
 
 
 class Machines:

@@ -8,9 +8,10 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from fleet import ROOT, Failure, open_fleet
-from joined import Machines, isolate
+from joined import Machines
+from machines import ZONE, isolate
 from pages import Step, read_steps
-from tutorial_fleet import ZONE, eventually, start_resolver
+from tutorial_fleet import eventually, start_resolver
 
 PAGES = [ROOT / "docs/models.md", ROOT / "docs/operating.md", ROOT / "docs/keys.md"]
 FIRST_REGIONS = ["us-east", "eu-west"]

@@ -9,9 +9,9 @@ import subprocess
 import openai
 
 from fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
-from joined import isolate
+from machines import isolate, shell
 from pages import Step, Terminal, read_steps
-from tutorial_fleet import eventually, shell
+from tutorial_fleet import eventually
 
 PAGE = ROOT / "docs/engines.md"
 GATEWAY_NAME, GATEWAY, GPU = "gateway.example.com", "192.0.2.1", "192.0.2.2"

@@ -10,7 +10,6 @@ import os
 import re
 import socket
 import ssl
-import subprocess
 import sys
 import time
 import urllib.request
@@ -21,22 +20,16 @@ from typing import TypeVar
 import openai
 
 from fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
+from machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
 from pages import Step, Terminal, read_steps
 from scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
 MOST_COMMANDS = 9
-ZONE = "inference.example.com"
-MACHINES = {"us-east": "192.0.2.10", "eu-west": "198.51.100.10", "tokyo": "203.0.113.10"}
-SERVICES = "192.0.2.53"  # the resolver and the authority
 CERTIFICATE_SECONDS = 90
 FAILOVER_SECONDS = 30
 
 T = TypeVar("T")
-
-
-def shell(command: str) -> None:
-    subprocess.check_call(["bash", "-ec", command])
 
 
 def eventually(fleet: Fleet, attempt: Callable[[], T], seconds: float = STARTUP_SECONDS) -> T:
@@ -49,26 +42,6 @@ def eventually(fleet: Fleet, attempt: Callable[[], T], seconds: float = STARTUP_
             if time.monotonic() > deadline:
                 raise Failure(f"still failing after {seconds} s: {error}") from error
         time.sleep(1)
-
-
-def build_network(fleet: Fleet) -> None:
-    (fleet.folder / "resolv.conf").write_text(f"nameserver {SERVICES}\n")
-    shell(f"""
-        mount -t tmpfs none /run
-        [[ -e /etc/resolv.conf ]] || install -D /dev/null "$(readlink -m /etc/resolv.conf)" # it was a link into /run
-        mount --bind {fleet.folder}/resolv.conf /etc/resolv.conf
-        ip address add {SERVICES}/32 dev lo
-        echo 1 >/proc/sys/net/ipv4/ip_forward""")
-    for name, address in MACHINES.items():
-        router = address.removesuffix("0")
-        shell(f"""
-            ip netns add {name}
-            ip link add {name} up type veth peer name eth0 netns {name}
-            ip address add {router}/28 dev {name}
-            ip -n {name} address add {address}/28 dev eth0
-            ip -n {name} link set lo up
-            ip -n {name} link set eth0 up
-            ip -n {name} route add default via {router}""")
 
 
 def start_authority(fleet: Fleet, dns_port: int = 53, **overrides: object) -> Path:
@@ -183,14 +156,6 @@ def monitor(fleet: Fleet, terminals: dict[str, Terminal], key: str) -> None:
     terminals["us-east"].run(Step("", "rhumb routes set chat smol", ["applied in eu-west, tokyo, us-east"]))
     fleet.kill("prometheus")
     print(f"Prometheus sees the gateways and directors of {', '.join(MACHINES)}")
-
-
-def isolate() -> None:
-    """Runs the program again in namespaces of its own, unless it has them."""
-    if sys.argv[1:] != ["isolated"]:
-        unshare = ["unshare", "--map-root-user", "--net", "--mount"]
-        os.execvp(unshare[0], [*unshare, sys.executable, sys.argv[0], "isolated"])
-    shell("ip link set lo up")
 
 
 def main() -> None:

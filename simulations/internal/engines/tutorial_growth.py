@@ -13,8 +13,9 @@ import threading
 from pathlib import Path
 
 from fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
+from machines import MACHINES, ZONE, build_network, shell
 from pages import Step, Terminal
-from tutorial_fleet import MACHINES, ZONE, build_network, eventually, shell
+from tutorial_fleet import eventually
 
 FIRST = "us-east"
 STATE = "/var/lib/rhumb"

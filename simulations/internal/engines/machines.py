@@ -1,0 +1,45 @@
+"""Stands in for machines on the internet with network namespaces."""
+
+import os
+import subprocess
+import sys
+from collections.abc import Mapping
+
+from fleet import Fleet
+
+ZONE = "inference.example.com"
+MACHINES = {"us-east": "192.0.2.10", "eu-west": "198.51.100.10", "tokyo": "203.0.113.10"}
+SERVICES = "192.0.2.53"  # the resolver and the authority
+
+
+def shell(command: str) -> None:
+    subprocess.check_call(["bash", "-ec", command])
+
+
+def isolate() -> None:
+    """Restarts this program in its own network and mount namespaces, unless it is in them."""
+    if not os.environ.get("ISOLATED"):
+        os.environ["ISOLATED"] = "1"
+        os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", sys.executable, *sys.argv])
+    shell("ip link set lo up")
+
+
+def build_network(fleet: Fleet, machines: Mapping[str, str] = MACHINES) -> None:
+    """Gives each machine a namespace and its address, which must end in .10. This namespace routes between them."""
+    (fleet.folder / "resolv.conf").write_text(f"nameserver {SERVICES}\n")
+    shell(f"""
+        mount -t tmpfs none /run
+        [[ -e /etc/resolv.conf ]] || install -D /dev/null "$(readlink -m /etc/resolv.conf)" # it was a link into /run
+        mount --bind {fleet.folder}/resolv.conf /etc/resolv.conf
+        ip address add {SERVICES}/32 dev lo
+        echo 1 >/proc/sys/net/ipv4/ip_forward""")
+    for name, address in machines.items():
+        router = address.removesuffix("0")
+        shell(f"""
+            ip netns add {name}
+            ip link add {name} up type veth peer name eth0 netns {name}
+            ip address add {router}/28 dev {name}
+            ip -n {name} address add {address}/28 dev eth0
+            ip -n {name} link set lo up
+            ip -n {name} link set eth0 up
+            ip -n {name} route add default via {router}""")
