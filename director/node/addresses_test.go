@@ -158,7 +158,7 @@ func TestRegionWithoutWorkingAddress(t *testing.T) {
 				}
 				p, _ := newProber(newMembers(t), o.Dial, func() {})
 				p.addresses = addresses.New(addresses.Options{
-					Snapshot: snapshot, Check: o.endpointClient().check, Changed: func() {}, Now: time.Now, Log: p.log, Registry: prometheus.NewRegistry(),
+					Snapshot: snapshot, Check: p.client.Check, Changed: func() {}, Now: time.Now, Log: p.log, Registry: prometheus.NewRegistry(),
 				})
 				go func() { _ = p.addresses.Run(t.Context()) }()
 				go func() { _ = p.run(t.Context(), func() []regions.Region { return snapshot().Regions() }) }()

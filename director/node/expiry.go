@@ -54,7 +54,7 @@ func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region) bool {
 	if !p.expired(r.ID).explains(r.Heard) {
 		return false
 	}
-	_, result := p.client.get(ctx, r.Endpoints[0], p.addresses.Next(r.ID, r.Endpoints[0]), readyPath)
+	_, result := p.get(ctx, r, readyPath)
 	return result.Status == http.StatusOK
 }
 

@@ -61,7 +61,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		unsaved: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_state_saves_failed_total", Help: "Failed writes of the state file, usage totals or journal, including decisions dropped from the journal."}),
 		probes: factory.NewCounterVec(prometheus.CounterOpts{
-			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (status signed by the region's agent), stranger (any other response), silence (no response).",
+			Name: "rhumb_director_probes_total", Help: "Probes of a region's endpoint, by reply: account (status signed by the region's agent), live (response to a probe that needed no status), stranger (any other response), silence (no response).",
 		}, []string{"region", "reply"}),
 		spilling: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_spill_rows_sent_total", Help: "Messages that told a region's agents which other regions may take their excess requests."}),

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/internal/challenges"
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
+	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
@@ -136,11 +137,12 @@ func (n *Node) assemble() error {
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.assembleUsage(!kept.Saved.IsZero(), counters.unsaved.Inc)
 	n.census.Recall(kept.Memory)
+	client := probeclient.New(o.Dial, o.ProbeTLS)
 	n.addresses = addresses.New(addresses.Options{
-		Snapshot: node.Snapshot, Grant: node.GrantOf, Check: o.endpointClient().check, Resolver: o.resolver(),
+		Snapshot: node.Snapshot, Grant: node.GrantOf, Check: client.Check, Resolver: o.resolver(),
 		Remembered: kept.Resolved, Changed: n.wakePlanner, Now: o.Now, Log: n.log, Registry: o.Registry,
 	})
-	n.prober = o.prober(node, n.addresses, n.log, counters.probes, n.wakePlanner)
+	n.prober = o.prober(node, client, n.addresses, n.log, counters.probes, n.wakePlanner)
 	set := o.settings()
 	n.loop = &planLoop{
 		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
@@ -228,6 +230,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return n.prober.run(parts, n.Regions)
 	})
+	g.Go(func() error { return n.prober.client.Run(parts) })
 	g.Go(func() error { return n.addresses.Run(parts) })
 	g.Go(func() error { return n.loop.run(parts, n.wake, n.gossip.Changes(), n.opts.Now) })
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -14,10 +15,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
+	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/probing"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -26,10 +29,10 @@ var errNotAgent = errors.New("the response is not from a fleet agent; check that
 
 var errNoAddress = errors.New("the endpoint has no address yet")
 
-// prober probes every region's first endpoint, at one of the addresses that clients are given. The status in a
-// response is handled as if it had arrived by gossip.
+// prober probes every region's first endpoint, at one of the addresses that clients are given. It asks for the region's
+// statuses only if [probing.NeedsStatus], and handles them as if they had arrived by gossip.
 type prober struct {
-	client    endpointClient
+	client    *probeclient.Client
 	addresses *addresses.Monitor
 	member    member
 	signer    *fleet.TokenVerifier
@@ -41,6 +44,8 @@ type prober struct {
 	mu       sync.Mutex
 	findings mind.Findings          // guarded by mu
 	last     map[regions.ID]outcome // guarded by mu
+	// signed holds, by region, when the last signed probe began, unless a probe has failed since. It is guarded by mu.
+	signed map[regions.ID]time.Time
 	// above holds, by region, the epoch (restart counter) and version that an agent must exceed for its statuses to be
 	// accepted. It is set if the agent responded with an older epoch, is sent in the next probe, and is guarded by mu.
 	above map[regions.ID]*challenge.Mark
@@ -49,14 +54,15 @@ type prober struct {
 // member is the part of the gossip node that the prober uses.
 type member interface {
 	Identity() *fleet.Identity
+	Snapshot() regions.Snapshot
 	RegionExpiry(regions.ID) time.Time
 	Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *challenge.Mark)
 }
 
-func (o *Options) prober(as member, monitor *addresses.Monitor, log *slog.Logger, results *prometheus.CounterVec, wake func()) *prober {
+func (o *Options) prober(as member, client *probeclient.Client, monitor *addresses.Monitor, log *slog.Logger, results *prometheus.CounterVec, wake func()) *prober {
 	return &prober{
-		client: o.endpointClient(), addresses: monitor, member: as, signer: fleet.NewTokenVerifier(o.Gossip.Roots), now: o.Now, log: log, results: results, wake: wake,
-		findings: mind.Findings{}, last: map[regions.ID]outcome{}, above: map[regions.ID]*challenge.Mark{},
+		client: client, addresses: monitor, member: as, signer: fleet.NewTokenVerifier(o.Gossip.Roots), now: o.Now, log: log, results: results, wake: wake,
+		findings: mind.Findings{}, last: map[regions.ID]outcome{}, signed: map[regions.ID]time.Time{}, above: map[regions.ID]*challenge.Mark{},
 	}
 }
 
@@ -99,6 +105,7 @@ func (p *prober) forget(all []regions.Region) {
 	for id := range p.last {
 		if p.findings[id] == nil {
 			delete(p.last, id)
+			delete(p.signed, id)
 			delete(p.above, id)
 			p.results.DeletePartialMatch(prometheus.Labels{"region": string(id)})
 		}
@@ -107,26 +114,60 @@ func (p *prober) forget(all []regions.Region) {
 
 func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	began := p.now()
-	reply, err := p.fetchStatus(ctx, r)
-	unsigned := reply == mind.Stranger && p.probeUnsigned(ctx, r)
+	var got outcome
+	var err error
+	if p.needsStatus(r, began) {
+		got.reply, err = p.fetchStatus(ctx, r)
+		got.unsigned = got.reply == mind.Stranger && p.probeUnsigned(ctx, r)
+	} else {
+		got, err = p.checkLiveness(ctx, r)
+	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return // shutting down, so not a probe failure
 	}
-	p.record(r, began, reply, unsigned, err)
+	p.record(r, began, got, err)
+}
+
+func (p *prober) needsStatus(r *regions.Region, now time.Time) bool {
+	p.mu.Lock()
+	signed := p.signed[r.ID]
+	p.mu.Unlock()
+	return probing.NeedsStatus(p.member.Snapshot(), r, signed, now)
+}
+
+// get sends a request to the region's next address. Status 200 saves a check of that address.
+func (p *prober) get(ctx context.Context, r *regions.Region, path string) ([]byte, addresses.Result) {
+	began, addr := p.now(), p.addresses.Next(r.ID, r.Endpoints[0])
+	if !addr.IsValid() {
+		return nil, addresses.Result{Err: errNoAddress}
+	}
+	body, result := p.client.Get(ctx, r.Endpoints[0], addr, path)
+	if result.Status == http.StatusOK {
+		p.addresses.Passed(r.ID, r.Endpoints[0], addr, began)
+	}
+	return body, result
+}
+
+// checkLiveness probes a region whose statuses are fresh, so that any response will do.
+func (p *prober) checkLiveness(ctx context.Context, r *regions.Region) (outcome, error) {
+	switch _, result := p.get(ctx, r, probeclient.LivePath); {
+	case result.Err != nil:
+		return outcome{reply: mind.Silence}, result.Err
+	case result.Status >= http.StatusInternalServerError:
+		return outcome{reply: mind.Stranger}, fmt.Errorf("%s got HTTP %d", probeclient.LivePath, result.Status)
+	default:
+		return outcome{reply: mind.Stranger, live: true}, nil
+	}
 }
 
 // fetchStatus probes a region once and passes the verified status to gossip. The error explains any outcome other
 // than [mind.Account].
 func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply, error) {
-	addr := p.addresses.Next(r.ID, r.Endpoints[0])
-	if !addr.IsValid() {
-		return mind.Silence, errNoAddress
-	}
 	p.mu.Lock()
 	above := p.above[r.ID]
 	p.mu.Unlock()
 	question, token := challenge.Ask(p.member.Identity(), r.ID, above)
-	answer, result := p.client.get(ctx, r.Endpoints[0], addr, challenge.Path+"?nonce="+token)
+	answer, result := p.get(ctx, r, challenge.Path+"?nonce="+token)
 	switch {
 	case result.Err != nil:
 		return mind.Silence, result.Err
@@ -152,16 +193,25 @@ type outcome struct {
 	untrusted bool
 	refused   bool
 	unsigned  bool // the region passed an unsigned probe; see probeUnsigned
+	live      bool // the region passed a probe that asked for no status; see checkLiveness
+}
+
+// label returns the outcome's name in metrics.
+func (o outcome) label() string {
+	if o.live {
+		return "live"
+	}
+	return o.reply.String()
 }
 
 // record updates metrics and results, and wakes the planner if needed.
-func (p *prober) record(r *regions.Region, began time.Time, reply mind.Reply, unsigned bool, err error) {
-	p.results.WithLabelValues(string(r.ID), reply.String()).Inc()
+func (p *prober) record(r *regions.Region, began time.Time, now outcome, err error) {
+	p.results.WithLabelValues(string(r.ID), now.label()).Inc()
 	var certificate *tls.CertificateVerificationError
-	now := outcome{endpoint: r.Endpoints[0].URL(), reply: reply, unsigned: unsigned, untrusted: errors.As(err, &certificate), refused: errors.Is(err, syscall.ECONNREFUSED)}
+	now.endpoint, now.untrusted, now.refused = r.Endpoints[0].URL(), errors.As(err, &certificate), errors.Is(err, syscall.ECONNREFUSED)
 	news, changed := p.count(r, began, now)
 	if changed && err != nil {
-		p.log.Info("probe of region endpoint failed", "region", r.ID, "endpoint", now.endpoint, "reply", reply, "error", err)
+		p.log.Info("probe of region endpoint failed", "region", r.ID, "endpoint", now.endpoint, "reply", now.reply, "error", err)
 	}
 	if news {
 		p.wake()
@@ -175,6 +225,11 @@ func (p *prober) count(r *regions.Region, began time.Time, now outcome) (news, c
 	defer p.mu.Unlock()
 	changed = p.last[r.ID] != now
 	p.last[r.ID] = now
+	if now.reply == mind.Account {
+		p.signed[r.ID] = began
+	} else if !now.live {
+		delete(p.signed, r.ID)
+	}
 	if now.refused {
 		return p.findings.Of(r.ID).RecordRefusal(began), changed
 	}

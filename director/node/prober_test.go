@@ -24,6 +24,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
+	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
@@ -37,8 +38,8 @@ import (
 // fakeEndpoint is a region's endpoint to probe.
 type fakeEndpoint struct {
 	*httptest.Server
-	conns, asked atomic.Int64
-	region       atomic.Pointer[func(question string) []byte] // nil while no agent is behind it
+	asked  atomic.Int64
+	region atomic.Pointer[func(question string) []byte] // nil while no agent is behind it
 }
 
 // newFakeEndpoint answers probes as an agent or, without one, with status. Other requests fail the test.
@@ -47,11 +48,11 @@ func newFakeEndpoint(t *testing.T, status int) *fakeEndpoint {
 	d := &fakeEndpoint{}
 	d.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d.asked.Add(1)
-		if r.URL.Path == livePath && d.region.Load() != nil {
+		if r.URL.Path == probeclient.LivePath && d.region.Load() != nil {
 			return
 		}
-		if r.Method != http.MethodGet || r.URL.Path != challenge.Path && r.URL.Path != livePath || !r.Close {
-			t.Errorf("probe request is %s %s, close %v", r.Method, r.URL, r.Close)
+		if r.Method != http.MethodGet || r.URL.Path != challenge.Path && r.URL.Path != probeclient.LivePath {
+			t.Errorf("probe request is %s %s", r.Method, r.URL)
 		}
 		if region := d.region.Load(); region != nil {
 			_, _ = w.Write((*region)(r.FormValue("nonce")))
@@ -60,11 +61,6 @@ func newFakeEndpoint(t *testing.T, status int) *fakeEndpoint {
 		w.Header().Set("Location", "/elsewhere")
 		w.WriteHeader(status)
 	}))
-	d.Config.ConnState = func(_ net.Conn, s http.ConnState) {
-		if s == http.StateNew {
-			d.conns.Add(1)
-		}
-	}
 	d.Start()
 	t.Cleanup(d.Close)
 	return d
@@ -89,9 +85,17 @@ type fakeMember struct {
 	id           *fleet.Identity
 	heard        atomic.Int64
 	regionExpiry time.Time
+	snapshot     func() regions.Snapshot // may be nil
 }
 
 func (p *fakeMember) Identity() *fleet.Identity { return p.id }
+
+func (p *fakeMember) Snapshot() regions.Snapshot {
+	if p.snapshot == nil {
+		return regions.Snapshot{}
+	}
+	return p.snapshot()
+}
 
 func (p *fakeMember) RegionExpiry(regions.ID) time.Time { return p.regionExpiry }
 
@@ -189,13 +193,13 @@ type probes struct {
 	ended chan error
 }
 
-func newProber(m *members, dial dialFunc, wake func()) (*prober, *fakeMember) {
+func newProber(m *members, dial probeclient.DialFunc, wake func()) (*prober, *fakeMember) {
 	as := m.fakeMember(fleet.RoleDirector, "ns1")
 	o := Options{Dial: dial, Now: time.Now, Gossip: gossip.Options{Roots: fleet.NewRoots(m.fleet)}}
-	return o.prober(as, addresses.New(addresses.Options{Registry: prometheus.NewRegistry()}), slog.New(slog.DiscardHandler), newMetrics(prometheus.NewRegistry()).probes, wake), as
+	return o.prober(as, probeclient.New(dial, nil), addresses.New(addresses.Options{Registry: prometheus.NewRegistry()}), slog.New(slog.DiscardHandler), newMetrics(prometheus.NewRegistry()).probes, wake), as
 }
 
-func runProber(m *members, dial dialFunc, of func() []regions.Region) *probes {
+func runProber(m *members, dial probeclient.DialFunc, of func() []regions.Region) *probes {
 	t := m.t
 	t.Helper()
 	p := &probes{ended: make(chan error, 1)}
@@ -247,10 +251,6 @@ func TestProber(t *testing.T) {
 	}
 	if p.woken.Load() == 0 {
 		t.Error("the planner was not woken")
-	}
-	// Compare before stopping the prober, which may cancel a probe that has connected but sent nothing.
-	for _, d := range []*fakeEndpoint{well, before, parked, thief} {
-		regionstest.Eventually(t, waitLimit, func() bool { return d.asked.Load() == d.conns.Load() }, "each probe has come on its own connection")
 	}
 	p.stop()
 	if heard, asked := p.as.heard.Load(), well.asked.Load(); heard == 0 || heard > asked {
@@ -352,7 +352,7 @@ func TestProbeResultsWakePlanner(t *testing.T) {
 		{mind.Silence, 1, 0, false}, {mind.Stranger, 2, 0, true}, {mind.Account, 0, 1, true}, {mind.Silence, 1, 0, false},
 	} {
 		before := woken
-		p.record(&eu, epoch.Add(time.Duration(i)*time.Second), step.reply, false, nil)
+		p.record(&eu, epoch.Add(time.Duration(i)*time.Second), outcome{reply: step.reply}, nil)
 		if got := p.all()[0]; got.Failed != step.failed || got.Answered != step.answered {
 			t.Errorf("step %d: %+v", i, got)
 		}
@@ -365,15 +365,15 @@ func TestProbeResultsWakePlanner(t *testing.T) {
 // Virtual time has no scheduling delay, so the adaptive timeout must expire exactly on time.
 func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := endpointClient{dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		c := probeclient.New(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			if !adaptive.Expired(ctx) {
 				t.Errorf("the dial ended with %v", context.Cause(ctx))
 			}
 			return nil, ctx.Err()
-		}}
+		}, nil)
 		began := time.Now()
-		result := c.check(t.Context(), regions.Endpoint{}, netip.IPv6Loopback())
+		result := c.Check(t.Context(), regions.Endpoint{}, netip.IPv6Loopback())
 		if took := time.Since(began); took != mind.ProbeTimeout || fmt.Sprint(result.Err) != "probe timed out" {
 			t.Errorf("got %v after %v", result.Err, took)
 		}

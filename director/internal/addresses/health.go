@@ -11,11 +11,11 @@ import (
 
 const (
 	// An address is checked again once its last success is checkAfter old, and from then on at every tick until a check
-	// succeeds. A healthy address thus costs 1.3 connections a second, and one that drops packets has had failedChecks
-	// checks 1.5 s after it died. The last of those checks times out after 1.2 s, so the address is withdrawn within
-	// 2.7 s.
+	// succeeds. That is a little longer than the interval of probes, so the only address of a region needs no checks
+	// while it passes those. An address that drops packets has had failedChecks checks 1.5 s after it died. The last of
+	// those checks times out after 1.2 s, so the address is withdrawn within 2.7 s.
 	tick       = 250 * time.Millisecond
-	checkAfter = 500 * time.Millisecond
+	checkAfter = 520 * time.Millisecond
 
 	// failedChecks consecutive failures mark an address down. At 10% packet loss up to 19% of checks fail, so
 	// four in a row happen to one address about every ten minutes.
@@ -25,7 +25,7 @@ const (
 	// balancer may answer just once.
 	passedChecks = 2
 
-	// slowChecks consecutive failures slow the checks down to one per checkAfter.
+	// slowChecks consecutive failures slow the checks down to one per two ticks.
 	slowChecks = 8
 )
 
@@ -67,7 +67,7 @@ type history struct {
 
 // due reports whether to start a check.
 func (h *history) due(now time.Time) bool {
-	return now.Sub(h.verified) > checkAfter && (h.failed < slowChecks || now.Sub(h.launched) >= checkAfter)
+	return now.Sub(h.verified) > checkAfter && (h.failed < slowChecks || now.Sub(h.launched) >= 2*tick)
 }
 
 // record adds the result of a check. Checks overlap, so it ignores a result if a later check has finished.

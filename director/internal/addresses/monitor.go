@@ -268,6 +268,14 @@ func (m *Monitor) check(ctx context.Context, k addressKey) {
 	}
 }
 
+// Passed records that a probe of an address got status 200, which counts as a successful check. Failed probes do not
+// count, because [Summary] is added to them.
+func (m *Monitor) Passed(region regions.ID, e regions.Endpoint, a netip.Addr, began time.Time) {
+	if m.record(addressKey{keyOf(region, &e), a}, began, Result{Status: http.StatusOK, Reached: true}) {
+		m.opts.Changed()
+	}
+}
+
 // record stores the result of a check and reports whether it may change answers.
 func (m *Monitor) record(k addressKey, began time.Time, r Result) bool {
 	m.mu.Lock()
