@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 )
 
 func newCheck() *cobra.Command {
@@ -40,7 +42,8 @@ and a remedy, and exits with 2. Warns of likely mistakes and upcoming problems,
 such as a CNAME without its final dot or a certificate that expires soon.
 
 If a daemon on this machine runs with FILE, also says whether it needs a restart
-to apply the edits, and fails if its saved keys or routes do not load.`,
+to apply the edits, warns of models that it leaves out, and fails if its saved
+keys or routes do not load.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := checkResult{File: args[0]}
@@ -59,6 +62,9 @@ to apply the edits, and fails if its saved keys or routes do not load.`,
 			if p := v.Running; p != nil && p.StateError != "" {
 				v.OK = false
 				return v.reportErrors(cmd, fmt.Errorf("%s is valid, but the running rhumb %s can neither reload nor restart: %s", v.File, p.Command, p.StateError))
+			}
+			if p := v.Running; p != nil && p.LeftOut != "" && !v.warnsOf(p.LeftOut) {
+				v.Warnings = append(v.Warnings, config.Problem{Source: v.File, What: "in the running rhumb " + p.Command + ", " + p.LeftOut, Remedy: roster.ExcessRemedy})
 			}
 			if prints {
 				v.Settings = cfg.Effective()
@@ -83,6 +89,11 @@ type checkResult struct {
 	Warnings []config.Problem `json:"warnings,omitempty"`
 	Settings config.Values    `json:"settings,omitempty"`
 	Running  *daemon.Pending  `json:"running,omitempty"`
+}
+
+// warnsOf reports whether a warning already has the given text.
+func (v checkResult) warnsOf(text string) bool {
+	return slices.ContainsFunc(v.Warnings, func(p config.Problem) bool { return p.What == text })
 }
 
 // String formats the result for a valid file, with any warnings first.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"math"
 	"slices"
 
@@ -13,6 +14,9 @@ import (
 // MaxPods is the maximum number of pods in a PODS record. A hundred pods with two models fit
 // in a packet; larger records use a stream.
 const MaxPods = 4096
+
+// maxPodModels is the maximum number of models in a PODS record, which earlier releases enforce too.
+const maxPodModels = 256
 
 // PodLoad is an agent's in-flight request count on a pod identified by [PodHash].
 type PodLoad struct {
@@ -34,7 +38,7 @@ func hash32(name string) uint32 {
 }
 
 // EncodePods validates and encodes a PODS payload. Loads of pods whose hashes collide are
-// summed.
+// summed. Only the 256 models with the most requests are included.
 func EncodePods(region regions.ID, loads []regions.PodLoad) ([]byte, error) {
 	return EncodePodsAndPrefixes(region, loads, nil)
 }
@@ -52,6 +56,7 @@ const (
 // EncodePodsAndPrefixes is like [EncodePods], but also encodes keys that the receiving agents add to
 // their index of cached prompt prefixes. Keys beyond the first 1,024 are dropped.
 func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes []uint64) ([]byte, error) {
+	loads = busiestModels(loads)
 	m := &Pods{Region: string(region), Prefixes: prefixes[:min(len(prefixes), maxPrefixes)]}
 	for _, l := range loads {
 		m.Models = append(m.Models, string(l.Model))
@@ -79,6 +84,25 @@ func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes 
 		}
 	}
 	return encode("pod loads", m, unlimited, checkPods)
+}
+
+// busiestModels returns the loads of the maxPodModels models with the most requests.
+func busiestModels(loads []regions.PodLoad) []regions.PodLoad {
+	if len(loads) <= maxPodModels {
+		return loads
+	}
+	requests := map[regions.ModelName]uint64{}
+	for _, l := range loads {
+		requests[l.Model] += uint64(l.InFlight)
+	}
+	if len(requests) <= maxPodModels {
+		return loads
+	}
+	busierFirst := func(a, b regions.ModelName) int {
+		return cmp.Or(cmp.Compare(requests[b], requests[a]), cmp.Compare(a, b))
+	}
+	last := slices.SortedFunc(maps.Keys(requests), busierFirst)[maxPodModels-1]
+	return slices.DeleteFunc(slices.Clone(loads), func(l regions.PodLoad) bool { return busierFirst(l.Model, last) > 0 })
 }
 
 // DecodePods decodes a PODS payload and returns the region and its nonzero loads.
@@ -119,8 +143,8 @@ func checkPods(m *Pods) error {
 		}
 	}
 	switch pods, models := len(m.GetPods()), len(m.GetModels()); {
-	case models > MaxModels:
-		return fmt.Errorf("%d models, at most %d allowed", models, MaxModels)
+	case models > maxPodModels:
+		return fmt.Errorf("%d models, at most %d allowed", models, maxPodModels)
 	case len(m.GetPrefixes()) > maxPrefixes:
 		return fmt.Errorf("%d prompt prefixes, at most %d allowed", len(m.GetPrefixes()), maxPrefixes)
 	case pods > MaxPods:

@@ -139,3 +139,22 @@ func FuzzDecodePods(f *testing.F) {
 		}
 	})
 }
+
+func TestPodsKeepTheBusiestModels(t *testing.T) {
+	var loads []regions.PodLoad
+	for i := range 1000 {
+		loads = append(loads, regions.PodLoad{Pod: "a", Model: regions.ModelName(fmt.Sprint("m", i)), InFlight: uint32(1 + i/900)})
+	}
+	payload, err := wire.EncodePods("eu", loads)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, got, err := wire.DecodePods(payload)
+	requests := 0
+	for _, l := range got {
+		requests += int(l.InFlight)
+	}
+	if err != nil || len(got) != 256 || requests != 256+100 {
+		t.Errorf("got %d models with %d requests, %v; want 256 that include the 100 busiest", len(got), requests, err)
+	}
+}

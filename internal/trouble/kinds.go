@@ -3,6 +3,9 @@ package trouble
 import (
 	"errors"
 	"log/slog"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/roster"
 )
 
 // The kinds that have an entry in the runbook. Any other is ranked and linked like Other.
@@ -28,6 +31,15 @@ func Reloaded(log *slog.Logger, err error) {
 		p.Remedy = "The previous configuration stays in effect. Restart the daemon, or undo the edit."
 	}
 	Set(log, Config, p, err)
+}
+
+// ModelsLeftOut is the title of the problem of a region that has too many models.
+const ModelsLeftOut = "Models are left out"
+
+// LeftOutModels records the names that a region leaves out because of its limit, or that there are none if err is nil.
+func LeftOutModels(log *slog.Logger, err error) {
+	remedy := strings.ToUpper(roster.ExcessRemedy[:1]) + roster.ExcessRemedy[1:] + "."
+	Set(log, ModelsLeftOut, Problem{Kind: Other, Title: ModelsLeftOut, Remedy: remedy}, err)
 }
 
 // Wrote records the result of the latest attempt to write something, such as "the usage records".

@@ -3,10 +3,12 @@ package agent
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -27,7 +29,11 @@ func (a *Agent) Backends() backends.List {
 		all[i].Region = string(a.opts.Region)
 	}
 	slices.SortStableFunc(all, backends.Compare)
-	return backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
+	list := backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
+	if err := a.catalog.Load().Excess.Err(); err != nil {
+		list.Warnings = []string{fmt.Sprintf("%s: %v; %s", a.opts.Region, err, roster.ExcessRemedy)}
+	}
+	return list
 }
 
 // probeBackend serves [backends.ProbePath].

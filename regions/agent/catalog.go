@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -19,6 +20,8 @@ import (
 type catalog struct {
 	inventory.Catalog
 	configured []Model
+	// anyCacheAware means that a configured model asks for cache-aware balancing.
+	anyCacheAware bool
 	// settings holds the settings of each configured or discovered model. It has no entries for
 	// LoRA adapters.
 	settings map[regions.ModelName]Model
@@ -53,11 +56,13 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	if len(c.Pods) == 0 {
 		c.Synonyms = last.Synonyms
 	}
-	for _, m := range configured {
+	for _, m := range c.withinLimit() {
 		if _, adapter := c.Adapters[m.Name]; !adapter {
 			c.settings[m.Name] = m
 		}
+		c.anyCacheAware = c.anyCacheAware || m.Balance == balance.CacheAwareName
 	}
+	c.leaveOutExcess()
 	c.configureDiscovered()
 	return c
 }
@@ -74,7 +79,7 @@ func (c *catalog) configureDiscovered() {
 			}
 		}
 	}
-	unserved := slices.DeleteFunc(slices.Clone(c.configured), func(m Model) bool { return served[m.Name] || c.Adapters[m.Name].Base != "" })
+	unserved := slices.DeleteFunc(slices.Clone(c.withinLimit()), func(m Model) bool { return served[m.Name] || c.Adapters[m.Name].Base != "" })
 	if len(unserved) != 1 {
 		return
 	}
@@ -94,7 +99,7 @@ func (c *catalog) lacksModel(id regions.PodID) bool {
 func (a *Agent) applyLocked(configured []Model) {
 	now, last := a.opts.Now(), a.catalog.Load()
 	bases := map[regions.ModelName]regions.ModelName{}
-	for _, m := range configured {
+	for _, m := range configured[:min(len(configured), roster.MaxNames)] {
 		if m.Base != "" {
 			bases[m.Name] = m.Base
 		}
@@ -105,9 +110,7 @@ func (a *Agent) applyLocked(configured []Model) {
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return a.removed[m.Name] && !c.Discovered[m.Name] })
 	}
 	c.withdraw(a.retired)
-	if c.Dropped > last.Dropped {
-		a.log.Warn("pods list too many models; name the ones to serve in agent.models", "dropped", c.Dropped)
-	}
+	a.reportExcess(c.Excess, last.Excess)
 	for _, id := range c.Unlisted {
 		if c.lacksModel(id) && !last.lacksModel(id) {
 			a.log.Warn("pod is left out", "pod", id, "why", noModelList)
@@ -182,8 +185,7 @@ func (a *Agent) cacheAware(name regions.ModelName) bool {
 	if name != "" {
 		return cmp.Or(c.model(name).Balance, *a.balance.Load()) == balance.CacheAwareName
 	}
-	return *a.balance.Load() == balance.CacheAwareName ||
-		slices.ContainsFunc(c.configured, func(m Model) bool { return m.Balance == balance.CacheAwareName })
+	return *a.balance.Load() == balance.CacheAwareName || c.anyCacheAware
 }
 
 // generates reports whether a model is known to generate text.

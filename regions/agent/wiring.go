@@ -108,6 +108,7 @@ func (a *Agent) assembleProbes() {
 	scrapes := signals.DefaultOptions()
 	scrapes.Slots = pool.DefaultOptions().DefaultSlots
 	scrapes.InFlight = a.inFlight
+	scrapes.InUse = a.pool.InUse
 	scrapes.Capacity = a.pool.Estimate
 	scrapes.OnFacts = a.applyFacts
 	scrapes.Now = o.Now

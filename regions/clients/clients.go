@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -36,9 +35,6 @@ const (
 	// evictionSample is the number of random entries considered for each
 	// eviction.
 	evictionSample = 16
-	// maxModels limits the number of distinct models in a table. A region's status has the same
-	// limit.
-	maxModels = 256
 
 	// wideBits4 and wideBits6 are the lengths of aggregate prefixes, typically
 	// one provider in one country. Aggregates with too few requests are reported
@@ -56,7 +52,7 @@ type Table struct {
 
 	mu      sync.Mutex
 	version uint64 // incremented on each change
-	models  []regions.ModelName
+	models  columns
 	units   map[netip.Prefix]*block
 	wide    map[location]*block
 	swept   time.Time
@@ -130,6 +126,7 @@ func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelNam
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.forgetLocked(now)
+	t.reviewModelsLocked(now)
 	b := t.units[unit]
 	if b == nil {
 		if len(t.units) >= maxUnits {
@@ -139,7 +136,7 @@ func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelNam
 		t.units[unit] = b
 	}
 	b.decay(now)
-	i := t.modelLocked(model)
+	i := t.models.count(model)
 	if i >= len(b.loads) {
 		b.loads = append(b.loads, make([]float64, i+1-len(b.loads))...)
 	}
@@ -150,19 +147,29 @@ func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelNam
 	b.version = t.version
 }
 
-// modelLocked returns a model's index. Models over the limit share one unnamed
-// entry.
-func (t *Table) modelLocked(name regions.ModelName) int {
-	i := slices.Index(t.models, name)
-	if i < 0 && len(t.models) >= maxModels-1 {
-		name = ""
-		i = slices.Index(t.models, name)
+// reviewModelsLocked keeps the busiest models named. The counts of one that loses its index move to the unnamed entry.
+func (t *Table) reviewModelsLocked(now time.Time) {
+	reassigned := t.models.review(now)
+	if len(reassigned) == 0 {
+		return
 	}
-	if i < 0 {
-		t.models = append(t.models, name)
-		i = len(t.models) - 1
+	unnamed := t.models.index[""]
+	for _, b := range t.units {
+		b.moveLoads(reassigned, unnamed)
 	}
-	return i
+	for _, b := range t.wide {
+		b.moveLoads(reassigned, unnamed)
+	}
+}
+
+// moveLoads adds the counts at some indexes to that at another.
+func (b *block) moveLoads(from []int, to int) {
+	for _, i := range from {
+		if i < len(b.loads) && b.loads[i] > 0 {
+			b.loads = append(b.loads, make([]float64, max(0, to+1-len(b.loads)))...)
+			b.loads[to], b.loads[i] = b.loads[to]+b.loads[i], 0
+		}
+	}
 }
 
 // recordRTT tracks the minimum RTT of the current and previous windows.

@@ -69,7 +69,7 @@ func (t *Table) Since(now time.Time, c Cursor) Page {
 		}
 	}
 	slices.SortFunc(all, func(a, b entry) int { return cmp.Compare(a.version, b.version) })
-	page := Page{Cursor: Cursor{Epoch: t.epoch, Version: t.version}, Models: slices.Clone(t.models), Blocks: []Block{}}
+	page := Page{Cursor: Cursor{Epoch: t.epoch, Version: t.version}, Models: slices.Clone(t.models.names), Blocks: []Block{}}
 	if len(all) > maxPage {
 		all, page.More = all[:maxPage], true
 		page.Version = all[maxPage-1].version

@@ -22,3 +22,19 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 	}
 	return requests, silence
 }
+
+// InUse returns the models for which this agent has had requests on a pod since the last call.
+func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	current := p.pods[id]
+	if current == nil {
+		return nil
+	}
+	for _, s := range current.backends {
+		if s.inFlight > 0 || s.claimed != s.claimedWhenAsked {
+			names, s.claimedWhenAsked = append(names, s.model.name), s.claimed
+		}
+	}
+	return names
+}

@@ -43,7 +43,10 @@ func (s *backend) isBusy(now time.Time) bool {
 	if s.open() == 0 || s.stall.stalled || s.model.health.breaker.open {
 		return false
 	}
-	for _, other := range s.pod.backends {
+	if now.Sub(s.pod.restingDelivered) < suspectSilence {
+		return true
+	}
+	for _, other := range s.pod.awake {
 		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
 		holdsWork := other.load(now) > 0 && !other.overdue()
 		if justDelivered || holdsWork {

@@ -1,9 +1,6 @@
 package pool
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -76,10 +73,6 @@ func (s *backend) canary(now time.Time, forModel bool) Canary {
 	return Canary{Pod: *s.pod.spec, Model: s.model.name, backend: s, began: now, held: s.inFlight, ended: s.ended, forModel: forModel}
 }
 
-func (p *Pool) sortedModelsLocked() []*model {
-	return slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
-}
-
 // nextToCheck returns the pod that should get the model's next canary, or nil if none is due.
 func (m *model) nextToCheck(now time.Time) *backend {
 	h := &m.health
@@ -101,6 +94,7 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := c.backend
+	p.wakeLocked(s)
 	s.watchProgress(now, 0)
 	if sight == regions.SawTimeout && (s.stall.lastOutput.After(c.began) || s.explainsSilence(now)) {
 		sight = 0 // the pod is busy

@@ -117,6 +117,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 
 // occupyLocked takes a slot of s for a request, of whose prompt s has cached so many bytes.
 func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cached int) *Lease {
+	p.wakeLocked(s)
 	inFlight := s.load(now)
 	s.pod.lastClaim = p.claims
 	ticket := s.arrivals.Add(now, s.inFlight, inFlight-s.inFlight, s.ended)
@@ -137,7 +138,7 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 	l.size = sizeOf(req)
 	l.unseen = max(1, l.uncached)
 	if req.Prefix == nil || !req.Streams {
-		l.unseen = s.unseenBytes(req)
+		l.unseen = s.unseenBytes(req, &p.seen)
 	}
 	s.expectPrompt(now, max(l.work, req.PromptBytes))
 	return l
@@ -175,7 +176,8 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 		room = room && !p.isReservedLocked(now, s, req)
 		room = room || s.holdsSlotFor(req)
 		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {
-			refusal = Full
+			p.wakeLocked(s)
+			refusal, s.wanted = Full, now
 			if !fenced {
 				p.full = append(p.full, s)
 			}
@@ -233,6 +235,7 @@ func (p *Pool) trialPodLocked(req *regions.Request) int {
 func (p *Pool) claimSlotlessLocked() *Lease {
 	best := slices.MinFunc(p.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
 	best.pod.lastSlotless = p.claims
+	p.wakeLocked(best)
 	best.slotless++
 	return p.leaseLocked(Lease{backend: best, slotless: true})
 }

@@ -44,7 +44,8 @@ func (p *Pool) tickLocked(now time.Time) {
 		p.compared = now
 	}
 	changed := false
-	for _, m := range p.models {
+	due := p.settleLocked(now, compare)
+	for _, m := range due {
 		if compare {
 			m.refreshSlots(now, &p.options)
 		}
@@ -66,6 +67,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			m.speed.update(now)
 		}
 	}
+	p.listAwakeLocked(due)
 	if changed {
 		p.notify()
 	}
@@ -78,7 +80,7 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	full := false
 	for _, s := range m.backends {
 		if open := s.open(); open > 0 {
-			if c, room := s.candidate(now, open); room && c.ModelInFlight < open {
+			if s.hasFreeSlot(now, open) {
 				m.fullSince = time.Time{}
 				return false
 			}
@@ -96,6 +98,15 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 		}
 	}
 	return readmitted
+}
+
+// hasFreeSlot reports whether a backend in rotation could start a request at once.
+func (s *backend) hasFreeSlot(now time.Time, open int) bool {
+	if s.resting {
+		return true
+	}
+	c, room := s.candidate(now, open)
+	return room && c.ModelInFlight < open
 }
 
 // saturated reports whether the pool has been full so long that it needs even
@@ -156,6 +167,7 @@ func (p *Pool) ejectLocked(now time.Time, s *backend, reason, why string) bool {
 	if !outlier.MayEject(s.model.countEjected()) {
 		return false
 	}
+	p.wakeLocked(s)
 	s.step(now, outlier.Ejected, &p.options)
 	s.record.Forget()
 	s.why, s.slow, s.pace = why, reason == "slow", 0

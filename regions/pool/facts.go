@@ -50,6 +50,10 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		return
 	}
 	f = s.workers.ownLoad(f)
+	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != s.facts.Generated
+	if isResized := f.Slots != s.facts.Slots || f.Batch != s.facts.Batch; hasWork || isResized {
+		p.wakeLocked(s)
+	}
 	changed := s.facts.Fingerprint != f.Fingerprint
 	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
 		s.incarnation = new(incarnation)
@@ -64,7 +68,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	engine := s.facts.Engine
 	s.facts = f
 	if f.Engine != engine {
-		s.pod.linkEngines()
+		p.relinkLocked(s)
 	}
 	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)

@@ -171,6 +171,16 @@ func (l *Lease) Less() {
 // capacity. The lease's own model comes last, so that models on one engine take turns.
 func (l *Lease) notifyFree() {
 	models := l.spec.Models
+	if len(models) > fewModels {
+		var scratch [fewModels]regions.ModelName
+		l.pool.mu.Lock()
+		names := l.backend.waitingNames(scratch[:0])
+		l.pool.mu.Unlock()
+		for _, name := range names {
+			l.pool.notifyFree(name)
+		}
+		return
+	}
 	own := slices.IndexFunc(models, func(m regions.PodModel) bool { return m.Name == l.backend.model.name })
 	for i := range models {
 		l.pool.notifyFree(models[(own+1+i)%len(models)].Name)

@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -22,11 +21,16 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
 	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(s *backend) bool { return s.listed }) {
 		delete(p.models, name)
-		p.removed[name] = m
+		p.removed[name], p.sorted = m, nil
+		p.awake, m.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m }), false
 		p.notify()
 	}
-	maps.DeleteFunc(p.removed, func(_ regions.ModelName, m *model) bool { return len(m.backends) == 0 })
-	maps.DeleteFunc(p.reserves, func(name regions.ModelName, _ *reserve) bool { return p.models[name] == nil && p.removed[name] == nil })
+	for gone, m := range p.removed {
+		if len(m.backends) == 0 {
+			delete(p.removed, gone)
+			delete(p.reserves, gone)
+		}
+	}
 	p.mu.Unlock()
 	p.notifyFree(name)
 }

@@ -32,12 +32,13 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	from := p.peerLocked(agent)
 	from.at = now
 	for _, current := range p.pods {
-		for _, s := range current.backends {
+		for _, s := range current.awake {
 			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight}
 		}
 	}
 	for _, l := range loads {
 		if s := p.backendLocked(l.Pod, l.Model); s != nil {
+			p.wakeLocked(s)
 			entry := s.peerEntry(from)
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
@@ -49,7 +50,7 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	onlyReceiver := len(p.peers) == 1
 	p.mu.Unlock()
 	if onlyReceiver {
-		p.notifyAllFree()
+		p.notifyAwakeFree()
 	}
 }
 
@@ -175,7 +176,7 @@ func (p *Pool) Loads() []regions.PodLoad {
 	defer p.mu.Unlock()
 	var out []regions.PodLoad
 	for id, current := range p.pods {
-		for _, s := range current.backends {
+		for _, s := range current.awake {
 			if s.inFlight > 0 {
 				out = append(out, regions.PodLoad{
 					Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight),

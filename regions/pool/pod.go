@@ -20,10 +20,15 @@ type pod struct {
 	id           regions.PodID // copy of spec.ID
 	lastClaim    uint64
 	backends     []*backend
+	byModel      map[regions.ModelName]*backend
 	draw         uint32
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // empty until it is known
+
+	awake            []*backend // those that do not rest
+	restingRoom      room       // the sum of the others
+	restingDelivered time.Time  // when any of them last had output
 }
 
 // backend is the state of one model on one pod. Claim scans every backend of a
@@ -35,6 +40,7 @@ type backend struct {
 	listed      bool
 	terminating bool           // as reported by discovery
 	suspect     bool           // set by SetSuspect
+	resting     bool           // see rest.go
 	delivering  bool           // its output outweighs failed checks, as of the last tick
 	probed      verdict.Checks // set by SetChecks
 	slots       int            // effective slot count
@@ -61,6 +67,9 @@ type backend struct {
 	versions       []int64 // of a Triton model; nil if unknown
 	context        int64   // tokens that a request may have; 0 if the pod lists none
 
+	restingRoom room      // what it and its sharers have added to pod.restingRoom
+	wanted      time.Time // when a request last found it full
+
 	estimator   capacity.Estimator
 	arrivals    capacity.Arrivals
 	refusesIdle bool      // its latest refusal came while it held no request, and it has served none since
@@ -86,6 +95,8 @@ type backend struct {
 	served   uint64
 	failed   uint64
 	record   balance.Record
+
+	claimedWhenAsked uint64 // see Pool.InUse
 }
 
 // incarnation is a period in which a backend stays in rotation with the same
@@ -99,6 +110,7 @@ type model struct {
 	selector    balance.Selector
 	backends    []*backend     // sorted by pod ID
 	versions    map[int64]bool // those of any backend
+	awake       bool           // it is in Pool.awake
 	hasRouters  bool           // a backend has had workers
 	connected   connected
 	senders     sender.Recent
@@ -116,7 +128,7 @@ type model struct {
 	baseline    baseline
 	retention   kvcache.Retention // of all pods together
 	speed       speed
-	seen        *seenBlocks // nil until a prompt is recorded
+	seen        seenBlocks // zero until a prompt is recorded
 	health      health
 	guess       int // guessed maximum slots for pods or workers with no configured or reported value
 	found       int // the slots of the pod or worker that was last found full; 0 if none recently
@@ -167,8 +179,8 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 	}
 	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, s.backlog(now)
 	admits := s.admits(open)
-	all := int64(admits)
-	for _, other := range s.pod.backends {
+	others := s.pod.restingRoom.minus(s.restingRoom)
+	for _, other := range s.pod.awake {
 		if other == s {
 			continue
 		}
@@ -177,12 +189,10 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 			continue
 		}
 		c.InFlight += other.load(now) + other.unreportedByPeers(now)
-		if open := other.open(); open > 0 {
-			all += int64(other.admits(open))
-			c.Slots += other.weight(open)
-		}
+		others = others.plus(other.room())
 	}
-	isBelowLimit := c.ModelInFlight < admits && int64(c.InFlight) < all
+	c.Slots += others.weight
+	isBelowLimit := c.ModelInFlight < admits && int64(c.InFlight) < int64(admits)+others.admits
 	isBelowShare := s.size.Shared && open == s.slots && s.ownLoad()*(1+len(s.peerLoads)) < admits
 	room = isBelowLimit || isBelowShare
 	return c, room && !now.Before(s.fullUntil)
@@ -214,10 +224,13 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
 	spec.Models = slices.Clone(spec.Models)
 	p.spec, p.id = &spec, spec.ID
+	kept := make(map[regions.ModelName]bool, len(spec.Models))
+	for _, m := range spec.Models {
+		kept[m.Name] = true
+	}
 	for _, s := range p.backends {
 		s.terminating = spec.Terminating
-		kept := slices.ContainsFunc(spec.Models, func(m regions.PodModel) bool { return m.Name == s.model.name })
-		if s.listed && !kept {
+		if s.listed && !kept[s.model.name] {
 			s.listed, changed = false, true
 		}
 	}
@@ -225,7 +238,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		s, of := p.backend(m.Name), find(m.Name)
 		if s == nil {
 			s = &backend{pod: p, model: of, terminating: spec.Terminating}
-			p.backends = append(p.backends, s)
+			p.backends, p.byModel[m.Name] = append(p.backends, s), s
 			s.model.addBackend(s)
 		}
 		if !s.listed {
@@ -245,6 +258,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
 		s.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
 	}
+	p.wakeAll()
 	p.linkEngines()
 	return changed
 }
@@ -254,27 +268,24 @@ func (p *pod) unlist() {
 	for _, s := range p.backends {
 		s.listed = false
 	}
+	p.wakeAll()
 }
 
 // backend returns the pod's backend for a model, listed or not, or nil.
-func (p *pod) backend(name regions.ModelName) *backend {
-	for _, s := range p.backends {
-		if s.model.name == name {
-			return s
-		}
-	}
-	return nil
-}
+func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] }
 
 // sweep deletes idle unlisted backends and reports whether any backend remains.
 func (p *pod) sweep() bool {
 	p.backends = slices.DeleteFunc(p.backends, func(s *backend) bool {
 		ended := !s.listed && s.idle()
 		if ended {
+			delete(p.byModel, s.model.name)
+			s.unlink()
 			s.model.backends = slices.DeleteFunc(s.model.backends, func(other *backend) bool { return other == s })
 		}
 		return ended
 	})
+	p.awake = slices.DeleteFunc(p.awake, func(s *backend) bool { return p.byModel[s.model.name] != s })
 	return len(p.backends) > 0
 }
 

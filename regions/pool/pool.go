@@ -8,6 +8,7 @@
 package pool
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -33,8 +34,11 @@ type Pool struct {
 	mu         sync.Mutex // guards the fields below, including all pods and models
 	pods       map[regions.PodID]*pod
 	holders    map[kvcache.Holder]*pod // pods by the ID that prefix hints use
+	crowded    []*pod                  // those with more than fewModels
 	leaving    []*pod                  // removed pods with requests in flight
 	models     map[regions.ModelName]*model
+	sorted     []*model                     // the models by name; nil after a change. It is never modified
+	awake      []*model                     // those that the next tick visits
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	reserves   map[regions.ModelName]*reserve
 	peers      []*peer
@@ -43,6 +47,7 @@ type Pool struct {
 	ticked     time.Time
 	compared   time.Time
 	rng        *rand.Rand
+	seen       seenTables
 	shortlist  []*backend          // scratch space: the pods to examine for a request
 	hints      kvcache.Hints       // scratch space: where to look for its prompt
 	home       home                // scratch space: the pod of its conversation
@@ -110,13 +115,18 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 		p.leaving = append(p.leaving, gone)
 		changed = true
 	}
+	p.crowded = nil
 	for _, current := range p.pods {
-		current.sweep()
+		if current.sweep(); len(current.backends) > fewModels {
+			p.crowded = append(p.crowded, current)
+		}
 	}
 	p.sweepLocked()
 	for _, m := range p.models {
 		changed = p.readmitExcessLocked(now, m) || changed
+		p.wakeModelLocked(m)
 	}
+	p.settleLocked(now, false)
 	if changed {
 		p.notify()
 	}
@@ -131,7 +141,7 @@ func (p *Pool) restoreOrCreateLocked(spec regions.Pod) *pod {
 			return left
 		}
 	}
-	return &pod{draw: p.rng.Uint32()}
+	return &pod{draw: p.rng.Uint32(), byModel: map[regions.ModelName]*backend{}}
 }
 
 // sweepLocked deletes removed pods that have finished draining.
@@ -148,7 +158,8 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 			p.reserves[name] = &reserve{}
 		}
 		delete(p.removed, name)
-		p.models[name] = m
+		p.models[name], p.sorted = m, nil
+		p.wakeModelLocked(m)
 	}
 	return m
 }
@@ -189,12 +200,33 @@ func (p *Pool) notifyAllFree() {
 		return
 	}
 	p.mu.Lock()
-	names := slices.Collect(maps.Keys(p.models))
+	models := p.sortedModelsLocked() // the order keeps simulations deterministic
 	p.mu.Unlock()
-	slices.Sort(names) // keeps simulations deterministic
-	for _, name := range names {
-		p.options.OnFree(name)
+	for _, m := range models {
+		p.options.OnFree(m.name)
 	}
+}
+
+// notifyAwakeFree calls OnFree for the models that may have requests waiting.
+func (p *Pool) notifyAwakeFree() {
+	p.mu.Lock()
+	names := make([]regions.ModelName, len(p.awake))
+	for i, m := range p.awake {
+		names[i] = m.name
+	}
+	p.mu.Unlock()
+	slices.Sort(names)
+	for _, name := range names {
+		p.notifyFree(name)
+	}
+}
+
+// sortedModelsLocked returns the models in order of their names. The result must not be modified.
+func (p *Pool) sortedModelsLocked() []*model {
+	if p.sorted == nil {
+		p.sorted = slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
+	}
+	return p.sorted
 }
 
 // notify signals the Changed channel without blocking.

@@ -5,19 +5,43 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// seenSize is the number of prompt blocks that a model remembers, in 256 KiB.
-const seenSize = 1 << 16
+const (
+	// seenSize is the number of prompt blocks that a table remembers, in 256 KiB.
+	seenSize = 1 << 16
+	// maxSeenTables is the number of models that get a table of their own. Further ones share those.
+	maxSeenTables = 16
+)
+
+// seenTables holds the tables of a pool's models.
+type seenTables struct {
+	tables [maxSeenTables]*[seenSize]uint32
+	users  uint64
+}
+
+// next returns the record of another model.
+func (t *seenTables) next() seenBlocks {
+	table := &t.tables[t.users%maxSeenTables]
+	if *table == nil {
+		*table = new([seenSize]uint32)
+	}
+	salt := t.users / maxSeenTables * 0xbf58476d1ce4e5b9
+	t.users++
+	return seenBlocks{*table, salt}
+}
 
 // seenBlocks records which prompt blocks this agent has sent to which pods, for models without cache-aware
 // balancing. A region with cold caches would otherwise look slow, lose its clients and never warm up. A new entry
 // overwrites an old one.
-type seenBlocks [seenSize]uint32
+type seenBlocks struct {
+	table *[seenSize]uint32
+	salt  uint64 // tells apart the models of one table
+}
 
 // record notes that a holder was sent a prompt, and returns how many of its leading bytes it had been sent before.
 func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 	for n := len(blocks); n > 0; n-- {
-		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15
-		entry, tag := &t[key%seenSize], uint32(key>>32)
+		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15 ^ t.salt
+		entry, tag := &t.table[key%seenSize], uint32(key>>32)
 		if *entry == tag {
 			return prefix.Bytes(n)
 		}
@@ -31,13 +55,13 @@ const anyPod = 1 << 63
 
 // unseenBytes records the request's prompt, and returns how much of it the pod has not cached. It returns 0 if that
 // is in doubt: the prompt began like one that went to another pod, and another agent may have sent it here too.
-func (s *backend) unseenBytes(req *regions.Request) int {
+func (s *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
 	if len(req.Blocks) == 0 {
 		return max(1, req.PromptBytes)
 	}
 	m := s.model
-	if m.seen == nil {
-		m.seen = new(seenBlocks)
+	if m.seen.table == nil {
+		m.seen = tables.next()
 	}
 	// A pod that has left rotation has probably lost its cache.
 	here := max(1, req.PromptBytes-m.seen.record(uint64(s.outages)<<32|uint64(s.pod.draw), req.Blocks))

@@ -22,7 +22,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	defer p.mu.Unlock()
 	p.tickLocked(now)
 	out := make([]regions.ModelStatus, 0, len(p.models))
-	for _, m := range p.models {
+	for _, m := range p.sortedModelsLocked() {
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
 		status := m.status(now, max(0, queued[m.name]))
 		status.Failing = m.health.withheld(now)
@@ -32,7 +32,6 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		}
 		out = append(out, status)
 	}
-	slices.SortFunc(out, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -157,13 +156,13 @@ func (p *Pool) Takes(name regions.ModelName) bool {
 func (p *Pool) Pods() []PodInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := slices.Grow([]PodInfo(nil), len(p.pods))
-	for _, m := range p.models {
+	out := slices.Grow([]PodInfo(nil), max(len(p.pods), len(p.models)))
+	for _, m := range p.sortedModelsLocked() {
 		for _, s := range m.backends {
 			out = append(out, s.info(p.ticked))
 		}
 	}
-	if len(p.models) > 1 { // a model's backends are in order
+	if len(p.models) > 1 && len(p.pods)+len(p.leaving) > 1 { // models are in order, and so are the backends of each
 		slices.SortStableFunc(out, func(a, b PodInfo) int { return compareBackends(a.ID, b.ID, a.Model, b.Model) })
 	}
 	return out

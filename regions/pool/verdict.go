@@ -104,6 +104,7 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 	if s == nil {
 		return regions.PodGone, false
 	}
+	p.wakeLocked(s)
 	before := s.judge(false)
 	restarted = s.applyChecks(now, c, &p.options)
 	if p.readmitExcessLocked(now, s.model) || s.judge(false) != before {

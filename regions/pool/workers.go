@@ -62,6 +62,7 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		if last == nil && !counted || last != nil && counted && reflect.DeepEqual(last.Workers, next) {
 			continue
 		}
+		p.wakeLocked(s)
 		if last == nil || last.Count != next.Count {
 			s.forgetLimits()
 		}

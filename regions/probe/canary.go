@@ -70,6 +70,18 @@ func (p Policy) DueCanary(s State, lastStart time.Time) (time.Time, bool) {
 // shortest allowed canary interval.
 const canaryPoll = time.Second
 
+// canaryModels is how many of a pod's models get canaries at the full rate. More share that rate.
+const canaryModels = 16
+
+// forModels returns the policy for canaries on a pod with so many models, and how often to check whether one is due.
+func (p Policy) forModels(models int) (_ Policy, poll time.Duration) {
+	stretch := func(d time.Duration) time.Duration {
+		return d * time.Duration(max(models, canaryModels)) / canaryModels
+	}
+	p.Canary = stretch(p.Canary)
+	return p, min(stretch(canaryPoll), max(canaryPoll, p.EveryOut))
+}
+
 // runCanaries sends canaries to one model on one pod. It has its own goroutine
 // and semaphore, so that a hung canary cannot delay readiness probes.
 func (r *Runner) runCanaries(ctx context.Context, w *watch, m *seat) {
@@ -86,8 +98,10 @@ func (r *Runner) runCanaries(ctx context.Context, w *watch, m *seat) {
 		case <-tick.C:
 		}
 		pod, state := w.snapshot(m)
-		due, wanted := r.options.Policy.DueCanary(state, asked)
-		if !wanted || time.Until(due) > time.Duration(early*float64(r.options.Policy.Canary)) {
+		policy, poll := r.options.Policy.forModels(len(pod.Models))
+		tick.Reset(poll)
+		due, wanted := policy.DueCanary(state, asked)
+		if !wanted || time.Until(due) > time.Duration(early*float64(policy.Canary)) {
 			continue
 		}
 		select {

@@ -52,8 +52,11 @@ func (m *metrics) countCanary(obs regions.Observation) {
 // forget deletes a removed pod's series, so that pod churn does not grow
 // cardinality.
 func (m *metrics) forget(pod regions.PodID, model regions.ModelName) {
-	labels := prometheus.Labels{"pod": string(pod), "model": string(model)}
-	m.observations.DeletePartialMatch(labels)
-	m.changes.DeletePartialMatch(labels)
-	m.canaries.DeletePartialMatch(labels)
+	for sight := range regions.SawPaused + 1 { // a partial match would scan the series of all models
+		m.observations.DeleteLabelValues(string(model), string(pod), sight.String())
+		m.canaries.DeleteLabelValues(string(model), string(pod), sight.String())
+	}
+	for state := range regions.PodDraining + 1 {
+		m.changes.DeleteLabelValues(string(model), string(pod), state.String())
+	}
 }

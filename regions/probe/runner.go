@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -274,14 +276,19 @@ func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regio
 // apply records an observation from a probe or a request. It does nothing if m is nil.
 func (r *Runner) apply(w *watch, m *seat, obs regions.Observation) {
 	r.step(w, m, obs, r.options.Policy.Step, func(obs regions.Observation) {
-		if obs.Sight != regions.SawServed {
-			r.metrics.observed(obs).Inc()
-			return
+		var series *prometheus.Counter
+		switch obs.Sight {
+		case regions.SawServed:
+			series = &m.served
+		case regions.SawReady:
+			series = &m.ready
+		default:
+			series = new(prometheus.Counter)
 		}
-		if m.served == nil {
-			m.served = r.metrics.observed(obs)
+		if *series == nil {
+			*series = r.metrics.observed(obs)
 		}
-		m.served.Inc()
+		(*series).Inc()
 	})
 }
 

@@ -31,6 +31,7 @@ type seat struct {
 	seen    bool
 	stopped bool
 	served  prometheus.Counter // the series that every request updates; nil before the first
+	ready   prometheus.Counter // likewise for every round
 }
 
 func newWatch(id regions.PodID) *watch {

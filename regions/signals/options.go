@@ -40,6 +40,9 @@ type Options struct {
 	// InFlight returns the request count of each pod. If nil, every pod counts
 	// as busy.
 	InFlight func() map[regions.PodID]int
+	// InUse returns the models of a pod that have had requests since the last call. On a pod with many models, their
+	// fingerprints are fetched first and renewed sooner. It must not block or call the Signals. It may be nil.
+	InUse func(regions.PodID) []regions.ModelName
 	// ReportedSlots returns the slots that a pod reports outside its metrics, or 0.
 	// It must not block or call the Signals. It may be nil.
 	ReportedSlots func(regions.PodID) int

@@ -185,10 +185,7 @@ func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 	if m == nil || !w.pod.HTTP.IsValid() {
 		return false
 	}
-	able := !m.kvReported.IsZero()
-	for _, metrics := range w.page.Models {
-		able = able || metrics.KV != nil
-	}
+	able := !m.kvReported.IsZero() || w.hasKV
 	since := now.Sub(m.reportRequested)
 	wanted := able && since >= reportInterval || w.at.IsZero() && since >= retryReports
 	if wanted {

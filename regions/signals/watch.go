@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ type watch struct {
 	pod     regions.Pod
 	page    triton.Metrics
 	engines []regions.ModelName // llmEngines of page
+	hasKV   bool                // page has the KV cache gauges of a model
 	at      time.Time           // last successful scrape; zero if none
 	tried   time.Time           // last scrape attempt
 	failing bool
@@ -37,6 +39,7 @@ type model struct {
 	layout          modelconfig.Layout
 	layoutFails     bool
 	taking          bool
+	used            bool // it has had a request since its fingerprint was fetched
 	fingerprint     regions.Fingerprint
 	last            regions.Fingerprint // previous fingerprint, to detect a change
 	fetched         time.Time           // last fingerprint fetch; zero to fetch immediately
@@ -68,7 +71,7 @@ func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 	}
 	if w.pod.Metrics != pod.Metrics {
 		w.page, w.at, w.tried, w.failing = triton.Metrics{}, time.Time{}, time.Time{}, false
-		w.engines = nil
+		w.engines, w.hasKV = nil, false
 		for _, m := range w.models {
 			m.reported, m.queues, m.wait = 0, false, -1
 		}
@@ -154,6 +157,7 @@ func (s *Signals) applyScrape(w *watch, at netip.AddrPort, page triton.Metrics, 
 	}
 	before, again := w.page, !w.at.IsZero()
 	w.page, w.engines, w.at = page, llmEngines(page), now
+	w.hasKV = slices.ContainsFunc(w.engines, func(name regions.ModelName) bool { return page.Models[name].KV != nil })
 	for name, m := range w.models {
 		w.applyMetricsLocked(name, m)
 		if wait, known := page.Models[name].Wait(before.Models[name]); known && again {
@@ -181,16 +185,11 @@ func (s *Signals) updateSlots(w *watch) {
 
 // refreshFingerprints fetches the model fingerprints and layouts that are due.
 func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
+	s.markUsed(w)
 	now := s.options.Now()
 	w.mu.Lock()
 	at, id := w.pod.Addr(), w.pod.ID
-	var due []regions.ModelName
-	for name, m := range w.models {
-		if m.taking && (m.fetched.IsZero() || now.Sub(m.fetched) >= s.options.Renew) {
-			m.fetched = now
-			due = append(due, name)
-		}
-	}
+	due := w.takeDueLocked(now, s.options.Renew)
 	w.mu.Unlock()
 	for i, name := range due {
 		s.refreshLayout(ctx, w, at, name)
@@ -203,6 +202,48 @@ func (s *Signals) refreshFingerprints(ctx context.Context, w *watch) {
 		}
 		s.applyFingerprint(w, id, name, got, err, now)
 	}
+}
+
+// markUsed applies [Options.InUse].
+func (s *Signals) markUsed(w *watch) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s.options.InUse == nil || len(w.models) <= fewModels {
+		return
+	}
+	for _, name := range s.options.InUse(w.pod.ID) {
+		if m := w.models[name]; m != nil {
+			m.used = true
+		}
+	}
+}
+
+// fewModels is how many of a KServe pod's models have their descriptions read in one refresh, at up to four requests each.
+// A pod with more also has the idle ones renewed more rarely, so that it gets as many requests as one with fewModels.
+const fewModels = 16
+
+// takeDueLocked returns the models whose descriptions to read now, those in use first, and records the attempt.
+func (w *watch) takeDueLocked(now time.Time, renew time.Duration) []regions.ModelName {
+	limit, renewIdle := len(w.models), renew
+	if w.pod.HTTP.IsValid() && limit > fewModels {
+		limit, renewIdle = fewModels, renew*time.Duration(len(w.models))/fewModels
+	}
+	var used, idle []regions.ModelName
+	for name, m := range w.models {
+		switch isNew := m.fetched.IsZero(); {
+		case !m.taking:
+		case m.used && (isNew || now.Sub(m.fetched) >= renew):
+			used = append(used, name)
+		case len(idle) < limit && (isNew || now.Sub(m.fetched) >= renewIdle):
+			idle = append(idle, name)
+		}
+	}
+	due := slices.Concat(used, idle)
+	due = due[:min(len(due), limit)]
+	for _, name := range due {
+		w.models[name].fetched = now
+	}
+	return due
 }
 
 // leaveDue makes fingerprints due again after their fetch was canceled. The caller's schedule for a pod ends when the
@@ -241,7 +282,8 @@ func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.Mode
 		m.fetchFailures = min(m.fetchFailures+1, 10)
 		return
 	}
-	if m.fetchFailures = 0; got != m.fingerprint {
+	m.fetchFailures, m.used = 0, false
+	if got != m.fingerprint {
 		m.last = cmp.Or(m.fingerprint, m.last)
 		if m.last != (regions.Fingerprint{}) && m.last != got {
 			s.options.Logger.Info("model fingerprint changed: its version or configuration differs", "pod", id, "model", name, "from", m.last, "to", got)

@@ -8,6 +8,7 @@
 package triton
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -39,10 +40,9 @@ type Options struct {
 }
 
 // DefaultOptions allows 5 s per call, ample for a health check and acceptable
-// for interactive use, and 4 MiB per response, enough for an index of about
-// 40,000 model versions.
+// for interactive use, and 32 MiB per response, which is 4 KiB for each name that a region may have.
 func DefaultOptions() Options {
-	return Options{Timeout: 5 * time.Second, MaxBody: 4 << 20}
+	return Options{Timeout: 5 * time.Second, MaxBody: maxPage}
 }
 
 // Client queries Triton servers over HTTP/1.1. It is safe for concurrent use.
@@ -99,19 +99,29 @@ func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Si
 // returns the body of a 200 response. Results are classified as in
 // [Client.ModelReady].
 func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, regions.Sight, error) {
+	var got bytes.Buffer
+	sight, err := c.FetchInto(ctx, at, path, body, &got)
+	if err != nil {
+		return nil, sight, err
+	}
+	return got.Bytes(), sight, nil
+}
+
+// FetchInto is like [Client.Fetch], but replaces the content of a buffer with the response's body.
+func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body string, into *bytes.Buffer) (regions.Sight, error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
 	}
-	got, err := c.fetch(ctx, at, call{method: method, path: path, body: body})
+	_, err := c.fetch(ctx, at, call{method: method, path: path, body: body, into: into})
 	if err == nil {
-		return got, regions.SawReady, nil
+		return regions.SawReady, nil
 	}
 	sight := regions.SawNotReady
 	if f, ok := errors.AsType[*failure](err); ok {
 		sight = f.sight
 	}
-	return nil, sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), c.prepared(at, method).URL.Path+path, err)
+	return sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), c.prepared(at, method).URL.Path+path, err)
 }
 
 // fetch sends a request and returns the body of a 200 response.

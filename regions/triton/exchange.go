@@ -92,8 +92,9 @@ func classifyError(err error) regions.Sight {
 // call describes one HTTP request.
 type call struct {
 	method, path string
-	body         string // POST only
-	statusOnly   bool   // skip the body of a 200 response
+	body         string        // POST only
+	into         *bytes.Buffer // receives the response's body; may be nil
+	statusOnly   bool          // skip the body of a 200 response
 }
 
 var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
@@ -136,7 +137,11 @@ func (c *Client) exchange(ctx context.Context, at netip.AddrPort, req call) (res
 		return got, nil
 	}
 	limit := c.options.MaxBody
-	got.body, err = io.ReadAll(io.LimitReader(resp.Body, limit+1))
+	into := cmp.Or(req.into, new(bytes.Buffer))
+	into.Reset()
+	into.Grow(int(min(max(0, resp.ContentLength), limit)) + bytes.MinRead)
+	_, err = into.ReadFrom(io.LimitReader(resp.Body, limit+1))
+	got.body = into.Bytes()
 	if int64(len(got.body)) > limit {
 		got.body, got.truncated = got.body[:limit], true
 	}

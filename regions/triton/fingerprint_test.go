@@ -94,7 +94,9 @@ func TestNoFingerprint(t *testing.T) {
 		{"endless", aboutLlama, `{"name":"` + strings.Repeat("x", 5<<20), "longer than"},
 	} {
 		at := modelServer(t, c.about, c.config)
-		got, err := triton.New(triton.DefaultOptions()).Fingerprint(t.Context(), at, "llama")
+		o := triton.DefaultOptions()
+		o.MaxBody = 4 << 20
+		got, err := triton.New(o).Fingerprint(t.Context(), at, "llama")
 		if got != (regions.Fingerprint{}) || err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), at.String()) {
 			t.Errorf("%s: %+v, %v; want an error with %q and the pod", c.name, got, err, c.want)
 		}

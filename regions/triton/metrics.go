@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
@@ -96,12 +97,10 @@ func (m ModelMetrics) Wait(before ModelMetrics) (regions.Micros, bool) {
 }
 
 const (
-	// maxPage limits a metrics page's size in bytes. At about 2 KB per model it
-	// fits 500 models; a GPU serves a dozen at most.
-	maxPage = 1 << 20
+	// maxPage limits a metrics page's size in bytes. Triton writes about 2 KB for each model.
+	maxPage = roster.MaxNames * (4 << 10)
 
-	// maxSeries limits the number of series parsed. A model version has 7 series, plus 9 with
-	// TensorRT-LLM, so the limit fits two versions each of 128 models.
+	// maxSeries limits the number of series of one model. Each of its versions has 7, plus 9 with TensorRT-LLM.
 	maxSeries = 4096
 
 	// maxValue caps each sample, so that a sum of maxSeries samples cannot overflow. It equals 35
@@ -141,12 +140,17 @@ func DecodeMetrics(page []byte) (Metrics, error) {
 		return Metrics{}, err
 	}
 	m := Metrics{Models: map[regions.ModelName]ModelMetrics{}}
+	series := map[model.LabelValue]int{}
 	for _, family := range families {
 		samples, err := expfmt.ExtractSamples(&expfmt.DecodeOptions{}, family)
 		if err != nil {
 			return Metrics{}, err
 		}
 		for _, s := range samples {
+			of := s.Metric["model"]
+			if series[of]++; series[of] > maxSeries {
+				return Metrics{}, fmt.Errorf("the metrics page has more than %d series with the model label %q", maxSeries, string(of))
+			}
 			if err := m.add(s); err != nil {
 				return Metrics{}, err
 			}
@@ -168,7 +172,6 @@ func wantedLines(page []byte) ([]byte, error) {
 		return nil, errors.New("the metrics page is truncated in the middle of a line") // the last value may be cut short
 	}
 	var out []byte
-	n := 0
 	for line := range bytes.Lines(page) {
 		line = bytes.TrimLeft(line, " \t")
 		end := bytes.IndexAny(line, "{ \t")
@@ -177,11 +180,7 @@ func wantedLines(page []byte) ([]byte, error) {
 		}
 		if known(string(line[:end])) {
 			out = append(out, line...)
-			n++
 		}
-	}
-	if n > maxSeries {
-		return nil, fmt.Errorf("the metrics page has %d series, more than %d", n, maxSeries)
 	}
 	return out, nil
 }

@@ -108,8 +108,8 @@ func TestDecodeMetrics(t *testing.T) {
 		{"no model", "nv_inference_pending_request_count 1\n", triton.Metrics{}, "has no model"},
 		{"cut within a number", "nv_gpu_utilization 0.2", triton.Metrics{}, "truncated"},
 		{"cut within a label", "nv_gpu_utilization{gpu_uuid=\"a\n", triton.Metrics{}, "line 1"},
-		{"too long", strings.Repeat("# x\n", 1<<18) + "\n", triton.Metrics{}, "more than 1048576"},
-		{"too many series", strings.Repeat("nv_gpu_utilization 0.5\n", 4097), triton.Metrics{}, "4097 series"},
+		{"too long", strings.Repeat("# x\n", 1<<23) + "\n", triton.Metrics{}, "more than 33554432"},
+		{"too many series", strings.Repeat("nv_gpu_utilization 0.5\n", 4097), triton.Metrics{}, "more than 4096 series"},
 	} {
 		got, err := triton.DecodeMetrics([]byte(c.page))
 		if c.err == "" && (err != nil || !reflect.DeepEqual(got, c.want)) {

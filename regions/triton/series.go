@@ -60,10 +60,13 @@ func (m *Metrics) add(s *model.Sample) error {
 		return nil
 	}
 	fine := value >= 0 && value <= maxValue // false for NaN
-	memory := map[string]*int64{metricMemoryUsed: &m.MemoryUsed, metricMemoryTotal: &m.MemoryTotal}
-	if sum := memory[metric]; sum != nil {
+	if metric == metricMemoryUsed || metric == metricMemoryTotal {
+		sum := &m.MemoryUsed
+		if metric == metricMemoryTotal {
+			sum = &m.MemoryTotal
+		}
 		if fine {
-			*sum += int64(value)
+			*sum = min(*sum+int64(value), maxSeries*maxValue)
 		}
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -112,6 +113,9 @@ const maxSlots = 65536
 
 func (c *checker) models(a *Agent) {
 	list := a.Models
+	if err := roster.ExcessOf(list, func(m Model) string { return m.Name }).Err(); err != nil {
+		c.warn(index("agent.models", roster.MaxNames), err.Error(), roster.ExcessRemedy)
+	}
 	names, labels := map[string]int{}, map[string]int{}
 	for i, m := range list {
 		at := index("agent.models", i)

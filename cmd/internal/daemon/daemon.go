@@ -94,7 +94,7 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	if err != nil {
 		return nil, err
 	}
-	r.mountPending(d.Admin(), w, file, cmp.Or(k.gateway.Command, r.name))
+	r.mountPending(d.Admin(), w, k.log, file, cmp.Or(k.gateway.Command, r.name))
 	w.FilesAlways = k.gateway.Command != ""
 	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
@@ -28,9 +30,11 @@ type Pending struct {
 	Error string `json:"error,omitempty"`
 	// StateError is why it cannot load the keys or routes that it reads besides.
 	StateError string `json:"state_error,omitempty"`
+	// LeftOut describes the models that it does not serve because the region has too many.
+	LeftOut string `json:"left_out,omitempty"`
 }
 
-func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, file, command string) {
+func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, log *slog.Logger, file, command string) {
 	m.Handle("GET "+pendingPath, func(*http.Request) (any, error) {
 		cfg, settings, err := w.NeedRestart()
 		p := Pending{File: absolute(file), Command: command, NeedRestart: append([]string{}, settings...)}
@@ -40,6 +44,11 @@ func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, file, command str
 			state := home.Installation{Gateway: r.stored(cfg, file)}
 			if err := state.Check(); err != nil {
 				p.StateError = err.Error()
+			}
+		}
+		for _, problem := range trouble.Of(log).Problems {
+			if problem.Title == trouble.ModelsLeftOut {
+				p.LeftOut = problem.Cause
 			}
 		}
 		return p, nil

@@ -32,6 +32,11 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 			all.LeftOut = append(all.LeftOut, l)
 		}
 		all.Fields = append(all.Fields, r.body.Fields...)
+		for _, warning := range r.body.Warnings {
+			if !slices.Contains(all.Warnings, warning) { // the agents of a region have the same
+				all.Warnings = append(all.Warnings, warning)
+			}
+		}
 	}
 	slices.SortStableFunc(all.Backends, backends.Compare)
 	slices.SortStableFunc(all.LeftOut, func(a, b backends.LeftOut) int { return cmp.Compare(a.Agent, b.Agent) })

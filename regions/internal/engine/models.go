@@ -8,14 +8,16 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ModelsPath is where every engine lists its models.
 const ModelsPath = "/v1/models"
 
-// maxListed limits the number of models read from one model list.
-const maxListed = 1024
+// MaxListed limits the number of models that are kept of one server's list. It exceeds a region's limit, so that the
+// configuration can choose among them.
+const MaxListed = 8 * roster.MaxNames
 
 // Model is an entry of a server's model list.
 type Model struct {
@@ -47,6 +49,8 @@ type List struct {
 	Models []Model
 	// Unsupported holds the first few names that were left out because they are not valid model names.
 	Unsupported []string
+	// Unread is the number of names beyond [MaxListed].
+	Unread int
 
 	owner string // of the first model
 }
@@ -86,9 +90,11 @@ func ParseModels(body []byte) (List, error) {
 		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
 			switch name = list.Engine.requestName(name, m.Parent); {
 			case seen[name]:
-			case name.Valid() && len(list.Models) < maxListed:
+			case name.Valid() && len(list.Models) < MaxListed:
 				list.Models = append(list.Models, Model{Name: name, Base: m.Parent, Details: details[n], weights: m.weights})
-			case !name.Valid() && name != "" && len(list.Unsupported) < maxUnsupported:
+			case name.Valid():
+				list.Unread++
+			case name != "" && len(list.Unsupported) < maxUnsupported:
 				list.Unsupported = append(list.Unsupported, fmt.Sprintf("%.256s", name))
 			}
 			seen[name] = true
@@ -115,18 +121,22 @@ const listsPerWorker = 16
 func (l *List) Merge(sample List, misses Misses, workers int) (List, Misses) {
 	var models []Model
 	next := Misses{}
-	unseen := slices.Clone(sample.Models)
+	unseen := Index(sample.Models)
 	for _, known := range l.Models {
-		if i := slices.IndexFunc(unseen, func(m Model) bool { return m.Name == known.Name }); i >= 0 {
-			models = append(models, unseen[i])
-			unseen = slices.Delete(unseen, i, i+1)
+		if m := unseen[known.Name]; m != nil {
+			models = append(models, *m)
+			delete(unseen, known.Name)
 		} else if missed := misses[known.Name] + 1; missed < listsPerWorker*max(1, workers) {
 			models = append(models, known)
 			next[known.Name] = missed
 		}
 	}
-	models = append(models, unseen...)
-	sample.Models = models[:min(len(models), maxListed)]
+	for _, m := range sample.Models {
+		if unseen[m.Name] != nil {
+			models = append(models, m)
+		}
+	}
+	sample.Models = models[:min(len(models), MaxListed)]
 	return sample, next
 }
 

@@ -2,20 +2,41 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Find returns the listed model that the engine runs for a request with the given name.
-func (e Engine) Find(models []Model, name regions.ModelName) (Model, bool) {
-	for _, want := range [...]regions.ModelName{name, name + regions.ModelName(e.DefaultTag)} {
-		if i := slices.IndexFunc(models, func(m Model) bool { return m.Name == want }); i >= 0 {
-			return models[i], true
-		}
+// ByName holds the models of a list by their names.
+type ByName map[regions.ModelName]*Model
+
+// Index returns the models by name. The result points into models.
+func Index(models []Model) ByName {
+	byName := make(ByName, len(models))
+	for i := range models {
+		byName[models[i].Name] = &models[i]
 	}
-	return Model{}, false
+	return byName
+}
+
+// BaseOf returns the base model of a listed adapter, and "" for any other name.
+func (b ByName) BaseOf(name regions.ModelName) regions.ModelName {
+	if m := b[name]; m != nil {
+		return m.Base
+	}
+	return ""
+}
+
+// Find returns the listed model that the engine runs for a request with the given name.
+func (e *Engine) Find(listed ByName, name regions.ModelName) (Model, bool) {
+	m := listed[name]
+	if m == nil {
+		m = listed[name+regions.ModelName(e.DefaultTag)]
+	}
+	if m == nil {
+		return Model{}, false
+	}
+	return *m, true
 }
 
 // ShortName returns the other name by which clients know a model, or "": its name without the default tag, or an

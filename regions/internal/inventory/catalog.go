@@ -6,15 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-)
-
-// Limits on the number of discovered models and adapters, so that all of them fit in a region's
-// gossiped status, and leave 32 entries for routes and configured models.
-const (
-	maxModels   = 224 // including adapters
-	maxAdapters = 128
 )
 
 // Catalog lists the pods, models and LoRA adapters of a region.
@@ -35,8 +29,8 @@ type Catalog struct {
 	Details map[regions.ModelName]engine.Details
 	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
 	Unlisted []regions.PodID
-	// Dropped is the number of names left out because of maxModels or maxAdapters.
-	Dropped int
+	// Excess describes the listed names that are left out because of the limit.
+	Excess roster.Excess
 }
 
 // Adapter is a LoRA adapter. Its requests use the slots of its base model.
@@ -46,7 +40,7 @@ type Adapter struct {
 }
 
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
-// adapters to their configured base models. If pods list too many names, those already in last are
+// adapters to their configured base models. If pods list more than [roster.MaxNames] names, those already in last are
 // kept in preference to new ones.
 func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
 	v.mu.RLock()
@@ -81,17 +75,15 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 				}
 			}
 		}
+		mayServe, served := namesOf(pod.Models), engine.Index(s.server.Models)
 		for _, m := range s.server.Models {
-			if mayServe(pod, m.Name) || mayServe(pod, m.Base) {
+			if mayServe[m.Name] || mayServe[m.Base] {
 				m.Details.NeedsMaxTokens = s.server.Engine.NeedsMaxTokens
 				c.Details[m.Name] = c.Details[m.Name].Merge(m.Details)
 				c.Contexts[regions.Seat{Pod: pod.ID, Model: m.Name}] = m.Details.Context()
 			}
 			base := cmp.Or(bases[m.Name], m.Base)
-			if base == "" || !mayServe(pod, m.Name) || !mayServe(pod, base) {
-				continue
-			}
-			if parent, _ := findModel(s.server.Models, base); parent.Base != "" {
+			if !mayServe[m.Name] || !mayServe[base] || served.BaseOf(base) != "" {
 				continue
 			}
 			if a, ok := c.Adapters[m.Name]; !ok || a.Base == base {
@@ -101,7 +93,7 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 		for name, versions := range s.server.versions {
 			c.Versions[regions.Seat{Pod: pod.ID, Model: name}] = versions
 		}
-		synonyms.add(&s.server, pod)
+		synonyms.add(&s.server, served, pod)
 		c.Pods = append(c.Pods, pod)
 	}
 	c.Synonyms = synonyms.unambiguous()
@@ -111,34 +103,37 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 	return c
 }
 
-// discover fills c.Discovered from the pods' model lists, up to the limits. Names in known are
-// taken first.
+// discover fills c.Discovered from the pods' model lists, up to the limit. Names in known are taken first, and models
+// before adapters, which are of no use without them.
 func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
-	isAdapter := map[regions.ModelName]bool{}
+	isAdapter, unread := map[regions.ModelName]bool{}, 0
 	for _, s := range states {
 		if _, ok := wildcard(s.pod); ok {
+			unread = max(unread, s.server.Unread)
 			for _, m := range s.server.Models {
 				isAdapter[m.Name] = m.Base != ""
 			}
 		}
 	}
-	c.Discovered = map[regions.ModelName]bool{}
-	adapters := 0
-	for _, is := range isAdapter {
-		if is && adapters < maxAdapters {
-			adapters++
+	rank := func(name regions.ModelName) (n int) {
+		if !known[name] {
+			n += 2
 		}
-	}
-	room := map[bool]int{false: maxModels - adapters, true: adapters}
-	for _, names := range [...]map[regions.ModelName]bool{known, isAdapter} {
-		for _, name := range slices.Sorted(maps.Keys(names)) {
-			if kind, listed := isAdapter[name]; listed && !c.Discovered[name] && room[kind] > 0 {
-				c.Discovered[name] = true
-				room[kind]--
-			}
+		if isAdapter[name] {
+			n++
 		}
+		return n
 	}
-	c.Dropped = len(isAdapter) - len(c.Discovered)
+	names := slices.Collect(maps.Keys(isAdapter))
+	if len(names) > roster.MaxNames {
+		slices.SortFunc(names, func(a, b regions.ModelName) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
+	}
+	c.Excess = roster.ExcessOf(names, func(name regions.ModelName) string { return string(name) })
+	c.Excess.Count += unread
+	c.Discovered = make(map[regions.ModelName]bool, len(names))
+	for _, name := range names[:min(len(names), roster.MaxNames)] {
+		c.Discovered[name] = true
+	}
 }
 
 // addresses returns the pod with its addresses corrected to match the protocols that it was found
@@ -171,8 +166,4 @@ func wildcard(p regions.Pod) (slots int, ok bool) {
 		return p.Models[0].Slots, true
 	}
 	return 0, false
-}
-
-func mayServe(p regions.Pod, name regions.ModelName) bool {
-	return slices.ContainsFunc(p.Models, func(m regions.PodModel) bool { return m.Name == name })
 }

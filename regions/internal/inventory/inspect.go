@@ -13,6 +13,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -31,9 +32,13 @@ type Server struct {
 	Models []engine.Model
 	// Unsupported holds listed names that are not valid model names.
 	Unsupported []string
+	// Unread is the number of names beyond [engine.MaxListed].
+	Unread int
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
-	// versions holds the loaded versions of a KServe pod's models.
+	// index is the repository index of a KServe pod.
+	index repository
+	// versions holds the loaded versions of its models.
 	versions map[regions.ModelName][]int64
 	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
 	// because llama.cpp serves its health path and model list without authentication.
@@ -45,13 +50,6 @@ type Server struct {
 }
 
 func (s *Server) identified() bool { return s.KServe || s.Engine.Name != "" }
-
-func findModel(models []engine.Model, name regions.ModelName) (engine.Model, bool) {
-	if i := slices.IndexFunc(models, func(m engine.Model) bool { return m.Name == name }); i >= 0 {
-		return models[i], true
-	}
-	return engine.Model{}, false
-}
 
 // Inspect finds out what a pod runs, if that is due. Call it after each round of [Inventory.Check].
 func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
@@ -122,7 +120,8 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 	if found.Engine.Router != e.server.Engine.Router {
 		e.survey = survey{}
 	}
-	if e.server = found; found.Engine.Router != nil {
+	e.server, e.served = found, engine.Index(found.Models)
+	if found.Engine.Router != nil {
 		v.anyRouter.Store(true)
 	}
 	wakeup.Notify(v.changed)
@@ -162,16 +161,19 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)
 	}
-	s := Server{KServe: kserve, Engine: list.Engine, Models: slices.Clone(list.Models), Unsupported: list.Unsupported, Slots: last.server.Slots}
-	v.markAdapters(ctx, pod, &s)
+	s := Server{KServe: kserve, Engine: list.Engine, Models: list.Models, Unsupported: list.Unsupported, Unread: list.Unread}
 	if kserve {
-		s.Slots = 0
-		if err := v.addRepository(ctx, pod, &s); err != nil {
+		if err := v.addRepository(ctx, last, &s); err != nil {
 			return Server{}, err
 		}
-		s.versions = v.readVersions(ctx, pod, &s, last.server.versions)
+		if s.Engine.Name != "" {
+			v.markAdapters(ctx, last, &s)
+		}
+		s.versions = v.readVersions(ctx, last, &s)
 		return s, err
 	}
+	s.Slots = last.server.Slots
+	v.markAdapters(ctx, last, &s)
 	router, err := v.findRouter(ctx, &pod, &list, &last.server.Engine)
 	if err != nil {
 		return Server{}, err
@@ -213,7 +215,7 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bo
 	if !pod.HTTP.IsValid() || separate && hadKServe {
 		return pod.HTTP.IsValid(), nil
 	}
-	_, err := v.get(ctx, pod.HTTP, "/v2/health/live")
+	_, err := v.get(ctx, pod.HTTP, livePath)
 	switch {
 	case !separate && statusOf(err)/100 == 4:
 		return false, err
@@ -270,7 +272,7 @@ func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.
 }
 
 // markAdapters sets the base of models that are named like Triton's adapters.
-func (v *Inventory) markAdapters(ctx context.Context, pod regions.Pod, s *Server) {
+func (v *Inventory) markAdapters(ctx context.Context, last *state, s *Server) {
 	infix := s.Engine.AdapterInfix
 	if s.KServe {
 		infix = engine.Named(engine.Triton).AdapterInfix
@@ -278,56 +280,62 @@ func (v *Inventory) markAdapters(ctx context.Context, pod regions.Pod, s *Server
 	if infix == "" {
 		return
 	}
+	s.Models = slices.Clone(s.Models)
+	listed := engine.Index(s.Models)
 	for i, m := range s.Models {
 		base, _, ok := strings.Cut(string(m.Name), infix)
-		if _, listed := findModel(s.Models, regions.ModelName(base)); !ok || !listed || m.Base != "" {
-			continue
+		mayBeAdapter := ok && listed[regions.ModelName(base)] != nil && m.Base == ""
+		if mayBeAdapter && !v.isSeparateModel(ctx, last, s, m.Name) {
+			s.Models[i].Base = regions.ModelName(base)
 		}
-		if s.KServe {
-			if sight, _, _ := v.client.ModelReady(ctx, pod.HTTP, m.Name); sight == regions.SawReady {
-				continue // a separate model, not an adapter
-			}
-		}
-		s.Models[i].Base = regions.ModelName(base)
 	}
 }
 
-// maxIndexed bounds the names kept of one index. It exceeds maxModels so that the log can count those left out.
-const maxIndexed = 4096
-
-// addRepository adds the ready models in Triton's repository index to s. It applies only to a pod
-// that is configured with [regions.AnyModel] and has no OpenAI model list.
-func (v *Inventory) addRepository(ctx context.Context, pod regions.Pod, s *Server) error {
-	if _, ok := wildcard(pod); !ok || s.Engine.Name != "" {
-		return nil
+// isSeparateModel reports whether a name like an adapter's is that of a model on the pod's KServe port.
+func (v *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server, name regions.ModelName) bool {
+	switch known := last.served[name]; {
+	case !s.KServe:
+		return false
+	case s.index != nil:
+		return !s.index.lacks(name)
+	case known != nil && len(s.Models) > modelsPerRound:
+		return known.Base == ""
+	default:
+		sight, _, _ := v.client.ModelReady(ctx, last.pod.HTTP, name)
+		return sight == regions.SawReady
 	}
-	index, err := v.client.Index(ctx, pod.HTTP)
-	listed := map[regions.ModelName]bool{}
-	for _, m := range index {
-		if !listed[m.Name] && m.State == triton.StateReady && m.Name.Valid() && len(s.Models) < maxIndexed {
-			listed[m.Name] = true
-			s.Models = append(s.Models, engine.Model{Name: m.Name})
-		}
-	}
-	return err
 }
 
 // readListAgain reads the model list at a pod's OpenAI address, on a kept connection if there is one.
 func (v *Inventory) readListAgain(ctx context.Context, s *state, at netip.AddrPort) (engine.List, error) {
 	if at == s.pod.OpenAI {
 		if status, body := v.getKept(ctx, s, engine.ModelsPath); status == http.StatusOK {
-			return engine.ParseModels(body)
+			return v.parseList(at, body)
 		}
 	}
 	return v.readList(ctx, v.client, at)
 }
 
+// listBuffers holds the buffers for model lists, which are read in every round and can take megabytes.
+var listBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
 func (v *Inventory) readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
-	body, err := v.getWith(ctx, c, at, engine.ModelsPath)
+	body := listBuffers.Get().(*bytes.Buffer)
+	defer listBuffers.Put(body)
+	if err := v.getInto(ctx, c, at, engine.ModelsPath, body); err != nil {
+		return engine.List{}, err
+	}
+	return v.parseList(at, body.Bytes())
+}
+
+// parseList returns the model list in a response from the pod at an address. The result must not be modified.
+func (v *Inventory) parseList(at netip.AddrPort, body []byte) (engine.List, error) {
+	lists, err := v.at(at).lists.Update(body)
 	if err != nil {
 		return engine.List{}, err
 	}
-	return engine.ParseModels(body)
+	v.updateAt(at, func(s *state) { s.lists = lists })
+	return lists.List(), nil
 }
 
 // info reads the engine's description of itself at path, which may be empty.
@@ -361,17 +369,21 @@ func (e *requestError) Error() string { return e.err.Error() }
 func (e *requestError) Unwrap() error { return e.err }
 
 func (v *Inventory) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
-	return v.getWith(ctx, v.client, at, path)
+	var body bytes.Buffer
+	if err := v.getInto(ctx, v.client, at, path, &body); err != nil {
+		return nil, err
+	}
+	return body.Bytes(), nil
 }
 
-func (v *Inventory) getWith(ctx context.Context, c *triton.Client, at netip.AddrPort, path string) ([]byte, error) {
+func (v *Inventory) getInto(ctx context.Context, c *triton.Client, at netip.AddrPort, path string, body *bytes.Buffer) error {
 	began := time.Now()
-	body, sight, err := c.Fetch(ctx, at, path, "")
+	sight, err := c.FetchInto(ctx, at, path, "", body)
 	v.recordResponse(at, began, err)
 	if err != nil {
-		return nil, &requestError{sight, err}
+		return &requestError{sight, err}
 	}
-	return body, nil
+	return nil
 }
 
 // sightOf converts a request's error, which may be nil, to a health observation.

@@ -64,12 +64,12 @@ type Inventory struct {
 // entry holds one pod's inspection state.
 type entry struct {
 	state
-	inspected time.Time           // when the last inspection began; zero if the pod must be inspected again
-	early     float64             // drawn from [0, 1) at that time; see inspectionGap
-	checked   time.Time           // when the pod's secondary ports last responded
-	unready   time.Time           // since when inspections have got status 503; zero if the last did not
-	problems  map[string]error    // the last of each check that is failing
-	ready     []regions.ModelName // see takeTurns; never modified
+	inspected time.Time        // when the last inspection began; zero if the pod must be inspected again
+	early     float64          // drawn from [0, 1) at that time; see inspectionGap
+	checked   time.Time        // when the pod's secondary ports last responded
+	unready   time.Time        // since when inspections have got status 503; zero if the last did not
+	problems  map[string]error // the last of each check that is failing
+	turns     turns
 	verified  [len(defaultPorts)]verification
 }
 
@@ -77,15 +77,20 @@ type entry struct {
 type state struct {
 	pod    regions.Pod // as discovered, with labeled addresses and the default ports that were found
 	server Server
+	served engine.ByName // of server.Models
 	ports  [regions.OpenAI + 1]portState
 	asleep bool // according to its last metrics
 	kept   *keptConns
 	survey survey
 
-	distance adaptive.Distance
+	distance     adaptive.Distance
+	indexDue     time.Time         // see indexRest
+	versionsRead int               // the number of requests for a model's versions, by which models take turns
+	lists        *engine.ListCache // of the OpenAI port; may be nil
 
 	// These spare a pod without KServe from being asked again for what a round has just read.
 	list        engine.List   // the last that was read
+	listed      engine.ByName // of list.Models
 	listIsFresh bool          // the last round read it, or found no sign of a restart since
 	listAsked   time.Time     // when a round last asked for it
 	misses      engine.Misses // of a router that lists one worker at a time; never modified
@@ -135,7 +140,8 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 func newEntry(p *regions.Pod, last *entry) *entry {
 	e := &entry{state: state{kept: new(keptConns)}, problems: map[string]error{}}
 	if last != nil && hasSameURL(p, &last.pod) {
-		e.server, e.list, e.distance = last.server, last.list, last.distance
+		e.server, e.served, e.distance = last.server, last.served, last.distance
+		e.list, e.listed = last.list, last.listed
 	}
 	return e
 }

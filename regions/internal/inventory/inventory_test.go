@@ -20,6 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
@@ -146,7 +147,7 @@ func TestDetection(t *testing.T) {
 func TestRepositoryIsDiscovered(t *testing.T) {
 	index := `200 [{"name":"m","state":"READY"},{"name":"m","state":"READY"},{"name":"unloaded"}]`
 	p := inspected(t, network{httpPort: {"/v2/health/live": "200", "/v2/repository/index": index}}, regions.Pod{HTTP: httpPort}).pod()
-	if p.HTTP != httpPort || p.OpenAI.IsValid() || len(p.Models) != 1 || !mayServe(*p, "m") {
+	if p.HTTP != httpPort || p.OpenAI.IsValid() || len(p.Models) != 1 || p.Models[0].Name != "m" {
 		t.Errorf("got %+v", p)
 	}
 }
@@ -238,13 +239,17 @@ func TestTritonAdapters(t *testing.T) {
 
 func TestDiscoveryIsBounded(t *testing.T) {
 	s := state{pod: regions.Pod{Models: []regions.PodModel{{Name: regions.AnyModel}}}}
-	for i := range 200 {
+	const models = roster.MaxNames/2 + 10
+	for i := range models {
 		name := regions.ModelName(fmt.Sprint("m", i))
 		s.server.Models = append(s.server.Models, engine.Model{Name: name}, engine.Model{Name: "a" + name, Base: "m99"})
 	}
-	c := resolve([]state{s}, nil, map[regions.ModelName]bool{"m99": true})
-	if len(c.Pods[0].Models) != maxModels-maxAdapters || len(c.Adapters) != maxAdapters || !c.Discovered["m99"] {
-		t.Errorf("%d models and %d adapters; m99 kept: %v", len(c.Pods[0].Models), len(c.Adapters), c.Discovered["m99"])
+	c := resolve([]state{s}, nil, map[regions.ModelName]bool{"am999": true})
+	if len(c.Pods[0].Models) != models || len(c.Adapters) != roster.MaxNames-models || !c.Discovered["am999"] {
+		t.Errorf("%d models and %d adapters; am999 kept: %v", len(c.Pods[0].Models), len(c.Adapters), c.Discovered["am999"])
+	}
+	if c.Excess.Count != 20 || c.Excess.First[0] != "am980" {
+		t.Errorf("left out: %+v, want the last 20 adapters that are new", c.Excess)
 	}
 	s.pod.Models[0].Name = "m99"
 	if c := resolve([]state{s}, nil, nil); len(c.Pods[0].Models) != 1 || len(c.Adapters) != 0 {

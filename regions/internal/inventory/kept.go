@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -11,15 +12,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
 // A new connection costs more than twice the CPU time of a request on an open one. The KServe port needs one in every
 // round, because nothing else shows that a pod drains. Its secondary ports need only show that they respond, so their
 // connections stay open while the pod passes its checks. Only a success counts on such a connection. After anything
 // else, the caller asks again on a new one.
-
-// maxKeptBytes bounds what one exchange on a kept connection reads.
-const maxKeptBytes = 1 << 20
 
 // keptConns holds a pod's idle connections, by port.
 type keptConns struct {
@@ -100,7 +99,7 @@ func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, ex
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	r := readers.Get().(*bufio.Reader)
 	defer readers.Put(r)
-	r.Reset(io.LimitReader(conn, maxKeptBytes))
+	r.Reset(io.LimitReader(conn, triton.DefaultOptions().MaxBody))
 	defer r.Reset(nil)
 	reusable, err := exchange(conn, r, isNew)
 	if stop() && err == nil && reusable && r.Buffered() == 0 {
@@ -114,22 +113,37 @@ func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, ex
 // getKept sends a GET request on the kept connection to a pod's OpenAI port. The status is 0 if that fails.
 func (v *Inventory) getKept(ctx context.Context, s *state, path string) (status int, body []byte) {
 	ok := v.onKept(ctx, s, regions.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
-		req := &http.Request{Method: http.MethodGet, URL: &url.URL{Host: s.pod.OpenAI.String(), Path: path}, Header: http.Header{"User-Agent": {"rhumb"}}}
-		v.Prepare(req)
-		if err := req.Write(w); err != nil {
-			return false, err
-		}
-		res, err := http.ReadResponse(r, req)
+		res, text, err := v.getOn(bufio.NewWriter(w), r, &url.URL{Host: s.pod.OpenAI.String(), Path: path})
 		if err != nil {
 			return false, err
 		}
-		defer func() { _ = res.Body.Close() }()
-		status = res.StatusCode
-		body, err = io.ReadAll(res.Body)
-		return !res.Close && status >= http.StatusOK, err
+		status, body = res.StatusCode, text
+		return !res.Close && status >= http.StatusOK, nil
 	})
 	if !ok {
 		return 0, nil
 	}
 	return status, body
+}
+
+// responseHead is the part of a response's head that tells its result, and whether its connection can be used again.
+type responseHead struct {
+	StatusCode int
+	Close      bool
+}
+
+// getOn sends a GET request on an open connection, and reads the whole response.
+func (v *Inventory) getOn(w *bufio.Writer, r *bufio.Reader, target *url.URL) (_ responseHead, body []byte, err error) {
+	req := &http.Request{Method: http.MethodGet, URL: target, Header: http.Header{"User-Agent": {"rhumb"}}}
+	v.Prepare(req)
+	if err := cmp.Or(req.Write(w), w.Flush()); err != nil {
+		return responseHead{}, nil, err
+	}
+	res, err := http.ReadResponse(r, req)
+	if err != nil {
+		return responseHead{}, nil, err
+	}
+	defer func() { _ = res.Body.Close() }()
+	body, err = io.ReadAll(res.Body)
+	return responseHead{res.StatusCode, res.Close}, body, err
 }

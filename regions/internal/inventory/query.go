@@ -80,7 +80,7 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 	if s.addresses().HTTP.IsValid() {
 		return v.client.Fingerprint(ctx, at, s.kserveName(model))
 	}
-	m, listed := s.server.Engine.Find(s.list.Models, model)
+	m, listed := s.server.Engine.Find(s.listed, model)
 	if !listed {
 		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", podaddr.Plain(at), model)
 	}

@@ -3,15 +3,12 @@ package inventory
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"reflect"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/adaptive"
@@ -33,7 +30,7 @@ type Timeouts struct {
 // Check runs one round of health checks on a pod of the catalog, and reports each model's result as soon as it is
 // known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
 //
-// Every request to the pod's main port opens a new connection, because a draining server keeps answering on old ones.
+// Every round opens new connections to the pod's main port, because a draining server keeps answering on old ones.
 func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
 	e := v.entry(pod.ID)
 	if e == nil {
@@ -69,7 +66,7 @@ func (v *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regi
 	}
 	s.kept.close()
 	for _, m := range pod.Models {
-		_, has := s.server.Engine.Find(s.server.Models, m.Name)
+		_, has := s.server.Engine.Find(s.served, m.Name)
 		mayHave := has || s.server.KServe || s.server.unlisted
 		if mayHave && !s.server.rejectsKey {
 			report(m.Name, regions.SawReady)
@@ -94,70 +91,10 @@ func (v *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.
 	return sight
 }
 
-// checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
-// but if one of them fails, all are.
-func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
-	v.mu.RLock()
-	wereReady := e.ready
-	v.mu.RUnlock()
-	due, waiting := takeTurns(pod.Models, wereReady)
-	passed := v.checkModels(ctx, e, pod.HTTP, due, report)
-	failed := func(name regions.ModelName) bool { return !slices.Contains(passed, name) }
-	if len(waiting) > 0 && slices.ContainsFunc(wereReady[:modelsPerRound], failed) {
-		waiting = v.checkModels(ctx, e, pod.HTTP, waiting, report)
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	e.ready = slices.Concat(waiting, passed)
-	return e.ready
-}
-
-// checkModels asks whether each model is ready. It reports those that are not, and returns the others.
-func (v *Inventory) checkModels(ctx context.Context, e *entry, at netip.AddrPort, names []regions.ModelName, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
-	var (
-		all    sync.WaitGroup
-		mu     sync.Mutex
-		passed []regions.ModelName
-	)
-	check := func(name regions.ModelName) {
-		if sight := v.checkModel(ctx, e, at, name); sight != regions.SawReady {
-			report(name, sight)
-			return
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		passed = append(passed, name)
-	}
-	for i, name := range names {
-		if i < len(names)-1 {
-			all.Go(func() { check(name) })
-		} else {
-			check(name) // a new goroutine would have to grow its stack
-		}
-	}
-	all.Wait()
-	return passed
-}
-
-// checkModel asks a KServe port whether a model is ready.
-func (v *Inventory) checkModel(ctx context.Context, e *entry, at netip.AddrPort, name regions.ModelName) regions.Sight {
-	v.mu.RLock()
-	name = e.kserveName(name)
-	v.mu.RUnlock()
-	return v.within(ctx, at, v.timeouts.Reach, func(ctx context.Context) regions.Sight {
-		sight, _, err := v.client.ModelReady(ctx, at, name)
-		if status := statusOf(err); err == nil || status == http.StatusUnauthorized || status == http.StatusForbidden || errors.Is(err, errHandshake) {
-			v.report(e, "access", err)
-		}
-		return sight
-	})
-}
-
 // kserveName returns the model name to use on the KServe port: the base model for an adapter, and
 // otherwise name itself.
 func (s *state) kserveName(name regions.ModelName) regions.ModelName {
-	m, _ := findModel(s.server.Models, name)
-	return cmp.Or(m.Base, name)
+	return cmp.Or(s.served.BaseOf(name), name)
 }
 
 // checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
@@ -185,7 +122,7 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 	s := v.snapshot(e)
 	runs := &s.server.Engine
 	for _, m := range pod.Models {
-		_, has := runs.Find(s.list.Models, m.Name)
+		_, has := runs.Find(s.listed, m.Name)
 		if has {
 			v.report(e, "model "+string(m.Name), nil)
 		}
@@ -233,8 +170,11 @@ func (v *Inventory) recordList(e *entry, list engine.List, err error) {
 	defer v.mu.Unlock()
 	e.listIsFresh, e.infoIsFresh = err == nil || keepsList, false
 	e.listAsked, e.misses = time.Now(), s.misses
+	if err == nil {
+		e.list = list // even an equal one, because the next comparison is quick if both are the cached list
+	}
 	if changed {
-		e.list, e.inspected = list, time.Time{}
+		e.listed, e.inspected = engine.Index(list.Models), time.Time{}
 	}
 }
 

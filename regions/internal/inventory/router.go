@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/triton"
@@ -131,7 +132,7 @@ func (v *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions
 func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
 	var models []regions.ModelName
 	for _, m := range s.server.Models {
-		if m.Base == "" && len(models) < maxModels {
+		if m.Base == "" && len(models) < roster.MaxNames {
 			models = append(models, m.Name)
 		}
 	}

@@ -5,23 +5,27 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
 // withAdapterNames returns a copy of a pod's configured models, in which an adapter that is configured by its short
 // name has the name that selects it on the pod's engine.
 func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodModel {
-	models := slices.Clone(configured)
+	isConfigured := namesOf(configured)
+	replaced := map[regions.ModelName]bool{}
+	var full []regions.PodModel
 	for _, m := range s.server.Models {
 		short := s.server.Engine.ShortName(m)
-		if m.Base == "" || short == "" {
+		if m.Base == "" || !isConfigured[short] {
 			continue
 		}
-		models = slices.DeleteFunc(models, func(c regions.PodModel) bool { return c.Name == short })
-		if pod := (regions.Pod{Models: configured}); mayServe(pod, short) && !mayServe(pod, m.Name) {
-			models = append(models, regions.PodModel{Name: m.Name})
+		replaced[short] = true
+		if !isConfigured[m.Name] {
+			full = append(full, regions.PodModel{Name: m.Name})
 		}
 	}
-	return models
+	models := slices.DeleteFunc(slices.Clone(configured), func(c regions.PodModel) bool { return replaced[c.Name] })
+	return append(models, full...)
 }
 
 // synonyms collects the short names of the models that pods serve. It maps a name to the model that it stands for,
@@ -29,9 +33,9 @@ func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodMod
 type synonyms map[regions.ModelName]regions.ModelName
 
 // add records the names of one pod.
-func (s synonyms) add(server *Server, pod regions.Pod) {
+func (s synonyms) add(server *Server, served engine.ByName, pod regions.Pod) {
 	for _, configured := range pod.Models {
-		m, listed := server.Engine.Find(server.Models, configured.Name)
+		m, listed := server.Engine.Find(served, configured.Name)
 		if !listed && !server.KServe {
 			continue
 		}

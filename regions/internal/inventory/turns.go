@@ -6,24 +6,77 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// modelsPerRound is how many of a KServe pod's ready models a round asks about. Each takes a new connection. The
-// repository index would cover all at once, but Triton lists its storage for that, which may be a cloud bucket.
+// modelsPerRound is how many of a KServe pod's ready models a round asks about, and how many of those that its index does
+// not list as ready. The index cannot replace these requests: it says nothing of a backend's health, and Triton lists its
+// storage for it, which may be a cloud bucket.
 const modelsPerRound = 16
 
-// takeTurns divides a pod's models into those to ask about in this round and those that can wait. ready has the models
-// that passed the last round, beginning with the one that was asked about longest ago.
-func takeTurns(models []regions.PodModel, ready []regions.ModelName) (due, waiting []regions.ModelName) {
-	canWait := ready[min(len(ready), modelsPerRound):]
-	listed := make(map[regions.ModelName]bool, len(canWait))
-	for _, name := range canWait {
-		listed[name] = false
+// turns orders a KServe pod's models, beginning with the one that was asked about longest ago. Its slices are never
+// modified.
+type turns struct {
+	ready  []regions.ModelName // passed the last round
+	failed []regions.ModelName
+}
+
+// plan divides a pod's models by what a round does with them.
+type plan struct {
+	due []regions.ModelName
+	// inTurn is how many of the first in due are ready models that stand for those in ready.
+	inTurn int
+	// ready and unloaded are not asked about, and keep their last result.
+	ready, unloaded []regions.ModelName
+}
+
+// next plans a round. A model is due if it is new, if it is its turn, or if the index, which may be nil, does not confirm its
+// last result.
+func (t turns) next(models []regions.PodModel, index repository) (p plan) {
+	left := namesOf(models)
+	take := func(name regions.ModelName) bool {
+		defer delete(left, name)
+		return left[name]
 	}
-	for _, m := range models {
-		if _, waits := listed[m.Name]; waits {
-			listed[m.Name] = true
-		} else {
-			due = append(due, m.Name)
+	var changed []regions.ModelName
+	for _, name := range t.ready {
+		switch {
+		case !take(name):
+		case index.lacks(name):
+			changed = append(changed, name)
+		case p.inTurn < modelsPerRound:
+			p.due, p.inTurn = append(p.due, name), p.inTurn+1
+		default:
+			p.ready = append(p.ready, name)
 		}
 	}
-	return due, slices.DeleteFunc(slices.Clone(canWait), func(name regions.ModelName) bool { return !listed[name] })
+	for _, name := range t.failed {
+		switch {
+		case !take(name):
+		case !index.lacks(name):
+			changed = append(changed, name)
+		case len(p.due) < p.inTurn+modelsPerRound:
+			p.due = append(p.due, name)
+		default:
+			p.unloaded = append(p.unloaded, name)
+		}
+	}
+	p.due = append(p.due, changed...)
+	for _, m := range models {
+		if take(m.Name) {
+			p.due = append(p.due, m.Name)
+		}
+	}
+	return p
+}
+
+// doubtsReady reports whether a model that stood for the other ready ones is among the failed.
+func (p *plan) doubtsReady(failed []regions.ModelName) bool {
+	return slices.ContainsFunc(failed, func(name regions.ModelName) bool { return slices.Contains(p.due[:p.inTurn], name) })
+}
+
+// namesOf returns the set of the models' names.
+func namesOf(models []regions.PodModel) map[regions.ModelName]bool {
+	names := make(map[regions.ModelName]bool, len(models))
+	for _, m := range models {
+		names[m.Name] = true
+	}
+	return names
 }

@@ -7,35 +7,56 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
-// readVersions returns the versions that a KServe pod has loaded of each of its models. A model whose metadata
-// cannot be read keeps its entry from last, if any.
-func (v *Inventory) readVersions(ctx context.Context, pod regions.Pod, found *Server, last map[regions.ModelName][]int64) map[regions.ModelName][]int64 {
-	var names []regions.ModelName
-	if _, ok := wildcard(pod); ok {
-		for _, m := range found.Models[:min(len(found.Models), maxModels)] {
-			names = append(names, m.Name)
-		}
-	} else {
-		for _, m := range pod.Models {
-			names = append(names, m.Name)
-		}
-	}
+// readVersions returns the versions that a KServe pod has loaded of each of its models. They come from the index or, if
+// that lacks them, from the metadata of a few models in turn. Any other model keeps its last entry.
+func (v *Inventory) readVersions(ctx context.Context, last *state, found *Server) map[regions.ModelName][]int64 {
 	out := map[regions.ModelName][]int64{}
-	for _, name := range names {
-		if m, _ := findModel(found.Models, name); m.Base != "" {
-			continue
-		}
-		versions := last[name]
-		if body, err := v.get(ctx, pod.HTTP, "/v2/models/"+url.PathEscape(string(name))); err == nil {
-			versions = parseVersions(body)
+	var unknown []regions.ModelName
+	for _, name := range kserveModels(last.pod, found.Models) {
+		versions := found.index[name]
+		if versions == nil && !found.index.lacks(name) {
+			versions, unknown = last.server.versions[name], append(unknown, name)
 		}
 		if versions != nil {
 			out[name] = versions
 		}
 	}
+	turn := last.versionsRead
+	for range min(len(unknown), modelsPerRound) {
+		name := unknown[turn%len(unknown)]
+		turn++
+		body, err := v.get(ctx, last.pod.HTTP, "/v2/models/"+url.PathEscape(string(name)))
+		if err != nil {
+			continue
+		}
+		if out[name] = parseVersions(body); out[name] == nil {
+			delete(out, name)
+		}
+	}
+	v.updateAt(last.pod.HTTP, func(s *state) { s.versionsRead = turn })
 	return out
+}
+
+// kserveModels returns the names that a pod may serve, other than those of adapters. listed is its list of models.
+func kserveModels(pod regions.Pod, listed []engine.Model) (names []regions.ModelName) {
+	if _, ok := wildcard(pod); ok {
+		for _, m := range listed {
+			if m.Base == "" {
+				names = append(names, m.Name)
+			}
+		}
+		return names
+	}
+	byName := engine.Index(listed)
+	for _, m := range pod.Models {
+		if byName.BaseOf(m.Name) == "" {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // parseVersions returns the versions in a model's metadata, or nil if it has none or they are not numbers.

@@ -1,11 +1,14 @@
 package recent
 
 import (
+	"cmp"
 	"math/bits"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -13,9 +16,12 @@ import (
 
 const (
 	// A minute counts up to maxModels models, and a model up to maxCauses causes. The rest are counted under other.
-	maxModels = 128
+	maxModels = roster.MaxNames
 	maxCauses = 32
 	other     = "_other"
+
+	// maxRows is how many models have rows of their own in a response, which directors accept up to 8 MiB.
+	maxRows = 1024
 
 	// retried is the outcome of a failed attempt after which the request went on.
 	retried usage.Outcome = "retried"
@@ -123,9 +129,27 @@ func (l *Log) Activity(f usage.Filter, region string, now time.Time) usage.Activ
 		l.mu.Unlock()
 		parts = append(parts, part)
 	}
-	sum := usage.SumActivity(parts)
+	sum := keepBusiest(usage.SumActivity(parts))
 	sum.Since = time.Unix(60*first, 0).UTC()
 	return sum
+}
+
+// keepBusiest counts the models beyond the maxRows busiest under other.
+func keepBusiest(a usage.Activity) usage.Activity {
+	if len(a.Models) <= maxRows {
+		return a
+	}
+	slices.SortStableFunc(a.Models, func(x, y usage.ModelActivity) int { return cmp.Compare(y.Requests, x.Requests) })
+	isLeftOut := map[string]bool{}
+	for i := maxRows; i < len(a.Models); i++ {
+		isLeftOut[a.Models[i].Model], a.Models[i].Model = true, other
+	}
+	for i, c := range a.Causes {
+		if isLeftOut[c.Model] {
+			a.Causes[i].Model, a.Causes[i].Reason, a.Causes[i].Status = other, other, 0
+		}
+	}
+	return usage.SumActivity([]usage.Activity{a})
 }
 
 func (t *tally) addTo(out *usage.Activity, region, model string) {
@@ -149,22 +173,28 @@ const (
 	steps                    = 1 << stepBits
 )
 
-type histogram [(maxExponent - minExponent) * steps]uint32
+// histogram holds the buckets that are not empty, in order. Most models have few requests in a minute.
+type histogram []bucket
+
+type bucket struct{ index, count uint32 }
 
 func (h *histogram) add(d usage.Duration) {
 	micros := uint64(min(max(time.Duration(d).Microseconds(), 1<<minExponent), 1<<maxExponent-1))
 	exponent := bits.Len64(micros) - 1
-	h[(exponent-minExponent)*steps+int(micros>>(exponent-stepBits))%steps]++
+	index := uint32((exponent-minExponent)*steps + int(micros>>(exponent-stepBits))%steps)
+	i, found := slices.BinarySearchFunc(*h, index, func(b bucket, index uint32) int { return cmp.Compare(b.index, index) })
+	if !found {
+		*h = slices.Insert(*h, i, bucket{index: index})
+	}
+	(*h)[i].count++
 }
 
 // buckets returns the counts by the middle of their bucket, in microseconds.
 func (h *histogram) buckets() map[int64]int64 {
 	out := map[int64]int64{}
-	for i, n := range h {
-		if n > 0 {
-			width := int64(1) << (minExponent + i/steps - stepBits)
-			out[width*int64(steps+i%steps)+width/2] = int64(n)
-		}
+	for _, b := range *h {
+		width := int64(1) << (minExponent + b.index/steps - stepBits)
+		out[width*int64(steps+b.index%steps)+width/2] = int64(b.count)
 	}
 	return out
 }

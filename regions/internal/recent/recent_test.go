@@ -181,7 +181,7 @@ func TestHistogramIsAccurate(t *testing.T) {
 	}
 	var h histogram
 	h.add(-1)
-	if h.add(usage.Duration(1000 * time.Hour)); h[0] != 1 || h[len(h)-1] != 1 {
+	if h.add(usage.Duration(1000 * time.Hour)); !slices.Equal(h, histogram{{0, 1}, {(maxExponent-minExponent)*steps - 1, 1}}) {
 		t.Error("extreme durations are not in the outer buckets")
 	}
 }
@@ -190,11 +190,11 @@ func TestModelsCausesAndKeysAreBounded(t *testing.T) {
 	var l Log
 	var keys Keys
 	for i := range maxKeys + 1 {
-		l.Add(unserved("id", usage.Failed, fmt.Sprint("reason", i), 500), fmt.Sprint("model", i%1000), true)
+		l.Add(unserved("id", usage.Failed, fmt.Sprint("reason", i), 500), fmt.Sprint("model", i%2000), true)
 		keys.Note(noon, fmt.Sprint("sso:", i), quota.Limits{TokensPerDay: 1}, false)
 	}
 	got := l.Activity(filter(t, ""), "eu", noon)
-	if len(got.Models) != maxModels+1 || len(got.Causes) > len(got.Models)*maxCauses || got.Causes[0].Reason != other {
+	if len(got.Models) != maxRows+1 || len(got.Causes) > len(got.Models)*maxCauses || got.Causes[0].Reason != other {
 		t.Errorf("got %d models and %d causes, led by %+v", len(got.Models), len(got.Causes), got.Causes[0])
 	}
 	keys.Note(noon, "late", quota.Limits{TokensPerDay: 1}, true)

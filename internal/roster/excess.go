@@ -1,0 +1,40 @@
+package roster
+
+import (
+	"fmt"
+	"strings"
+)
+
+// ExcessRemedy tells an operator what to do about an [Excess].
+const ExcessRemedy = "unload or remove the models and adapters that are not needed, name only those to serve in agent.models, or divide the pods among regions"
+
+// shownExcess is how many names an [Excess] shows.
+const shownExcess = 3
+
+// Excess describes the names that a region leaves out because of [MaxNames].
+type Excess struct {
+	Count int
+	First []string
+}
+
+// ExcessOf returns what a list has beyond its first [MaxNames] entries.
+func ExcessOf[T any](all []T, name func(T) string) Excess {
+	beyond := all[min(len(all), MaxNames):]
+	e := Excess{Count: len(beyond)}
+	for _, entry := range beyond[:min(len(beyond), shownExcess)] {
+		e.First = append(e.First, name(entry))
+	}
+	return e
+}
+
+// Err describes the excess, or returns nil if there is none.
+func (e Excess) Err() error {
+	if e.Count == 0 {
+		return nil
+	}
+	names := strings.Join(e.First, ", ")
+	if more := e.Count - len(e.First); more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Errorf("a region serves at most %d models and adapters, and leaves out %d: %s", MaxNames, e.Count, names)
+}

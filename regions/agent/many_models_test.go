@@ -1,0 +1,75 @@
+package agent
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+)
+
+func TestThousandTritonModelsAreServed(t *testing.T) {
+	t.Parallel()
+	options := tritontest.DefaultOptions()
+	for i := range 1000 {
+		m := tritontest.DefaultModel(fmt.Sprintf("m%03d", i))
+		m.InterToken = 0
+		options.Models = append(options.Models, m)
+	}
+	pod := tritontest.New(options)
+	if err := pod.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pod.Close)
+	o := standaloneOptions()
+	s := startOnServers(t, &o, &httptest.Server{URL: "http://" + pod.Addr()})
+	isOut := func(name regions.ModelName) bool { return !s.pool.Takes(name) }
+	regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
+	for i := 0; i < 1000; i += 111 {
+		res, body, err := s.do(http.MethodPost, s.url(fmt.Sprintf("/v2/models/m%03d/generate", i)), `{"text_input":"hi","max_tokens":1}`)
+		if err != nil || res.StatusCode != http.StatusOK {
+			t.Errorf("model %d: %s, %v", i, body, err)
+		}
+	}
+}
+
+func TestAdaptersBeyondTheLimitAreReported(t *testing.T) {
+	t.Parallel()
+	var list strings.Builder
+	list.WriteString(baseOnly)
+	for i := range roster.MaxNames + 4 {
+		fmt.Fprintf(&list, `,{"id":"a%04d","parent":"org/base:8b"}`, i)
+	}
+	o := standaloneOptions()
+	o.Logger = trouble.Attach(o.Logger, "")
+	s := startWithEngines(t, &o, onePort(t, "pod", list.String()))
+	s.wantCompletion("/v1/completions", "a8190", "pod()")
+	const want = "leaves out 5: a8191, a8192, a8193 and 2 more"
+	if got := trouble.Of(o.Logger).Problems; len(got) != 1 || !strings.Contains(got[0].Cause, want) || got[0].Remedy == "" {
+		t.Errorf("problems: %+v", got)
+	}
+	if got := s.Backends().Warnings; len(got) != 1 || !strings.Contains(got[0], want) {
+		t.Errorf("warnings: %q", got)
+	}
+}
+
+func TestConfiguredModelsBeyondTheLimitAreLeftOut(t *testing.T) {
+	var configured []Model
+	var pod regions.Pod
+	for i := range roster.MaxNames + 1 {
+		name := regions.ModelName(fmt.Sprint("m", i))
+		configured, pod.Models = append(configured, Model{Name: name}), append(pod.Models, regions.PodModel{Name: name})
+	}
+	c := newCatalog(inventory.Catalog{Pods: []regions.Pod{pod}}, configured, &catalog{})
+	if len(c.settings) != roster.MaxNames || len(c.Pods[0].Models) != roster.MaxNames || fmt.Sprint(c.Excess) != "{1 [m8192]}" {
+		t.Errorf("%d models, %d on the pod; left out: %v", len(c.settings), len(c.Pods[0].Models), c.Excess)
+	}
+}

@@ -1,0 +1,195 @@
+package inventory
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// This file asks a KServe port which models are ready.
+
+const (
+	// Up to maxSeparate models are asked about at once, each on its own connection. More share one.
+	maxSeparate = 4
+
+	// A shared connection has sharedWait, plus sharedWaitPerModel for each response. The models that are left then get
+	// their own connections and timeouts, so that a slow model or a distant pod delays a round only that long.
+	sharedWait         = 100 * time.Millisecond
+	sharedWaitPerModel = 2 * time.Millisecond
+
+	// maxReadyBytes bounds the response for one model on a shared connection.
+	maxReadyBytes = 64 << 10
+
+	livePath = "/v2/health/live"
+)
+
+// readiness is one round of checks on a KServe port.
+type readiness struct {
+	v      *Inventory
+	e      *entry
+	at     netip.AddrPort
+	report func(regions.ModelName, regions.Sight)
+	// isCrowded means that the pod has too many models to ask about each while it does not respond.
+	isCrowded bool
+	down      regions.Sight // how such a pod has failed to respond, or 0
+
+	mu             sync.Mutex
+	passed, failed []regions.ModelName
+}
+
+// checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
+// but if one of them fails, all are.
+func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+	v.mu.RLock()
+	last, index := e.turns, e.server.index
+	v.mu.RUnlock()
+	p := last.next(pod.Models, index)
+	r := &readiness{v: v, e: e, at: pod.HTTP, report: report, isCrowded: len(pod.Models) > modelsPerRound}
+	r.ask(ctx, p.due)
+	if p.doubtsReady(r.failed) {
+		r.ask(ctx, p.ready)
+		p.ready = nil
+	}
+	for _, name := range p.unloaded {
+		report(name, regions.SawNotReady)
+	}
+	next := turns{ready: slices.Concat(p.ready, r.passed), failed: slices.Concat(p.unloaded, r.failed)}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	e.turns = next
+	return next.ready
+}
+
+// record notes a model's result, and reports it unless the model is ready.
+func (r *readiness) record(name regions.ModelName, sight regions.Sight) {
+	if sight != regions.SawReady {
+		r.report(name, sight)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if sight == regions.SawReady {
+		r.passed = append(r.passed, name)
+	} else {
+		r.failed = append(r.failed, name)
+	}
+}
+
+// ask records the result for each of the models.
+func (r *readiness) ask(ctx context.Context, names []regions.ModelName) {
+	if len(names) > maxSeparate && r.down == 0 {
+		names = names[r.askOnOneConnection(ctx, names):]
+	}
+	if r.isCrowded && len(names) > 0 && r.down == 0 {
+		first := names[:min(len(names), modelsPerRound)]
+		r.down = r.askWithLiveness(ctx, first)
+		names = names[len(first):]
+	}
+	if r.down == 0 {
+		r.askSeparately(ctx, names)
+		return
+	}
+	for _, name := range names {
+		r.record(name, r.down)
+	}
+}
+
+// askWithLiveness is askSeparately. It returns the way in which the server as a whole fails to respond, or 0.
+func (r *readiness) askWithLiveness(ctx context.Context, names []regions.ModelName) (down regions.Sight) {
+	var live sync.WaitGroup
+	live.Go(func() {
+		down = r.v.within(ctx, r.at, r.v.timeouts.Reach, func(ctx context.Context) regions.Sight {
+			_, sight, _ := r.v.client.Fetch(ctx, r.at, livePath, "")
+			return sight
+		})
+	})
+	passed := len(r.passed)
+	r.askSeparately(ctx, names)
+	live.Wait()
+	if responds := down == regions.SawReady || down == regions.SawNotReady; responds || len(r.passed) > passed {
+		return 0
+	}
+	return down
+}
+
+// askSeparately asks about each model on a new connection, all at once.
+func (r *readiness) askSeparately(ctx context.Context, names []regions.ModelName) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	for i, name := range names {
+		if i < len(names)-1 {
+			all.Go(func() { r.record(name, r.askAbout(ctx, name)) })
+		} else {
+			r.record(name, r.askAbout(ctx, name)) // a new goroutine would have to grow its stack
+		}
+	}
+}
+
+// askAbout asks whether a model is ready, on a new connection.
+func (r *readiness) askAbout(ctx context.Context, name regions.ModelName) regions.Sight {
+	name = r.kserveName(name)
+	return r.v.within(ctx, r.at, r.v.timeouts.Reach, func(ctx context.Context) regions.Sight {
+		sight, _, err := r.v.client.ModelReady(ctx, r.at, name)
+		if err == nil || deniesAccess(statusOf(err)) || errors.Is(err, errHandshake) {
+			r.v.report(r.e, "access", err)
+		}
+		return sight
+	})
+}
+
+func deniesAccess(status int) bool {
+	return status == http.StatusUnauthorized || status == http.StatusForbidden
+}
+
+func (r *readiness) kserveName(name regions.ModelName) regions.ModelName {
+	r.v.mu.RLock()
+	defer r.v.mu.RUnlock()
+	return r.e.kserveName(name)
+}
+
+// askOnOneConnection asks about the models in order on a new connection, and returns how many results it has recorded.
+// It stops at anything but a timely response, which it leaves to a separate request to explain.
+func (r *readiness) askOnOneConnection(ctx context.Context, names []regions.ModelName) (answered int) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	deadline := time.Now().Add(sharedWait)
+	timer := time.AfterFunc(sharedWait, cancel)
+	defer timer.Stop()
+	conn, err := r.v.Dial(ctx, "tcp", r.at.String())
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	limited := &io.LimitedReader{R: conn}
+	w, reader := bufio.NewWriter(conn), bufio.NewReader(limited)
+	for i, name := range names {
+		limited.N = maxReadyBytes
+		model := string(r.kserveName(name))
+		target := &url.URL{Host: r.at.String(), Path: "/v2/models/" + model + "/ready", RawPath: "/v2/models/" + url.PathEscape(model) + "/ready"}
+		res, _, err := r.v.getOn(w, reader, target)
+		switch {
+		case err != nil, res.StatusCode < http.StatusOK, i == 0 && deniesAccess(res.StatusCode):
+			return i
+		case res.StatusCode == http.StatusOK:
+			r.v.report(r.e, "access", nil)
+			r.record(name, regions.SawReady)
+		default:
+			r.record(name, regions.SawNotReady)
+		}
+		if res.Close {
+			return i + 1
+		}
+		deadline = deadline.Add(sharedWaitPerModel)
+		timer.Reset(min(time.Until(deadline), sharedWait))
+	}
+	return len(names)
+}

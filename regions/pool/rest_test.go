@@ -1,0 +1,103 @@
+package pool
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+var restEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func nthModel(i int) regions.ModelName { return regions.ModelName(fmt.Sprint("m", i)) }
+
+// crowdedPool returns a pool of one pod, p, with so many ready models of two slots.
+func crowdedPool(o Options, models int) *Pool {
+	spec := regions.Pod{ID: "p"}
+	for i := range models {
+		spec.Models = append(spec.Models, regions.PodModel{Name: nthModel(i)})
+	}
+	o.DefaultSlots = 2
+	p := New(o)
+	p.SetPods(restEpoch, []regions.Pod{spec})
+	for _, m := range spec.Models {
+		p.SetState(restEpoch, "p", m.Name, regions.PodReady)
+	}
+	return p
+}
+
+// TestRestingChangesNoSum compares what a selector sees with and without resting models, under random events.
+func TestRestingChangesNoSum(t *testing.T) {
+	const models = 40
+	p, rng, now := crowdedPool(DefaultOptions(), models), rand.New(rand.NewPCG(1, 2)), restEpoch
+	var leases []*Lease
+	rested := 0
+	for step := range 3000 {
+		now = now.Add(time.Duration(rng.IntN(60)) * time.Millisecond)
+		switch name := nthModel(rng.IntN(models)); rng.IntN(7) {
+		case 0:
+			if l, _ := p.Claim(now, regions.Request{Model: name}); l != nil {
+				leases = append(leases, l)
+			}
+		case 1, 2:
+			if len(leases) > 0 {
+				leases[0].Done(now, regions.Outcome{End: regions.EndServed})
+				leases = leases[1:]
+			}
+		case 3:
+			p.SetPeers(now, "peer", []regions.PodLoad{{Pod: "p", Model: name, InFlight: uint32(rng.IntN(3))}})
+		case 4:
+			p.Learn(now, "p", name, regions.Facts{At: now, Engine: nthModel(rng.IntN(models)), Active: rng.IntN(5) / 4, Waiting: -1})
+		case 5:
+			p.SetState(now, "p", name, []regions.PodState{regions.PodGone, regions.PodReady, regions.PodReady}[rng.IntN(3)])
+		default:
+			p.Tick(now)
+		}
+		pod := p.pods["p"]
+		s := pod.backend(nthModel(rng.IntN(models)))
+		if len(pod.awake) < models/2 {
+			rested++
+		}
+		got, _ := s.candidate(now, s.open())
+		if step%10 == 0 {
+			pod.wakeAll()
+			if want, _ := s.candidate(now, s.open()); got.InFlight != want.InFlight || got.Slots != want.Slots {
+				t.Fatalf("step %d: %d requests in %v slots, want %d in %v", step, got.InFlight, got.Slots, want.InFlight, want.Slots)
+			}
+			p.settleLocked(now, false)
+			for _, m := range p.models {
+				p.wakeModelLocked(m)
+			}
+		}
+	}
+	if rested < 1000 {
+		t.Errorf("most models rested in only %d steps", rested)
+	}
+}
+
+func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
+	o := DefaultOptions()
+	var freed []regions.ModelName
+	o.OnFree = func(name regions.ModelName) { freed = append(freed, name) }
+	p, now := crowdedPool(o, 1000), restEpoch.Add(time.Minute)
+	for _, name := range []regions.ModelName{"m1", "m2"} {
+		p.Learn(now, "p", name, regions.Facts{Engine: "m1", Active: -1, Waiting: -1})
+	}
+	first, _ := p.Claim(now, regions.Request{Model: "m1"})
+	p.Claim(now, regions.Request{Model: "m1"})
+	if _, refusal := p.Claim(now, regions.Request{Model: "m2"}); refusal != Full {
+		t.Fatalf("a model on a full engine: %v", refusal)
+	}
+	p.Tick(now.Add(time.Second))
+	freed = nil
+	first.Done(now.Add(time.Second), regions.Outcome{End: regions.EndServed})
+	if !slices.Equal(freed, []regions.ModelName{"m2", "m1"}) || len(p.awake) != 2 || len(p.pods["p"].awake) != 2 {
+		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), len(p.pods["p"].awake))
+	}
+	if got := p.InUse("p"); !slices.Equal(got, []regions.ModelName{"m1"}) {
+		t.Errorf("in use: %v", got)
+	}
+}
