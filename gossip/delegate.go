@@ -54,11 +54,21 @@ func (d *delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // LocalState implements memberlist.Delegate. It returns the local state for a
 // push/pull, memberlist's periodic full exchange between two members.
 func (d *delegate) LocalState(bool) []byte {
-	state := d.store.state(d.identity.Load().Cert, d.opts.Roots.RevokedLists(), d.now(), wire.MaxState, inPushPull)
-	state.Whole = d.opts.role() == RoleDirector && (*Node)(d).Complete()
+	n := (*Node)(d)
+	return n.encodeState(n.localState())
+}
+
+func (n *Node) localState() *wire.State {
+	state := n.store.state(n.cert(), n.opts.Roots.RevokedLists(), n.now(), wire.MaxState, inPushPull)
+	state.Whole = n.opts.role() == RoleDirector && n.Complete()
+	return state
+}
+
+// encodeState logs a failure and returns nil.
+func (n *Node) encodeState(state *wire.State) []byte {
 	b, err := wire.EncodeState(state)
 	if err != nil {
-		d.log.Error("failed to encode state for a full sync (push/pull)", "err", err)
+		n.log.Error("failed to encode state for a full sync (push/pull)", "err", err)
 		return nil
 	}
 	return b

@@ -16,7 +16,7 @@
 //   - Loss recovery: digest.go, broadcast.go, repair.go, statusprobe.go.
 //   - Security: identity.go, certs.go, revocation.go, transport.go, keys.go.
 //   - Changes to API keys and model routes: changes.go, changesync.go, changeorigin.go, internal/changeset.
-//   - Other features: overrides.go, links.go, coordinates.go, views.go, usage.go.
+//   - Other features: overrides.go, links.go, linksync.go, coordinates.go, views.go, usage.go.
 //
 // # Subpackages
 //

@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 	"github.com/rhumb-lb/rhumb/internal/operatorport"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members
@@ -105,11 +104,7 @@ func (n *Node) newLinks() *uplink.Hub {
 	})
 }
 
-// linkSyncInterval is the interval between full state exchanges over a link, the equivalent of
-// push/pull.
-const linkSyncInterval = 20 * time.Second
-
-// linkLoop keeps the links to directors open and periodically sends the full state over every
+// linkLoop keeps the links to directors open and periodically sends the state over every
 // link, until ctx is canceled.
 func (n *Node) linkLoop(ctx context.Context) {
 	var wg sync.WaitGroup
@@ -118,11 +113,7 @@ func (n *Node) linkLoop(ctx context.Context) {
 	for _, address := range n.opts.Links {
 		wg.Go(func() { n.links.Keep(ctx, address, n.dial) })
 	}
-	for wakeup.Sleep(ctx, linkSyncInterval) {
-		for _, m := range n.members.linked() {
-			n.sendLinkState(m)
-		}
-	}
+	n.syncLinks(ctx)
 }
 
 // sendLinkState sends the full local state to a linked peer.

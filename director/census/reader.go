@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/director/internal/polling"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
@@ -53,11 +54,12 @@ type Reader struct {
 	census *Census
 	result atomic.Pointer[Result]
 	every  time.Duration
+	conns  *polling.Connections
 }
 
 // NewReader returns a Reader with an empty result.
 func NewReader(o Options) *Reader {
-	r := &Reader{opts: o, census: New(), every: Every}
+	r := &Reader{opts: o, census: New(), every: Every, conns: polling.New(o.Dial)}
 	r.result.Store(&Result{})
 	return r
 }
@@ -75,6 +77,7 @@ func (r *Reader) Recall(m Memory) {
 func (r *Reader) Run(ctx context.Context) error {
 	tick := time.NewTicker(r.every)
 	defer tick.Stop()
+	defer r.conns.Keep()
 	for {
 		select {
 		case <-ctx.Done():
@@ -89,12 +92,14 @@ func (r *Reader) Run(ctx context.Context) error {
 			names = append(names, a.Name)
 			g.Go(func() error {
 				if err := r.read(ctx, a); err != nil && ctx.Err() == nil {
+					r.conns.Close(a.Name)
 					r.opts.Log.Debug("failed to read client statistics from agent", "agent", a.Name, "error", err)
 				}
 				return nil
 			})
 		}
 		_ = g.Wait() // always nil
+		r.conns.Keep(names...)
 		r.mu.Lock()
 		result := r.census.Survey(r.opts.Now(), names, r.opts.Map(), r.opts.Earth())
 		r.mu.Unlock()
@@ -106,8 +111,7 @@ func (r *Reader) Run(ctx context.Context) error {
 func (r *Reader) read(ctx context.Context, a Agent) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	transport := &http.Transport{DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return r.opts.Dial(ctx, a.Name) }}
-	defer transport.CloseIdleConnections()
+	transport := r.conns.To(a.Name)
 	for range maxPages {
 		r.mu.Lock()
 		cursor := r.census.Cursor(a.Name)

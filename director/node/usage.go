@@ -58,7 +58,10 @@ func (n *Node) serveTotals(ctx context.Context) error {
 	const timeout = 10 * time.Second
 	mux := http.NewServeMux()
 	mux.Handle("GET "+totals.Prefix, n.totals)
-	s := &http.Server{Handler: mux, ReadTimeout: timeout, WriteTimeout: timeout, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug)}
+	s := &http.Server{
+		Handler: mux, ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: time.Minute, // longer than the interval of polls
+		ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
+	}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	if err := s.Serve(n.peerListener); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 		return err

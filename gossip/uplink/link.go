@@ -65,7 +65,7 @@ func (l *link) run(take func([]byte), certValid func() bool) error {
 	}
 }
 
-// write sends queued messages, and a keepalive every second.
+// write sends queued messages, and a keepalive after each second without one.
 func (l *link) write() {
 	keepalive := time.NewTicker(keepaliveInterval)
 	defer keepalive.Stop()
@@ -93,5 +93,6 @@ func (l *link) write() {
 			_ = l.conn.Close()
 			return
 		}
+		keepalive.Reset(keepaliveInterval)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/etag"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
@@ -39,7 +41,13 @@ func (a *Agent) serveClientStats(ctx context.Context) error {
 		a.clients.Locate(country)
 	}
 	const timeout = 10 * time.Second
-	s := &http.Server{Handler: a.withUsagePages(clients.Handler(a.clients, a.opts.Now)), ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: timeout, ErrorLog: slog.NewLogLogger(a.log.Handler(), slog.LevelDebug)}
+	pages, mux := a.withUsagePages(clients.Handler(a.clients, a.opts.Now)), http.NewServeMux()
+	mux.Handle("/", pages)
+	mux.Handle("GET "+backends.Path, etag.Handler(pages))
+	s := &http.Server{
+		Handler: mux, ErrorLog: slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
+		ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: time.Minute, // longer than the interval of polls
+	}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
 	if err := s.Serve(a.statsListener); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 		return err

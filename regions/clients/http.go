@@ -71,7 +71,9 @@ func Read(ctx context.Context, by *http.Client, base string, c Cursor) (Page, er
 	if err != nil {
 		return Page{}, fmt.Errorf("read client statistics: %w", err)
 	}
-	return decode(io.LimitReader(zip, maxResponse))
+	body := io.LimitReader(zip, maxResponse)
+	defer func() { _, _ = io.Copy(io.Discard, body) }() // so that the connection can be used again
+	return decode(body)
 }
 
 // decode parses and validates a page.

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/rhumb-lb/rhumb/director/internal/polling"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -58,6 +59,7 @@ type Options struct {
 type Collector struct {
 	opts  Options
 	store *totals.Store
+	conns *polling.Connections
 	wake  chan struct{} // asks Run for a poll; capacity 1
 
 	queries singleflight.Group // by URL
@@ -72,7 +74,7 @@ type Collector struct {
 // New returns a collector that fills the given store. It reads nothing until [Collector.Run].
 func New(store *totals.Store, o Options) *Collector {
 	return &Collector{
-		opts: o, store: store, wake: make(chan struct{}, 1), done: make(chan struct{}),
+		opts: o, store: store, conns: polling.New(o.Dial), wake: make(chan struct{}, 1), done: make(chan struct{}),
 		members: map[string]progress{}, heard: map[regions.ID]bool{},
 	}
 }

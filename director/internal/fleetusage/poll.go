@@ -54,6 +54,7 @@ func (p *progress) hasFinalCount(a Agent) bool { return p.cursor.Finished && p.s
 
 // Run polls the agents and the other directors until ctx is canceled.
 func (c *Collector) Run(ctx context.Context) error {
+	defer c.conns.Keep()
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() {
@@ -128,6 +129,11 @@ func (c *Collector) poll(ctx context.Context) {
 	})
 	c.mu.Unlock()
 	defer close(done)
+	var names []string
+	for _, m := range slices.Concat(agents, directors) {
+		names = append(names, m.Name)
+	}
+	c.conns.Keep(names...)
 	for _, members := range [][]Agent{agents, directors} {
 		var g errgroup.Group
 		g.SetLimit(maxParallel)
@@ -187,8 +193,13 @@ func (c *Collector) read(ctx context.Context, a Agent) {
 	defer func() { <-turn }()
 	began, p := c.opts.Now(), c.progressOf(a.Name)
 	p.cursor.Finished = p.hasFinalCount(a)
+	if a.Epoch != p.state.Epoch { // it may run on another machine now
+		c.conns.Close(a.Name)
+	}
 	p.state = a
-	p.err = c.copy(ctx, a, &p.cursor)
+	if p.err = c.copy(ctx, a, &p.cursor); p.err != nil {
+		c.conns.Close(a.Name)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p.err == nil && a.Region != "" {
@@ -216,8 +227,7 @@ func (c *Collector) copy(ctx context.Context, a Agent, at *totals.Cursor) error 
 		silent.Stop()
 	}
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { silent.Stop() }})
-	transport := c.transport(a)
-	defer transport.CloseIdleConnections()
+	transport := c.conns.To(a.Name)
 	from := totals.Source{Agent: a.Name, Region: string(a.Region), Get: func(target string) ([]byte, error) {
 		return exchange(ctx, transport, http.MethodGet, target, nil, totals.MaxSheet, errOldAgent)
 	}}

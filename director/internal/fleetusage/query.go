@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -95,17 +94,11 @@ func (c *Collector) send(ctx context.Context, a Agent, method, target string, bo
 	if a.Lost {
 		return nil, errLost
 	}
-	transport := c.transport(a)
-	defer transport.CloseIdleConnections()
-	return exchange(ctx, transport, method, target, body, maxReply, errOldRoutes)
-}
-
-// transport returns a transport whose requests go to one agent.
-func (c *Collector) transport(a Agent) *http.Transport {
-	return &http.Transport{
-		DialTLSContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return c.opts.Dial(ctx, a.Name) },
-		DisableCompression: true,
+	response, err := exchange(ctx, c.conns.To(a.Name), method, target, body, maxReply, errOldRoutes)
+	if err != nil {
+		c.conns.Close(a.Name)
 	}
+	return response, err
 }
 
 // exchange returns up to limit bytes of an agent's successful response. If the agent lacks the route, it returns notFound.
