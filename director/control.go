@@ -129,7 +129,9 @@ func updateKnown(before []Known, all []regions.Region, now time.Time) []Known {
 		r := &all[i]
 		var have []Known
 		for _, m := range r.Models {
-			have = append(have, Known{r.ID, m.Name, r.Heard})
+			if m.Follows == "" { // rosters have a memory of their own
+				have = append(have, Known{r.ID, m.Name, r.Heard})
+			}
 		}
 		for _, k := range old[r.ID] {
 			if r.Model(k.Model) == nil && now.Sub(k.Listed) < KnownFor {

@@ -1,6 +1,7 @@
 package director
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -52,6 +53,11 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	for _, m := range p.models() {
 		t.Services[m] = p.service(m, p.supply(m), nil)
 	}
+	for m := range p.followers() {
+		if leader := t.Services[m.Follows]; leader != nil {
+			leader.followed = true
+		}
+	}
 	slices.SortFunc(p.control.Landings, Landing.compare)
 	p.control.Landed = now
 	if len(t.Services) > 0 {
@@ -100,8 +106,24 @@ func (p *planner) models() []regions.ModelName {
 			out = append(out, k.Model)
 		}
 	}
+	for m := range p.followers() {
+		out = append(out, m.Name)
+	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// followers yields the entries that were derived from rosters.
+func (p *planner) followers() iter.Seq[*regions.ModelStatus] {
+	return func(yield func(*regions.ModelStatus) bool) {
+		for _, r := range p.regions {
+			for i := range r.Models {
+				if r.Models[i].Follows != "" && !yield(&r.Models[i]) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // supply returns each region's tier, capacity and load for a model.

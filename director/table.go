@@ -61,6 +61,8 @@ type Service struct {
 	host   *Host           // the host whose rules apply, or nil
 	pinned int             // index of the region that the model is pinned to, or -1
 	rows   []row
+	// followed is set if other names follow the model in only some of its regions, which need not be the nearest.
+	followed bool
 }
 
 // Tier ranks a region's ability to serve a model. Only the best non-empty tier gets traffic; the others are

@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -54,7 +55,8 @@ type proc struct {
 	*gossip.Node
 	registry  *prometheus.Registry
 	transport *gossiptest.Transport
-	draining  atomic.Bool // applies from the agent's next status
+	draining  atomic.Bool                   // applies from the agent's next status
+	roster    atomic.Pointer[roster.Roster] // likewise
 	stop      context.CancelFunc
 	ended     chan struct{}
 
@@ -189,6 +191,9 @@ func (w *cluster) agent(member string) *proc {
 		for load := uint32(0); ; load++ {
 			s := statusOf(member, load)
 			s.Draining = p.draining.Load()
+			if r := p.roster.Load(); r != nil {
+				s.Roster = r.ID
+			}
 			if err := p.PublishStatus(s); err != nil {
 				w.t.Errorf("publish status of %s: %v", member, err)
 			}

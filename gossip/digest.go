@@ -29,11 +29,11 @@ const (
 // urgentFields holds the status fields whose change triggers an immediate digest.
 type urgentFields struct {
 	draining, stopping, serving bool
-	endpoints                   uint64
+	endpoints, roster           uint64
 }
 
 func urgentFieldsOf(d *wire.Digest) urgentFields {
-	return urgentFields{draining: d.GetDraining(), stopping: d.GetStopping(), serving: d.GetSlots() > 0, endpoints: d.GetEndpoints()}
+	return urgentFields{draining: d.GetDraining(), stopping: d.GetStopping(), serving: d.GetSlots() > 0, endpoints: d.GetEndpoints(), roster: d.GetRoster()}
 }
 
 // digestSchedule tracks when an agent's next digest is due.

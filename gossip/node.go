@@ -33,8 +33,8 @@ const (
 	maxInbox = 1024
 	// maxStates is the capacity of the push/pull queue. Each state is up to 1 MiB.
 	maxStates = 8
-	// maxRecords is the capacity of the OnRecord queue.
-	maxRecords = 256
+	// maxRecords is the capacity of the OnRecord queue, enough for a director's spillover targets for all models.
+	maxRecords = 4096
 	// maxResyncs is the capacity of the queue of directors with which to exchange full state after a
 	// partition. It is enough for all directors of a fleet.
 	maxResyncs = 16
@@ -65,6 +65,7 @@ type Node struct {
 
 	members    *members
 	store      *store
+	rosters    rosterStore
 	rtts       rttCache
 	listener   *sockets.Door
 	operators  *sockets.Door

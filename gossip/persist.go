@@ -22,6 +22,8 @@ type Memory struct {
 	Marks []Mark
 	// Revoked are the latest revocation lists in DER form.
 	Revoked [][]byte
+	// Rosters are the lists of names that the statuses refer to.
+	Rosters [][]byte `json:",omitempty"`
 	// Complete is the value of [Node.Complete] when the state was saved, or false during [Node.ChangesMissing].
 	Complete bool
 }
@@ -51,6 +53,7 @@ type Mark struct {
 // included so that it can choose higher versions after the restart.
 func (n *Node) Memory() Memory {
 	m := n.store.persistedState(n.isOwn)
+	m.Rosters = n.encodedRosters()
 	m.Complete = n.Complete() && n.ChangesMissing() == nil
 	for _, l := range n.opts.Roots.RevokedLists() {
 		m.Revoked = append(m.Revoked, l.DER)
@@ -124,6 +127,11 @@ func (n *Node) restore(m Memory) {
 	for k, x := range marks {
 		if reason := n.restoreMark(k, x, now); reason != "" {
 			refuse(reason)
+		}
+	}
+	for _, encoded := range m.Rosters {
+		if n.addRoster(encoded, now) != nil {
+			refuse(trust.Malformed)
 		}
 	}
 	if statuses > 0 {

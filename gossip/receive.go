@@ -34,7 +34,8 @@ type receiver struct {
 	missing                     map[string]*missingStatus // by agent name
 	requestLimit, responseLimit *rate.Limiter
 	peerLimits                  map[string]*rate.Limiter // by requesting member
-	operators                   map[fleet.KeyID]int      // requests left for each unknown operator certificate
+	rosterRequests              map[regions.RosterID]rosterRequest
+	operators                   map[fleet.KeyID]int // requests left for each unknown operator certificate
 
 	logged  map[string]bool
 	settled <-chan time.Time // fires when the node becomes synced
@@ -84,6 +85,7 @@ func (i *receiver) run(ctx context.Context) {
 			i.requestOperatorCerts()
 		case <-repair.C:
 			i.repair(i.now())
+			i.requestRosters(i.now())
 			i.joinRestarting(i.now())
 			i.requestMemberCerts()
 			i.requestOperatorCerts()
@@ -118,6 +120,10 @@ func (i *receiver) handleMessage(in inbound) {
 		i.mergeState(inbound{message: content, at: in.at})
 	case typeStatusRequest:
 		i.handleStatusRequest(content, in.at)
+	case typeRosterRequest:
+		i.handleRosterRequest(content, in.at)
+	case typeRoster:
+		i.handleRoster(content, in.at)
 	case typeViewRequest:
 		i.handleViewRequest(content)
 	case typeUsage, typeMonths:
@@ -294,6 +300,9 @@ func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.
 	switch {
 	case j.Status != nil:
 		i.syncBy(now.Add(i.syncGrace), now.Add(completeGrace))
+		if id := j.Status.Roster; id != (regions.RosterID{}) && i.findRoster(id) == nil {
+			i.requestRosters(now)
+		}
 		if digest := j.Status.Access.Changes; digest != 0 && now.Sub(received) < regions.SecondHand {
 			offer(i.changeSync.digests, peerDigest{body.GetOrigin(), j.Status.Region, digest}) // the next status replaces a dropped one
 		}

@@ -109,13 +109,10 @@ func (i *receiver) repair(now time.Time) {
 // requestStatus requests a status from a director or from an agent of its region. It starts at a random
 // peer and moves to the next on each retry.
 func (i *receiver) requestStatus(m *missingStatus, epoch, version uint64) {
-	all := i.members.filter(func(e *member) bool {
-		return e.State == MemberAlive && e.Name != i.opts.Name && (e.Role == RoleDirector || e.Region == m.region)
-	})
+	all := i.statusHolders(m.region)
 	if len(all) == 0 {
 		return
 	}
-	slices.SortFunc(all, func(a, b *memberlist.Node) int { return cmp.Compare(a.Name, b.Name) })
 	to := all[(m.first+m.tries)%len(all)]
 	b, err := wire.EncodeWant(&wire.Want{Origin: m.origin, Epoch: epoch, Version: version, From: i.opts.Name})
 	if err != nil {
@@ -124,6 +121,16 @@ func (i *receiver) requestStatus(m *missingStatus, epoch, version uint64) {
 	}
 	i.metrics.wants.WithLabelValues("asked").Inc()
 	i.sendMessage(to, "want "+m.origin, message(typeStatusRequest, b))
+}
+
+// statusHolders returns the peers to which a region's agents send their statuses, sorted by name.
+func (i *receiver) statusHolders(region regions.ID) []*memberlist.Node {
+	all := i.members.filter(func(e *member) bool {
+		holds := e.Role == RoleDirector || e.Region == region
+		return holds && e.State == MemberAlive && e.Name != i.opts.Name
+	})
+	slices.SortFunc(all, func(a, b *memberlist.Node) int { return cmp.Compare(a.Name, b.Name) })
+	return all
 }
 
 // handleStatusRequest responds to a status request if the local copy is newer than the requester's.
@@ -139,18 +146,23 @@ func (i *receiver) handleStatusRequest(content []byte, now time.Time) {
 		i.metrics.wants.WithLabelValues("unanswered").Inc()
 		return
 	}
-	limiter := i.peerLimits[w.GetFrom()]
-	if limiter == nil {
-		if len(i.peerLimits) >= maxTracked {
-			clear(i.peerLimits)
-		}
-		limiter = rate.NewLimiter(rate.Every(requestInterval), requestBurst)
-		i.peerLimits[w.GetFrom()] = limiter
-	}
-	if !limiter.AllowN(now, 1) || !i.responseLimit.AllowN(now, 1) {
+	if !i.allowResponse(w.GetFrom(), 1, now) {
 		i.metrics.wants.WithLabelValues("refused").Inc()
 		return
 	}
 	i.metrics.wants.WithLabelValues("answered").Inc()
 	i.sendMessage(to, k.queueKey(), encodeRelayed(r.raw, now.Sub(r.received)))
+}
+
+// allowResponse reports whether the rate limits allow count more responses to a member.
+func (i *receiver) allowResponse(to string, count int, now time.Time) bool {
+	limiter := i.peerLimits[to]
+	if limiter == nil {
+		if len(i.peerLimits) >= maxTracked {
+			clear(i.peerLimits)
+		}
+		limiter = rate.NewLimiter(rate.Every(requestInterval), requestBurst)
+		i.peerLimits[to] = limiter
+	}
+	return limiter.AllowN(now, count) && i.responseLimit.AllowN(now, count)
 }

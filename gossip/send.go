@@ -11,13 +11,15 @@ const (
 	typeCertResponse
 	typeRelayed // a relayed record with its age
 	typeStatusRequest
-	typeRevoked     // a list of revoked certificates
-	typeOverrides   // overrides and the operator's certificate, as a wire.State
-	typeViewRequest // a wire.Want that requests the member's view
-	typeState       // push/pull state sent over a link
-	typeUsage       // a signed USAGE record with the counts for fleet-wide limits
-	typeChanges     // a step of the exchange of changes to keys and routes
-	typeMonths      // like typeUsage, for monthly limits
+	typeRevoked       // a list of revoked certificates
+	typeOverrides     // overrides and the operator's certificate, as a wire.State
+	typeViewRequest   // a wire.Want that requests the member's view
+	typeState         // push/pull state sent over a link
+	typeUsage         // a signed USAGE record with the counts for fleet-wide limits
+	typeChanges       // a step of the exchange of changes to keys and routes
+	typeMonths        // like typeUsage, for monthly limits
+	typeRosterRequest // a wire.Want with the ID of a roster
+	typeRoster        // an encoded roster
 )
 
 const (

@@ -16,13 +16,13 @@ import (
 
 // Storage quotas, which limit the damage that a stolen certificate key can do.
 const (
-	// maxRecordsPerCert is the maximum number of records per certificate. It
-	// allows for a region with 256 models, which receives one list of spillover
-	// targets per model from each director.
+	// maxRecordsPerCert is the maximum number of records per certificate.
 	maxRecordsPerCert = 512
 	// maxBytesPerCert is the maximum total size in bytes of the records signed with one certificate. It
 	// is twice the size of maxRecordsPerCert typical records.
 	maxBytesPerCert = 1 << 20
+	// directorQuota multiplies both for a director, which sends an agent spillover targets for each planned model.
+	directorQuota = 16
 	// evictAfter is the age at which a record may be evicted to make room for another one signed with
 	// the same certificate. Without eviction the quota would eventually fill up, because each
 	// replacement agent has a new name and its predecessor's records stay behind.
@@ -165,6 +165,10 @@ func (s *store) markDirect(k recordKey, raw []byte) {
 // reports whether r now fits the signer's quota. Other signers' records are
 // never evicted.
 func (s *store) makeRoomLocked(k recordKey, r *record, now time.Time) bool {
+	quota := 1
+	if r.signer.role == fleet.RoleDirector {
+		quota = directorQuota
+	}
 	for {
 		u := s.usage[r.signer]
 		if u == nil {
@@ -174,7 +178,7 @@ func (s *store) makeRoomLocked(k recordKey, r *record, now time.Time) bool {
 		if old := s.records[k]; old != nil {
 			slots, bytes = slots-1, bytes-len(old.raw)
 		}
-		if slots <= maxRecordsPerCert && bytes <= maxBytesPerCert {
+		if slots <= quota*maxRecordsPerCert && bytes <= quota*maxBytesPerCert {
 			return true
 		}
 		var stalest recordKey

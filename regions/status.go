@@ -74,7 +74,15 @@ type Status struct {
 	Geographies []string `json:",omitempty"`
 	// Restricted is set if the agent serves requests that only certain regions may take; see [SpillRow.Further].
 	Restricted bool `json:",omitempty"`
+	// Roster identifies the list of LoRA adapters and idle models that the agent serves besides Models. It is empty if
+	// there are none.
+	Roster RosterID `json:",omitzero"`
+	// ReadsRosters is unset up to release 0.4.0. Such an agent knows only the names in Models.
+	ReadsRosters bool `json:",omitempty"`
 }
+
+// RosterID is the hash of a roster: a list of names that is sent only when it changes.
+type RosterID [16]byte
 
 // Access describes the API keys and model routes that an agent uses.
 type Access struct {
@@ -154,6 +162,8 @@ type ModelStatus struct {
 	LowQueued   uint32 `json:",omitempty"`
 	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
 	Reserves bool `json:",omitempty"`
+	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
+	Follows ModelName `json:",omitempty"`
 }
 
 // PodCounts counts a pool's pods by state.
@@ -192,6 +202,8 @@ type SpillRow struct {
 	HasFailover bool       `json:",omitempty"`
 	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
+	// ReadsRosters is unset up to release 0.4.0. Such a director knows only the names in [Status.Models].
+	ReadsRosters bool `json:",omitempty"`
 }
 
 // AgeRange holds the ages from Min up to, but not including, Max. The zero value

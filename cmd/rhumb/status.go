@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -86,13 +87,28 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 	return err
 }
 
-// formatRegions removes the aliases from all, because they repeat their models' figures, and lists them below the table.
+// formatRegions removes the aliases and followers from all, because they repeat the figures of other models, and lists
+// them below the table.
 func formatRegions(all regionList, aliases map[string]string) string {
-	for i := range all {
-		all[i].Models = slices.DeleteFunc(all[i].Models, func(m adminapi.Model) bool { return aliases[m.Name] != "" })
-	}
 	lines := mapSlice(slices.Sorted(maps.Keys(aliases)), func(name string) string { return name + " is an alias of " + aliases[name] + "\n" })
+	for i := range all {
+		lines = append(lines, formatFollowers(&all[i])...)
+		all[i].Models = slices.DeleteFunc(all[i].Models, func(m adminapi.Model) bool { return aliases[m.Name] != "" || m.Follows != "" })
+	}
 	return all.String() + "\n" + strings.Join(lines, "")
+}
+
+// formatFollowers returns a line for each of a region's models whose figures stand for other names too.
+func formatFollowers(r *adminapi.Region) []string {
+	followers := map[string][]regions.ModelName{}
+	for _, m := range r.Models {
+		if m.Follows != "" {
+			followers[m.Follows] = append(followers[m.Follows], regions.ModelName(m.Name))
+		}
+	}
+	return mapSlice(slices.Sorted(maps.Keys(followers)), func(leader string) string {
+		return fmt.Sprintf("%s in %s also stands for %s\n", leader, r.ID, roster.Summary(followers[leader]))
+	})
 }
 
 // formatProviders returns a table of the hosted providers, if there are any.

@@ -59,6 +59,8 @@ type Model struct {
 	KV     *float64  `json:"kv_cache,omitempty"` // mean KV cache utilization, 0 to 1; absent if no pod reports it
 	States PodCounts `json:"pods"`
 	Spills []Spill   `json:"spillover,omitempty"`
+	// Follows is set for a LoRA adapter or an idle model whose figures are those of another model, which it names.
+	Follows string `json:"follows,omitempty"`
 }
 
 // PodCounts counts a model's pods by state.

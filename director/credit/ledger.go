@@ -116,6 +116,9 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 		after := make(map[regions.ModelName]counter, len(r.Status.Models))
 		for i := range r.Status.Models {
 			m := &r.Status.Models[i]
+			if m.Follows != "" {
+				continue // it has its leader's account
+			}
 			c := counter{epoch: r.Status.Epoch, completions: m.Completions}
 			if old, ok := before[m.Name]; ok && old.epoch == c.epoch {
 				c.risen = old.risen
@@ -149,7 +152,7 @@ func (l *Ledger) cap(s regions.Snapshot) regions.Snapshot {
 		status.Models = slices.Clone(status.Models)
 		for j := range status.Models {
 			m := &status.Models[j]
-			m.Slots = min(m.Slots, l.accounts[pool{status.Region, m.Name}].Granted)
+			m.Slots = min(m.Slots, l.accounts[pool{status.Region, cmp.Or(m.Follows, m.Name)}].Granted)
 		}
 		reports[i].Status = &status
 	}

@@ -39,7 +39,7 @@ func (n *Node) handleChallenges(from *fleet.Cert, member string, all []gossip.DN
 	}
 	w := n.loop.state.Load()
 	zone := challenges.Zone{Name: strings.TrimSuffix(n.answerer.zone, "."), Routed: func(host string, geographies []string) bool {
-		x, known := w.names[host]
+		x, known := w.lookup(host)
 		planned := w.table.At(x.host).Services[x.model]
 		barred := planned != nil && !planned.Residency.Allows(geographies)
 		return known && x.service != nil && !x.why && !barred

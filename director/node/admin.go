@@ -28,7 +28,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m := admin.NewMux(n.opts.Registry, n.Ready, n.log)
 	operator.Mount(m, n.gossip)
 	n.mountDashboard(m)
-	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(), nil })
+	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) { return n.adminPlan().Services, nil })
 	m.Handle("GET /api/v1/plan", func(*http.Request) (any, error) { return n.adminPlan(), nil })
 	m.Handle("GET /api/v1/explain", n.adminExplain)
@@ -70,13 +70,15 @@ func (n *Node) Ready() error {
 	return nil
 }
 
-func (n *Node) adminRegions() []adminapi.Region {
+// adminRegions describes the regions, each with the models that entries selects.
+func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regions.ModelStatus) []adminapi.Region {
 	now, w, snapshot := n.opts.Now(), n.loop.state.Load(), n.snapshot()
 	out, members := []adminapi.Region{}, n.gossip.Members()
 	for _, r := range snapshot.Regions() {
 		a := adminapi.Region{
 			ID: string(r.ID), Lat: degrees(r.Location.Lat), Lon: degrees(r.Location.Lon),
-			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: statusSource(&r, members, now), Models: []adminapi.Model{},
+			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: statusSource(&r, members, now),
+			Models: w.describeModels(r.ID, entries(w, &r)),
 		}
 		if p := w.table.Place(r.ID); p != nil {
 			a.Doubt = rttWarning(w.latency, r.ID)
@@ -88,9 +90,6 @@ func (n *Node) adminRegions() []adminapi.Region {
 		}
 		for _, x := range n.addresses.List(r.ID) {
 			a.Addresses = append(a.Addresses, adminapi.Address{Endpoint: x.Endpoint, Address: x.Addr.String(), State: string(x.State), Reason: x.Reason})
-		}
-		for _, m := range r.Models {
-			a.Models = append(a.Models, modelToAPI(&m, w.table.Supply(r.ID, m.Name)))
 		}
 		if coming, drains := w.drainArrivalWindow(r.ID, now); drains {
 			if left, known := preflight.Empties(r.Models, coming); known {
@@ -107,7 +106,7 @@ func (n *Node) adminRegions() []adminapi.Region {
 func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model {
 	out := adminapi.Model{
 		Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait), TTFT: ms(m.TTFT),
-		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown),
+		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown), Follows: string(m.Follows),
 		States: adminapi.PodCounts{
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},
@@ -195,14 +194,14 @@ func statusSource(r *regions.Region, members []gossip.Member, now time.Time) str
 func (n *Node) adminPlan() adminapi.Plan {
 	w := n.loop.state.Load()
 	byModel := map[regions.ModelName]string{}
-	for _, label := range slices.Sorted(maps.Keys(w.labels)) {
-		if m := w.labels[label]; byModel[m] == "" {
+	for _, label := range slices.Sorted(maps.Keys(w.labels.byLabel)) {
+		if m := w.labels.byLabel[label]; byModel[m] == "" {
 			byModel[m] = label
 		}
 	}
 	out := adminapi.Plan{Table: fmt.Sprintf("%016x", w.table.Hash), Made: w.table.Made, TTL: ms(regions.MicrosOf(w.table.TTL)), Services: []adminapi.Service{}}
-	for _, m := range w.table.Models() {
-		s := w.table.Services[m]
+	for _, m := range w.models() {
+		s := w.service(m)
 		out.Services = append(out.Services, adminapi.Service{
 			Model: string(m), Label: byModel[m], AllLost: s.AllLost, Barred: s.Barred, Regions: overview.Supplies(w.table, s),
 		})

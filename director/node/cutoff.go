@@ -28,8 +28,8 @@ func (l *planLoop) updateContact(in *director.Inputs, now time.Time) {
 	if l.members != nil {
 		members = l.members()
 	}
-	l.roster.update(members, now)
-	peers := l.roster.count(l.set.servers)
+	l.peerList.update(members, now)
+	peers := l.peerList.count(l.set.servers)
 	l.contact.cutOff = director.CutOff(*in, peers)
 	l.contact.hasPeers = peers > 0
 	if !l.contact.cutOff && l.synced() { // otherwise the silence of peers says nothing about them
@@ -37,7 +37,7 @@ func (l *planLoop) updateContact(in *director.Inputs, now time.Time) {
 		if m := findMember(members, l.set.name); m != nil {
 			self.gossipIP = m.Addr.Addr()
 		}
-		l.contact.deadRedirectors = l.roster.deadAddrs(l.set.name, self, l.set.servers, now)
+		l.contact.deadRedirectors = l.peerList.deadAddrs(l.set.name, self, l.set.servers, now)
 	}
 	l.metrics.cutOff.Set(indicator(l.contact.cutOff))
 }

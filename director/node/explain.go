@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -37,8 +38,9 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	case label != "" && !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
 	case model == regions.Apex:
-		model = t.model
+		model = cmp.Or(w.labels.byLabel[label], t.model)
 	}
+	asked, model := model, w.view.Plan(model)
 	table, in, at := w.table, &w.inputs, n.opts.Now()
 	if q.Has("at") {
 		if at, err = time.Parse(time.RFC3339, q.Get("at")); err != nil {
@@ -63,9 +65,9 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	warnings := hostWarnings(in.Hosts, table, host, model)
 	switch {
 	case !ok && len(warnings) > 0:
-		return nil, admin.NotFound("no allowed region serves the model %q: %s", model, strings.Join(warnings, "\n"))
+		return nil, admin.NotFound("no allowed region serves the model %q: %s", asked, strings.Join(warnings, "\n"))
 	case !ok:
-		return nil, admin.NotFound("no region serves the model %q", model)
+		return nil, admin.NotFound("no region serves the model %q", asked)
 	}
 	out := explanationToAPI(&e, table, in)
 	out.Warnings = warnings

@@ -24,10 +24,10 @@ func overridingRecords(zone *dnsserver.Zone) map[string]string {
 // hiddenModels returns a warning for each model whose label has an overriding static record. Directors learn most
 // labels from agents, so such a record cannot be rejected when the configuration is loaded.
 func hiddenModels(static map[string]string, labels map[string]regions.ModelName) (out []string) {
-	for _, label := range slices.Sorted(maps.Keys(labels)) {
-		if kind := static[label]; kind != "" {
+	for _, label := range slices.Sorted(maps.Keys(static)) {
+		if model, routed := labels[label]; routed {
 			out = append(out, fmt.Sprintf("the static %s record %q replaces the routed answer for model %s, whose clients then get no failover; "+
-				"remove the record, or give the model another host", kind, label, labels[label]))
+				"remove the record, or give the model another host", static[label], label, model))
 		}
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -40,6 +41,17 @@ type labels struct {
 	apex    regions.ModelName // model served at the apex
 	ruled   map[string]bool   // labels that have routing rules
 	places  map[string]int    // regions per A or AAAA answer, if more than one
+
+	// These fields spare a plan that has the names of the last one any work per name.
+	view    *roster.View
+	planned []regions.ModelName
+	copied  *labelCopy // nil after a change
+}
+
+// labelCopy is an immutable copy of the labels.
+type labelCopy struct {
+	byLabel map[string]regions.ModelName
+	learnt  []statefile.Name // learned from agents, sorted
 }
 
 // newLabels combines the configured hosts with the previously learned labels that do not conflict.
@@ -60,6 +72,7 @@ func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 		delete(l.byLabel, label)
 	}
 	l.fixed, l.refused, l.apex = map[string]bool{}, map[regions.ModelName]string{}, regions.Apex
+	l.view, l.planned, l.copied = nil, nil, nil
 	l.ruled, l.places = map[string]bool{}, map[string]int{}
 	for _, h := range hosts {
 		if h.Ruled() {
@@ -88,31 +101,41 @@ func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
 	return lost
 }
 
-// learnt returns the labels learned from agents, sorted.
-func (l *labels) learnt() []statefile.Name {
-	var out []statefile.Name
-	for _, label := range slices.Sorted(maps.Keys(l.byLabel)) {
-		if !l.fixed[label] {
-			out = append(out, statefile.Name{Label: label, Model: l.byLabel[label]})
+// current returns a copy of the labels. It is the same object while they do not change.
+func (l *labels) current() *labelCopy {
+	if l.copied == nil {
+		l.copied = &labelCopy{byLabel: maps.Clone(l.byLabel)}
+		for _, label := range slices.Sorted(maps.Keys(l.byLabel)) {
+			if !l.fixed[label] {
+				l.copied.learnt = append(l.copied.learnt, statefile.Name{Label: label, Model: l.byLabel[label]})
+			}
 		}
 	}
-	return out
+	return l.copied
 }
 
-// learn assigns each new model the label configured on its agents, or one derived from its name. It
-// returns the models that were denied a label for the first time.
+// update matches the labels with a plan. It returns the models that were denied a label for the first time.
+func (l *labels) update(s regions.Snapshot, t *director.Table, v *roster.View) (refused []regions.ModelName) {
+	planned := t.Models()
+	if len(planned) > 0 && v.Equal(l.view) && slices.Equal(planned, l.planned) {
+		return l.learn(s)
+	}
+	l.view, l.planned = v, planned
+	l.forget(t)
+	refused = l.learn(s)
+	for name, host := range v.Index().All() {
+		if t.Services[v.Plan(name)] != nil && l.assign(name, host) {
+			refused = append(refused, name)
+		}
+	}
+	return refused
+}
+
+// learn assigns a label to each new model in s. It returns the models that were denied one for the first time.
 func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
-			if _, ok := l.byModel[m.Name]; ok || m.Name == regions.Apex {
-				continue
-			}
-			label := cmp.Or(m.Host, m.Name.Label())
-			if why := l.refuse(label); why == "" {
-				l.byLabel[label], l.byModel[m.Name] = m.Name, label
-				delete(l.refused, m.Name)
-			} else if _, reported := l.refused[m.Name]; !reported {
-				l.refused[m.Name] = why
+			if l.assign(m.Name, m.Host) {
 				refused = append(refused, m.Name)
 			}
 		}
@@ -120,13 +143,34 @@ func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 	return refused
 }
 
-// forget drops the learned labels and refusals of models that are no longer in t.
+// assign gives a new model the label configured on its agents (host), or one derived from its name. It reports whether
+// the model was denied a label for the first time.
+func (l *labels) assign(m regions.ModelName, host string) (refused bool) {
+	if _, ok := l.byModel[m]; ok || m == regions.Apex {
+		return false
+	}
+	label := cmp.Or(host, m.Label())
+	why := l.refuse(label)
+	if why == "" {
+		l.byLabel[label], l.byModel[m], l.copied = m, label, nil
+		delete(l.refused, m)
+		return false
+	}
+	_, reported := l.refused[m]
+	if !reported {
+		l.refused[m] = why
+	}
+	return !reported
+}
+
+// forget drops the learned labels and refusals of models that no longer have a plan in t.
 func (l *labels) forget(t *director.Table) {
-	gone := func(m regions.ModelName) bool { return t.Services[m] == nil }
+	gone := func(m regions.ModelName) bool { return t.Services[l.view.Plan(m)] == nil }
 	for label, m := range l.byLabel {
 		if !l.fixed[label] && gone(m) {
 			delete(l.byLabel, label)
 			delete(l.byModel, m)
+			l.copied = nil
 		}
 	}
 	maps.DeleteFunc(l.refused, func(m regions.ModelName, _ string) bool { return gone(m) })
@@ -154,7 +198,7 @@ func (l *labels) refuse(label string) (why string) {
 
 // target is what a DNS name resolves to.
 type target struct {
-	model            regions.ModelName // if region is empty and route is false
+	model            regions.ModelName // whose plan applies, if region is empty and route is false
 	region           regions.ID
 	route            bool // the directors' redirector
 	why              bool // answer with a TXT record that explains the decision for model
@@ -165,7 +209,7 @@ type target struct {
 }
 
 func (l *labels) targetFor(label string, m regions.ModelName) target {
-	t := target{model: m, places: l.places[label]}
+	t := target{model: l.view.Plan(m), places: l.places[label]}
 	if l.ruled[label] {
 		t.host = label
 	}
@@ -188,15 +232,21 @@ func markPrimaryHosts(hosts []Host) []Host {
 	return out
 }
 
-// names maps every relative name in the zone to its target.
+// names maps the relative names in the zone to their targets, except the learned labels of followers.
 func (l *labels) names(t *director.Table, why bool) map[string]target {
 	out := map[string]target{
 		"":          l.targetFor(apexLabel, l.apex),
 		routeLabel:  {route: true},
 		regionLabel: {emptyNonTerminal: true},
 	}
-	for label, m := range l.byLabel {
-		out[label] = l.targetFor(label, m)
+	labels := slices.Collect(maps.Keys(l.fixed))
+	for m := range t.Services {
+		if label, ok := l.byModel[m]; ok {
+			labels = append(labels, label)
+		}
+	}
+	for _, label := range labels {
+		out[label] = l.targetFor(label, l.byLabel[label])
 		// The names between a host of several labels and the apex exist too (RFC 8020).
 		for _, above, more := strings.Cut(label, "."); more; _, above, more = strings.Cut(above, ".") {
 			if _, isHost := l.byLabel[above]; !isHost {
@@ -209,8 +259,8 @@ func (l *labels) names(t *director.Table, why bool) map[string]target {
 		out[string(p.ID)+"."+routeLabel] = target{region: p.ID}
 	}
 	if why {
-		for label, m := range l.byLabel {
-			out[whyLabel+"."+label] = l.targetFor(label, m).asWhy()
+		for _, label := range labels {
+			out[whyLabel+"."+label] = out[label].asWhy()
 		}
 		out[whyLabel] = out[""].asWhy()
 	}
@@ -222,9 +272,25 @@ const transport = "_tcp"
 
 var services = []string{"_triton-http", "_triton-grpc"}
 
+// lookup returns the target of a name relative to the zone.
+func (w *routingState) lookup(asked string) (name, bool) {
+	if n, ok := w.names[asked]; ok {
+		return n, true
+	}
+	label, why := strings.CutPrefix(asked, whyLabel+".")
+	follower, ok := w.labels.byLabel[label]
+	disabled := why && !w.settings.why
+	if !ok || disabled {
+		return name{}, false
+	}
+	t := target{model: w.view.Plan(follower), why: why}
+	service := w.answers.Service(t.key())
+	return name{target: t, service: service}, service != nil
+}
+
 // find looks up a name relative to the zone, including the SRV names below each host.
 func (w *routingState) find(asked string) (name, bool) {
-	if n, ok := w.names[asked]; ok || !strings.HasPrefix(asked, "_") {
+	if n, ok := w.lookup(asked); ok || !strings.HasPrefix(asked, "_") {
 		return n, ok
 	}
 	first, host, _ := strings.Cut(asked, ".")
@@ -232,7 +298,7 @@ func (w *routingState) find(asked string) (name, bool) {
 	if service {
 		first, host, _ = strings.Cut(host, ".")
 	}
-	n, ok := w.names[host]
+	n, ok := w.lookup(host)
 	if !ok || first != transport || n.why || n.service == nil {
 		return name{}, false
 	}

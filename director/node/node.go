@@ -145,7 +145,7 @@ func (n *Node) assemble() error {
 	n.prober = o.prober(node, client, n.addresses, n.log, counters.probes, n.wakePlanner)
 	set := o.settings()
 	n.loop = &planLoop{
-		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
+		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
 		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(o.Hosts, kept.Names),
 	}
 	n.loop.decided = n.loop.controller.Decided
@@ -304,7 +304,7 @@ func (n *Node) Table() *director.Table { return n.loop.state.Load().table }
 func (n *Node) Regions() []regions.Region { return n.gossip.Snapshot().Regions() }
 
 // servedSnapshot returns the latest statuses, with only the addresses that clients may be given.
-func (n *Node) servedSnapshot() regions.Snapshot { return n.addresses.Apply(n.snapshot()) }
+func (n *Node) servedSnapshot() regions.Snapshot { return n.addresses.Apply(n.gossip.Snapshot()) }
 
 // OldestStatus returns the region with the oldest status and the age of that status, or zero values if no region has
 // reported.
@@ -359,6 +359,7 @@ func (n *Node) onPlan(c mind.Change) {
 	n.dashboard.events.Planned(&c)
 	n.logZoneWarnings(w)
 	n.logContact(w)
+	n.reportLeftOut(w)
 	if c.Urgent {
 		wakeup.Notify(n.planned)
 		wakeup.Notify(n.changed)

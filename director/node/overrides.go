@@ -67,16 +67,16 @@ func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
 // validateOverrideTarget rejects a new override that names an unknown region or model, because such an override,
 // usually a typo, would be kept for days without any effect or error.
 func (n *Node) validateOverrideTarget(o *override.Override) error {
-	t := n.Table()
+	w := n.loop.state.Load()
 	if o.Lifts {
 		return nil
 	}
-	if o.Region != "" && t.Place(o.Region) == nil {
-		return unknown("region", string(o.Region), regionNames(t))
+	if o.Region != "" && w.table.Place(o.Region) == nil {
+		return unknown("region", string(o.Region), regionNames(w.table))
 	}
-	if _, served := t.Services[o.Model]; o.Model != "" && !served {
+	if o.Model != "" && w.service(o.Model) == nil {
 		var known []string
-		for _, m := range t.Models() {
+		for _, m := range w.models() {
 			known = append(known, string(m))
 		}
 		return unknown("model", string(o.Model), known)
@@ -91,12 +91,18 @@ func regionNames(t *director.Table) (out []string) {
 	return out
 }
 
+// maxChoices is the number of names that an error lists.
+const maxChoices = 100
+
 func unknown(what, name string, known []string) error {
 	if near := spelling.Nearest(name, known); near != "" {
 		return admin.Invalid("no %s %q; did you mean %s?", what, name, near)
 	}
 	if len(known) == 0 {
 		return admin.Invalid("no %s %q: this director has not discovered any yet", what, name)
+	}
+	if len(known) > maxChoices {
+		return admin.Invalid("no %s %q among %d; rhumb status --json lists them", what, name, len(known))
 	}
 	return admin.Invalid("no %s %q; choose one of %s", what, name, strings.Join(known, ", "))
 }

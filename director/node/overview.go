@@ -89,7 +89,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 	d, w := &n.dashboard, n.loop.state.Load()
 	o := &adminapi.Overview{
 		Director: n.opts.Gossip.Name, Zone: strings.TrimSuffix(n.answerer.zone, "."), Time: n.opts.Now(), Planned: w.table.Made,
-		Demo: n.opts.Demo != nil, Aliases: overview.Aliases(n.snapshot()), Regions: n.adminRegions(), Overrides: []adminapi.ActiveOverride{},
+		Demo: n.opts.Demo != nil, Aliases: overview.Aliases(n.snapshot()), Regions: n.adminRegions(plannedEntries), Overrides: []adminapi.ActiveOverride{},
 		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
 	}
 	if list := d.backends.Load(); list != nil {

@@ -22,9 +22,9 @@ const (
 	peerDiscovery = 15 * time.Second
 )
 
-// roster tracks the other directors by the planner states that they send. Unlike gossip membership, it omits shadow
+// peerList tracks the other directors by the planner states that they send. Unlike gossip membership, it omits shadow
 // directors and those whose planning has stalled. It does no I/O, and the zero value is ready to use.
-type roster struct {
+type peerList struct {
 	peers   map[string]peer // by name
 	started time.Time       // time of the first update
 }
@@ -38,7 +38,7 @@ type peer struct {
 }
 
 // hear records the arrival of a peer's planner state.
-func (r *roster) hear(state *director.Shared, now time.Time) {
+func (r *peerList) hear(state *director.Shared, now time.Time) {
 	if r.peers == nil {
 		r.peers = map[string]peer{}
 	}
@@ -49,7 +49,7 @@ func (r *roster) hear(state *director.Shared, now time.Time) {
 }
 
 // update adds what gossip membership knows about the peers, and drops the silent ones that it has forgotten.
-func (r *roster) update(members []gossip.Member, now time.Time) {
+func (r *peerList) update(members []gossip.Member, now time.Time) {
 	if r.started.IsZero() {
 		r.started = now
 	}
@@ -75,7 +75,7 @@ func findMember(members []gossip.Member, name string) *gossip.Member {
 
 // count returns the number of other directors that resolvers could use. The zone's name servers count too, because
 // a director that starts while it is cut off never hears its peers.
-func (r *roster) count(servers []dnsserver.NameServer) int {
+func (r *peerList) count(servers []dnsserver.NameServer) int {
 	heard := 0
 	for _, p := range r.peers {
 		if !p.left {
@@ -96,7 +96,7 @@ func (r *roster) count(servers []dnsserver.NameServer) int {
 
 // deadAddrs returns the addresses that belong to directors that should get no clients, and to no other director.
 // These are the silent directors and, if this director reaches a region (self.reaches), those that reach none.
-func (r *roster) deadAddrs(name string, self peer, servers []dnsserver.NameServer, now time.Time) []netip.Addr {
+func (r *peerList) deadAddrs(name string, self peer, servers []dnsserver.NameServer, now time.Time) []netip.Addr {
 	live, allPlaced := addrsOfDirector(name, self.gossipIP, servers)
 	var dead []netip.Addr
 	for name, p := range r.peers {

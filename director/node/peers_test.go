@@ -53,7 +53,7 @@ func TestDeadDirectorsLeaveRoute(t *testing.T) {
 		{"may be a live director of another name", time.Hour, map[string]peer{"paris": live, "ns3": live}, all},
 		{"the last IPv6 addresses stay", 0, map[string]peer{"ns2": silent, "ns3": silent}, "10.0.0.1 10.0.0.9 ::2 ::3"},
 	} {
-		r := roster{peers: c.peers, started: now.Add(-c.running)}
+		r := peerList{peers: c.peers, started: now.Add(-c.running)}
 		got := withoutDead(parseAddrs(all), r.deadAddrs("ns1", live, servers, now))
 		if fmt.Sprint(got) != "["+c.want+"]" {
 			t.Errorf("%s: %v, want %s", c.name, got, c.want)
@@ -62,7 +62,7 @@ func TestDeadDirectorsLeaveRoute(t *testing.T) {
 }
 
 func TestPeerCount(t *testing.T) {
-	var r roster
+	var r peerList
 	check := func(when string, servers []dnsserver.NameServer, want int) {
 		t.Helper()
 		if got := r.count(servers); got != want {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"runtime/debug"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -63,6 +63,7 @@ func (s *settings) controllerSettings() mind.Settings {
 type planLoop struct {
 	controller *mind.Mind
 	snapshot   func() regions.Snapshot
+	followers  func() *roster.Index
 	synced     func() bool // reports whether enough regions are known to route clients
 	complete   func() bool // reports whether enough regions are known to answer NXDOMAIN for unknown names
 	probes     func() []director.Probe
@@ -78,13 +79,13 @@ type planLoop struct {
 	reason     func(*director.Verdict) string // explains a region's state in the log
 	pending    atomic.Pointer[settings]       // settings for the next step, or nil
 
-	set     *settings
-	moves   []geo.Move // latest corrections to the GeoIP map
-	labels  *labels
-	roster  roster
-	contact fleetContact
-	gen     uint64
-	rebuild bool // the next state must rebuild its answers
+	set      *settings
+	moves    []geo.Move // latest corrections to the GeoIP map
+	labels   *labels
+	peerList peerList
+	contact  fleetContact
+	gen      uint64
+	rebuild  bool // the next state must rebuild its answers
 
 	state    atomic.Pointer[routingState]
 	watchdog admin.Watchdog
@@ -125,7 +126,8 @@ func (l *planLoop) step(now time.Time) {
 	if s := l.pending.Swap(nil); s != nil {
 		l.applySettings(s)
 	}
-	snapshot := l.snapshot()
+	overrides := l.overrides()
+	snapshot, view := project(l.snapshot(), l.followers(), l.set.hosts, override.Stand(overrides, now).Holds, l.controller.Control().Known)
 	l.correctMap(snapshot)
 	if w := l.state.Load(); w != nil {
 		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
@@ -135,10 +137,10 @@ func (l *planLoop) step(now time.Time) {
 	}
 	for _, other := range l.peers.take() {
 		l.controller.Heard(now, other)
-		l.roster.hear(&other, now)
+		l.peerList.hear(&other, now)
 	}
 	l.controller.Measured(l.measured())
-	change, planned := l.controller.Step(now, snapshot, l.probes(), l.overrides())
+	change, planned := l.controller.Step(now, snapshot, l.probes(), overrides)
 	if !planned {
 		return
 	}
@@ -153,7 +155,7 @@ func (l *planLoop) step(now time.Time) {
 		logServiceChanges(l.log, old.table, change.Table)
 	}
 	l.updateContact(&change.Inputs, now)
-	l.publish(snapshot, &change)
+	l.publish(snapshot, view, &change)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
 	if l.onPlan != nil {
 		l.onPlan(change)
@@ -183,15 +185,14 @@ func (l *planLoop) correctMap(s regions.Snapshot) {
 }
 
 // publish builds and stores a new routing state.
-func (l *planLoop) publish(s regions.Snapshot, change *mind.Change) {
+func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.Change) {
 	table := change.Table
-	l.labels.forget(table)
-	for _, model := range l.labels.learn(s) {
+	for _, model := range l.labels.update(s, table, view) {
 		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])
 	}
 	w := &routingState{
-		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, settings: l.set, labels: maps.Clone(l.labels.byLabel),
-		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), learnt: l.labels.learnt(), synced: l.synced(), complete: l.complete(),
+		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, settings: l.set, labels: l.labels.current(), view: view,
+		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), synced: l.synced(), complete: l.complete(),
 	}
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()
 	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {

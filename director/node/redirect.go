@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -148,8 +149,9 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 		return director.Decision{}, redirect.ErrNotReady
 	}
 	if x, known := w.lookupHost(label); known && model == regions.Apex {
-		model = x.model
+		model = cmp.Or(w.labels.byLabel[label], x.model)
 	}
+	asked, model := model, w.view.Plan(model)
 	host := w.rulesHost(w.table, label, model)
 	d, ok := director.Decide(w.table.At(host), model, w.geo.Locate(client))
 	switch {
@@ -164,6 +166,7 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	}
 	a.decided.count(host, model, d.Client.Cell, 1)
 	a.recordDecision(w, host, &d)
+	d.Model = asked
 	return d, nil
 }
 
@@ -185,12 +188,12 @@ func (w *routingState) lookupHost(label string) (target, bool) {
 	if label == "" {
 		return target{}, false
 	}
-	n, known := w.names[strings.TrimPrefix(label, apexLabel)]
+	n, known := w.lookup(strings.TrimPrefix(label, apexLabel))
 	return n.target, known
 }
 
 // label finds the model that is served under a label.
 func (a *answerer) label(label string) (regions.ModelName, bool) {
-	m, ok := a.state.Load().labels[label]
+	m, ok := a.state.Load().labels.byLabel[label]
 	return m, ok
 }

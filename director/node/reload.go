@@ -162,12 +162,14 @@ func (n *Node) predictMoves(o *Options) []canary.Move {
 	set, known, in := o.settings(), n.measured(), w.inputs
 	mine := set.controllerSettings()
 	in.Cells, in.Hosts, in.TTL, in.Hold = mine.Cells, mine.Hosts, mine.TTL, mine.Hold
+	snapshot, view := project(in.Snapshot, w.view.Index(), o.Hosts, w.table.Orders.Holds, in.Control.Known)
+	in.Snapshot = snapshot
 	away := latency.Estimates(in.Cells, latency.Places(in.Snapshot), known.Trips)
 	away.Reached(known.Reaches)
 	in.Latency = away
 	table, _ := director.Plan(in, w.table.Made)
-	named := newLabels(o.Hosts, w.learnt)
-	named.learn(in.Snapshot)
+	named := newLabels(o.Hosts, w.labels.learnt)
+	named.update(in.Snapshot, table, view)
 	var places []canary.Place
 	samples := w.geo.Samples(func(regions.CellID) int { return 1 }, 0)
 	for _, c := range w.geo.Cells() {

@@ -88,7 +88,7 @@ func (w *routingState) usesOf(m regions.ModelName, lastRequest, now time.Time) (
 	}
 	running, served, uncounted := 0, false, false
 	for _, r := range w.inputs.Snapshot.Regions() {
-		if status := r.Model(m); status != nil && now.Sub(r.Heard) < idleBeforeRetiring {
+		if status := w.view.Index().Entry(r.ID, r.Models, m); status != nil && now.Sub(r.Heard) < idleBeforeRetiring {
 			running, served = running+int(status.InFlight)+int(status.Queued), true
 			// An alias or adapter has no counters, but shares the service time of a model that has served requests.
 			uncounted = uncounted || status.Arrivals == 0 && status.Completions == 0 && status.Residence > 0

@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -50,6 +51,7 @@ type rig struct {
 	probed  map[regions.ID]director.Probe
 	changes []mind.Change
 	issued  []override.Override
+	rosters roster.Library
 }
 
 func newRig(tb testing.TB, hosts ...Host) *rig {
@@ -70,7 +72,8 @@ func newRig(tb testing.TB, hosts ...Host) *rig {
 			}
 			return regions.NewSnapshot(all)
 		},
-		synced: r.heardAny, complete: r.heardAny, overrides: func() []override.Override { return r.issued },
+		followers: func() *roster.Index { return r.rosters.Index() },
+		synced:    r.heardAny, complete: r.heardAny, overrides: func() []override.Override { return r.issued },
 		measured: func() mind.Measured { return mind.Measured{} }, surveyed: func() *census.Result { return nil },
 		probes: func() []director.Probe {
 			r.mu.Lock()

@@ -2,21 +2,25 @@ package node
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spill sends each region the bound host names, its spillover targets and its autoscaling figures, every
-// [director.SpillEvery] and whenever changed is signaled.
+// spill sends each region the bound host names, its spillover targets and its autoscaling figures, as far as they are
+// due, every [director.SpillEvery] and whenever changed is signaled.
 func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	tick := time.NewTicker(director.SpillEvery)
 	defer tick.Stop()
 	var headroom director.Headroom
 	var hostsSent time.Time
+	feeds := map[regions.ID]*spillfeed.Feed{}
 	for {
 		w := n.loop.state.Load()
 		hostsSent = n.publishBoundHosts(w, hostsSent)
@@ -26,8 +30,13 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 			headroom.Observe(w.table, w.inputs)
 			n.loop.metrics.shortfall.set(w.table, &headroom)
 		})
+		maps.DeleteFunc(feeds, func(id regions.ID, _ *spillfeed.Feed) bool { return w.table.Place(id) == nil })
 		for _, p := range w.table.Regions {
-			n.spillTo(w, p.ID, diverted, &headroom)
+			if feeds[p.ID] == nil {
+				feeds[p.ID] = spillfeed.New(p.ID)
+			}
+			rows := n.spillRows(w, p.ID, diverted, &headroom)
+			n.sendRows(feeds[p.ID].Due(n.opts.Now(), rows, w.table, w.inputs.Snapshot))
 		}
 		select {
 		case <-ctx.Done():
@@ -38,21 +47,28 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
-func (n *Node) spillTo(w *routingState, region regions.ID, diverted director.Diversion, headroom *director.Headroom) {
+// spillRows returns a region's rows. Agents derive those of followers from their leaders'.
+func (n *Node) spillRows(w *routingState, region regions.ID, diverted director.Diversion, headroom *director.Headroom) []regions.SpillRow {
 	rows := director.SpillRows(w.table, w.latency, region)
+	rows = slices.DeleteFunc(rows, func(r regions.SpillRow) bool { return w.view.Shares(r.Model) })
 	w.table.SetRehome(rows, n.opts.Now())
 	diverted.Fill(rows)
 	headroom.Fill(rows)
+	return rows
+}
+
+func (n *Node) sendRows(rows []regions.SpillRow) {
 	for _, row := range rows {
+		row.ReadsRosters = true
 		payload, err := wire.EncodeSpillRow(&row)
 		if err == nil {
 			err = n.gossip.Publish(gossip.Record{
-				Kind: wire.Kind_SPILL, Key: string(region) + "/" + string(row.Model), Payload: payload,
-				Audience: gossip.Audience{Role: gossip.RoleAgent, Region: region},
+				Kind: wire.Kind_SPILL, Key: string(row.Source) + "/" + string(row.Model), Payload: payload,
+				Audience: gossip.Audience{Role: gossip.RoleAgent, Region: row.Source},
 			})
 		}
 		if err != nil {
-			n.log.Error("failed to send spillover targets", "region", region, "model", row.Model, "error", err)
+			n.log.Error("failed to send spillover targets", "region", row.Source, "model", row.Model, "error", err)
 			continue
 		}
 		n.loop.metrics.spilling.Inc()

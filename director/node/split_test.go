@@ -100,7 +100,7 @@ func (h *halves) director(name string) *Node {
 	n.gossip = h.member(name, fleet.Request{Role: fleet.RoleDirector, Name: name}, n.handleRecord)
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}
 	n.loop = &planLoop{
-		controller: mind.New(set.controllerSettings(), director.Control{}), snapshot: n.gossip.Snapshot, synced: n.gossip.Synced, complete: n.gossip.Complete,
+		controller: mind.New(set.controllerSettings(), director.Control{}), snapshot: n.gossip.Snapshot, followers: n.gossip.Followers, synced: n.gossip.Synced, complete: n.gossip.Complete,
 		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *census.Result { return nil }, overrides: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
 		log: n.log, metrics: newMetrics(prometheus.NewRegistry()), labels: newLabels(nil, nil), onPlan: n.onPlan,
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -33,7 +34,7 @@ func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
 	s.Logger = trouble.Attach(nil, "")
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
 	s.mount(m, s.overview, s.problems)
-	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return s.regions(time.Now()), nil })
+	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return s.regions(snapshotOf(s.status(), time.Now())), nil })
 	m.Handle("GET /api/v1/history", func(r *http.Request) (any, error) {
 		return s.recorder.History(regions.ID(r.FormValue("region")), regions.ModelName(r.FormValue("model")), time.Now()), nil
 	})
@@ -47,7 +48,7 @@ func (s *Standalone) Run(ctx context.Context) error {
 		snapshot := s.snapshot(now)
 		s.recorder.Sample(snapshot, now)
 		s.events.Sampled(snapshot, now)
-		s.overview() // notes when findings begin, whether or not anybody reads them
+		s.assess(snapshot) // notes when findings begin, whether or not anybody reads them
 		s.feed.Expire()
 	}
 	return nil
@@ -58,15 +59,25 @@ func (s *Standalone) Reloaded(err error) { s.reloaded(s.Logger, time.Now(), err)
 
 func (s *Standalone) problems() []adminapi.Finding { return overview.Reported(trouble.Of(s.Logger)) }
 
+// maxShownNames is the number of names up to which the dashboard of a standalone agent lists its adapters.
+const maxShownNames = 64
+
+// snapshot returns the status for the dashboard.
 func (s *Standalone) snapshot(now time.Time) regions.Snapshot {
 	status := s.status()
+	if len(status.Models) > maxShownNames {
+		status.Models = slices.DeleteFunc(slices.Clone(status.Models), func(m regions.ModelStatus) bool { return m.Follows != "" })
+	}
+	return snapshotOf(status, now)
+}
+
+func snapshotOf(status regions.Status, now time.Time) regions.Snapshot {
 	return regions.NewSnapshot([]regions.Report{{Status: &status, Heard: now, Said: now}})
 }
 
 // regions returns a list with the agent's own region.
-func (s *Standalone) regions(now time.Time) []adminapi.Region {
-	snapshot := s.snapshot(now)
-	status := snapshot.Reports[0].Status
+func (s *Standalone) regions(snapshot regions.Snapshot) []adminapi.Region {
+	status, now := snapshot.Reports[0].Status, snapshot.Reports[0].Heard
 	r := adminapi.Region{
 		ID: string(status.Region), State: director.Ready.String(), Confidence: 1, Heard: "local", Endpoints: []string{}, Models: []adminapi.Model{},
 	}
@@ -84,11 +95,14 @@ func (s *Standalone) regions(now time.Time) []adminapi.Region {
 	return all
 }
 
-func (s *Standalone) overview() *adminapi.Overview {
-	now := time.Now()
+func (s *Standalone) overview() *adminapi.Overview { return s.assess(s.snapshot(time.Now())) }
+
+// assess builds the overview.
+func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
+	now := snapshot.Reports[0].Heard
 	list := s.Backends()
 	hosted := list.Providers()
-	o := overview.Standalone(&s.regions(now)[0], overview.Aliases(s.snapshot(now)), now, append(s.problems(), overview.Providers(hosted)...))
+	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), now, append(s.problems(), overview.Providers(hosted)...))
 	o.Providers, o.LeftOut = hosted, list.LeftOut
 	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)

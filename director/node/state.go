@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
-	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -22,7 +22,8 @@ type routingState struct {
 	geo      *geo.Map
 	settings *settings
 	names    map[string]name // relative to the zone
-	labels   map[string]regions.ModelName
+	labels   *labelCopy
+	view     *roster.View // assigns followers to the models of table
 	// route lists the addresses of the live directors' redirectors.
 	route   []netip.Addr
 	contact fleetContact
@@ -30,10 +31,9 @@ type routingState struct {
 	// answer NXDOMAIN for unknown names.
 	synced, complete bool
 	gen              uint64
-	// control, credit and learnt are persisted in the state file.
+	// control and credit are persisted in the state file.
 	control director.Control
 	credit  []credit.Account
-	learnt  []statefile.Name
 
 	answers *answers.Table
 }
@@ -55,6 +55,11 @@ func (w *routingState) buildAnswers(targets map[string]target, before *routingSt
 	for _, t := range targets {
 		if t.model != "" || t.region == "" && !t.route && !t.emptyNonTerminal {
 			keys = append(keys, t.key())
+		}
+	}
+	if w.view != nil {
+		for _, m := range w.table.Models() {
+			keys = append(keys, answers.Key{Model: m}) // for its followers
 		}
 	}
 	w.answers = answers.Make(before.answers, w.table, w.geo, keys)
@@ -104,5 +109,5 @@ func (w *routingState) sameAnswers(other *routingState, targets map[string]targe
 		}
 	}
 	return w.table.Hash == other.table.Hash && w.synced == other.synced && w.complete == other.complete && slices.Equal(w.route, other.route) &&
-		maps.EqualFunc(w.names, targets, func(n name, t target) bool { return n.target == t })
+		w.labels == other.labels && w.view.Equal(other.view) && maps.EqualFunc(w.names, targets, func(n name, t target) bool { return n.target == t })
 }

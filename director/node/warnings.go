@@ -106,7 +106,7 @@ func (n *Node) zoneWarnings() []string {
 	if !w.synced {
 		return nil
 	}
-	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.settings.static, w.labels))
+	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.settings.static, w.labels.byLabel))
 }
 
 // logZoneWarnings logs each mistake in the zone once. Only the planning loop may call it.
@@ -116,7 +116,7 @@ func (n *Node) logZoneWarnings(w *routingState) {
 			n.log.Warn("routing rule names an unknown region", "warning", warning)
 		}
 	}
-	for _, warning := range replaceWarnings(&n.hidden, hiddenModels(w.settings.static, w.labels)) {
+	for _, warning := range replaceWarnings(&n.hidden, hiddenModels(w.settings.static, w.labels.byLabel)) {
 		n.log.Warn("static record hides a model", "warning", warning)
 	}
 }

@@ -24,7 +24,7 @@ func TestRegionWithoutGossipIsProbed(t *testing.T) {
 		i := 0 // sorted by ID
 		return d.Regions()[i].Heard.After(since.Add(director.StaleAfter)) && at().Verdict.State == director.Ready && at().Verdict.Confidence == regions.Whole
 	}, "probes keep the region ready after its gossip status would have expired")
-	regionstest.Eventually(t, waitLimit, func() bool { return d.adminRegions()[0].Heard == "probe" }, "the admin API reports the source of the status")
+	regionstest.Eventually(t, waitLimit, func() bool { return d.adminRegions(allEntries)[0].Heard == "probe" }, "the admin API reports the source of the status")
 	eu.publish(t, func(s *regions.Status) { s.Models[0].InFlight = 17 })
 	regionstest.Eventually(t, waitLimit, func() bool { return d.Regions()[0].Model("llama").InFlight == 17 }, "its load is known")
 	eu.publish(t, func(s *regions.Status) { s.Draining = true })

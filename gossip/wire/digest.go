@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 
@@ -19,6 +20,7 @@ const (
 // which they can tell that they missed the status itself.
 func DigestOf(s *regions.Status) *Digest {
 	d := &Digest{Region: string(s.Region), Draining: s.Draining, Stopping: s.Stopping, Endpoints: hashEndpoints(s.Endpoints)}
+	d.Roster = binary.LittleEndian.Uint64(s.Roster[:])
 	var requests uint64
 	for i := range s.Models {
 		d.Slots += uint64(max(0, s.Models[i].Slots))

@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Status limits. A region that exceeds them should be split.
+// Status limits.
 const (
-	// MaxModels is the maximum number of models per region. With 40-byte names such a status is
+	// MaxModels is the maximum number of models with an entry in a status. With 40-byte names such a status is
 	// about 40 KB, below MaxPayload.
 	MaxModels = 256
 	// MaxEndpoints is the maximum number of endpoints per region: enough for two
@@ -46,6 +46,10 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
 		Draining: s.Draining, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
 		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths, Geographies: s.Geographies, Restricted: s.Restricted,
+		ReadsRosters: s.ReadsRosters,
+	}
+	if s.Roster != (regions.RosterID{}) {
+		m.Roster = s.Roster[:]
 	}
 	for i := range s.Endpoints {
 		m.Endpoints = append(m.Endpoints, encodeEndpoint(&s.Endpoints[i]))
@@ -83,7 +87,9 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
 		Draining: m.GetDraining(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
 		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(), Geographies: m.GetGeographies(), Restricted: m.GetRestricted(),
+		ReadsRosters: m.GetReadsRosters(),
 	}
+	copy(s.Roster[:], m.GetRoster())
 	for _, e := range m.GetEndpoints() {
 		if endpoint, known := decodeEndpoint(e); known {
 			s.Endpoints = append(s.Endpoints, endpoint)
@@ -115,6 +121,8 @@ func checkStatus(m *Status) error {
 		return fmt.Errorf("%d endpoints, at most %d allowed", len(m.GetEndpoints()), MaxEndpoints)
 	case len(m.GetTicketKey()) != 0 && len(m.GetTicketKey()) != ticketKeySize:
 		return fmt.Errorf("ticket key of %d bytes, want %d", len(m.GetTicketKey()), ticketKeySize)
+	case len(m.GetRoster()) != 0 && len(m.GetRoster()) != len(regions.RosterID{}):
+		return fmt.Errorf("roster ID of %d bytes, want %d", len(m.GetRoster()), len(regions.RosterID{}))
 	case len(m.GetModels()) > MaxModels:
 		return fmt.Errorf("%d models, at most %d allowed", len(m.GetModels()), MaxModels)
 	}

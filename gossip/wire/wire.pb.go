@@ -379,6 +379,8 @@ type Status struct {
 	Restricted    bool                   `protobuf:"varint,13,opt,name=restricted,proto3" json:"restricted,omitempty"`  // the agent needs SpillRow.further
 	Spills        []*Spill               `protobuf:"bytes,15,rep,name=spills,proto3" json:"spills,omitempty"`
 	Access        *Access                `protobuf:"bytes,20,opt,name=access,proto3" json:"access,omitempty"`
+	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`                                  // 16 bytes: the ID of the list of names that have no entry in models
+	ReadsRosters  bool                   `protobuf:"varint,22,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // unset up to release 0.4.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -516,6 +518,20 @@ func (x *Status) GetAccess() *Access {
 		return x.Access
 	}
 	return nil
+}
+
+func (x *Status) GetRoster() []byte {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
+func (x *Status) GetReadsRosters() bool {
+	if x != nil {
+		return x.ReadsRosters
+	}
+	return false
 }
 
 // Access describes the API keys and model routes that an agent uses. See regions.Access.
@@ -1012,6 +1028,7 @@ type Digest struct {
 	Endpoints     uint64                 `protobuf:"fixed64,4,opt,name=endpoints,proto3" json:"endpoints,omitempty"` // hash for change detection
 	Slots         uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`          // ready slots across all models, in thousandths
 	Load          uint32                 `protobuf:"varint,6,opt,name=load,proto3" json:"load,omitempty"`            // (in flight + queued) / slots, in thousandths
+	Roster        uint64                 `protobuf:"fixed64,7,opt,name=roster,proto3" json:"roster,omitempty"`       // the start of Status.roster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1088,6 +1105,13 @@ func (x *Digest) GetLoad() uint32 {
 	return 0
 }
 
+func (x *Digest) GetRoster() uint64 {
+	if x != nil {
+		return x.Roster
+	}
+	return 0
+}
+
 // SpillRow is the payload of SPILL.
 type SpillRow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -1108,6 +1132,7 @@ type SpillRow struct {
 	// Regions that rank after the targets, and one budget for each. Older agents ignore them.
 	Further        []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
 	FurtherBudgets []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
+	ReadsRosters   bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // unset up to release 0.4.0
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1224,6 +1249,13 @@ func (x *SpillRow) GetFurtherBudgets() []uint64 {
 		return x.FurtherBudgets
 	}
 	return nil
+}
+
+func (x *SpillRow) GetReadsRosters() bool {
+	if x != nil {
+		return x.ReadsRosters
+	}
+	return false
 }
 
 // SpillTarget is one region of a SpillRow.
@@ -1817,7 +1849,9 @@ type State struct {
 	// True if the sender is a director with a complete view of the fleet.
 	Whole bool `protobuf:"varint,3,opt,name=whole,proto3" json:"whole,omitempty"`
 	// The latest revocation lists, one DER X.509 CRL per fleet CA.
-	Revoked       [][]byte `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	Revoked [][]byte `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	// The responder's roster, in the response to a status probe that asks for it.
+	Roster        []byte `protobuf:"bytes,5,opt,name=roster,proto3" json:"roster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1876,6 +1910,13 @@ func (x *State) GetWhole() bool {
 func (x *State) GetRevoked() [][]byte {
 	if x != nil {
 		return x.Revoked
+	}
+	return nil
+}
+
+func (x *State) GetRoster() []byte {
+	if x != nil {
+		return x.Roster
 	}
 	return nil
 }
@@ -2108,7 +2149,8 @@ type Want struct {
 	Origin        string                 `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"` // requester's member name
+	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`     // requester's member name
+	Roster        []byte                 `protobuf:"bytes,5,opt,name=roster,proto3" json:"roster,omitempty"` // in a request for a roster, its ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2171,6 +2213,13 @@ func (x *Want) GetFrom() string {
 	return ""
 }
 
+func (x *Want) GetRoster() []byte {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
 var File_wire_proto protoreflect.FileDescriptor
 
 const file_wire_proto_rawDesc = "" +
@@ -2187,7 +2236,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\x85\x04\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xc2\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -2209,7 +2258,9 @@ const file_wire_proto_rawDesc = "" +
 	"restricted\x18\r \x01(\bR\n" +
 	"restricted\x12.\n" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\x12/\n" +
-	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\"\xb6\x01\n" +
+	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\x12\x16\n" +
+	"\x06roster\x18\x15 \x01(\fR\x06roster\x12#\n" +
+	"\rreads_rosters\x18\x16 \x01(\bR\freadsRosters\"\xb6\x01\n" +
 	"\x06Access\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x06R\achanges\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x06R\x04keys\x12\x16\n" +
@@ -2261,14 +2312,15 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"low_queued\x18\x1b \x01(\rR\tlowQueued\x12\x1a\n" +
 	"\breserves\x18\x1c \x01(\bR\breservesB\x05\n" +
-	"\x03_kv\"\xa0\x01\n" +
+	"\x03_kv\"\xb8\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\x12\x1a\n" +
 	"\bstopping\x18\x03 \x01(\bR\bstopping\x12\x1c\n" +
 	"\tendpoints\x18\x04 \x01(\x06R\tendpoints\x12\x14\n" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
-	"\x04load\x18\x06 \x01(\rR\x04load\"\x92\x03\n" +
+	"\x04load\x18\x06 \x01(\rR\x04load\x12\x16\n" +
+	"\x06roster\x18\a \x01(\x06R\x06roster\"\xb7\x03\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2283,7 +2335,8 @@ const file_wire_proto_rawDesc = "" +
 	"\bfailover\x18\n" +
 	" \x01(\x04H\x00R\bfailover\x88\x01\x01\x12\x18\n" +
 	"\afurther\x18\v \x03(\tR\afurther\x12'\n" +
-	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgetsB\v\n" +
+	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgets\x12#\n" +
+	"\rreads_rosters\x18\r \x01(\bR\freadsRostersB\v\n" +
 	"\t_failover\"t\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
@@ -2331,12 +2384,13 @@ const file_wire_proto_rawDesc = "" +
 	"Membership\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12)\n" +
-	"\x04meta\x18\x03 \x01(\v2\x15.rhumb.gossip.v1.MetaR\x04meta\"x\n" +
+	"\x04meta\x18\x03 \x01(\v2\x15.rhumb.gossip.v1.MetaR\x04meta\"\x90\x01\n" +
 	"\x05State\x12\x14\n" +
 	"\x05certs\x18\x01 \x03(\fR\x05certs\x12)\n" +
 	"\x04held\x18\x02 \x03(\v2\x15.rhumb.gossip.v1.HeldR\x04held\x12\x14\n" +
 	"\x05whole\x18\x03 \x01(\bR\x05whole\x12\x18\n" +
-	"\arevoked\x18\x04 \x03(\fR\arevoked\"9\n" +
+	"\arevoked\x18\x04 \x03(\fR\arevoked\x12\x16\n" +
+	"\x06roster\x18\x05 \x01(\fR\x06roster\"9\n" +
 	"\x04Held\x12\x1a\n" +
 	"\benvelope\x18\x01 \x01(\fR\benvelope\x12\x15\n" +
 	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\"8\n" +
@@ -2349,12 +2403,13 @@ const file_wire_proto_rawDesc = "" +
 	"\amembers\x18\x01 \x03(\aR\amembers\x12\x16\n" +
 	"\x06states\x18\x02 \x03(\rR\x06states\x12\x12\n" +
 	"\x04ages\x18\x03 \x03(\rR\x04ages\x12\x16\n" +
-	"\x06orders\x18\x04 \x01(\x06R\x06orders\"b\n" +
+	"\x06orders\x18\x04 \x01(\x06R\x06orders\"z\n" +
 	"\x04Want\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04from\x18\x04 \x01(\tR\x04from*\xc2\x01\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
+	"\x06roster\x18\x05 \x01(\fR\x06roster*\xc2\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -148,15 +147,19 @@ func (o *Options) audiencesDigest() uint64 {
 // withRoutes adds a status for each route, so that directors give it a DNS name and redirect its requests.
 // As for a LoRA adapter, the status describes the pods of another model and reports no requests of its own.
 // If a route is named after a model, the model keeps its own status while it has pods or is the main target.
-func withRoutes(routes []modelroute.Route, models []regions.ModelStatus) []regions.ModelStatus {
+func withRoutes(routes []modelroute.Route, models []regions.ModelStatus, adapters *adapterStatuses) []regions.ModelStatus {
 	if len(routes) == 0 {
 		return models
 	}
-	served := regions.Status{Models: slices.Clone(models)}
+	find := func(name regions.ModelName) *regions.ModelStatus {
+		adapter, _ := adapters.find(name)
+		return cmp.Or(findModel(models, name), adapter)
+	}
+	out := slices.Clone(models)
 	for _, r := range routes {
-		base := mainTarget(&r, &served)
-		i := slices.IndexFunc(models, func(m regions.ModelStatus) bool { return m.Name == r.Name })
-		if base == nil || base.Name == r.Name || i >= 0 && models[i].Pods.Taking() > 0 || i < 0 && len(models) >= wire.MaxModels {
+		base, namesake := mainTarget(&r, find), find(r.Name)
+		served := namesake != nil && namesake.Pods.Taking() > 0
+		if base == nil || base.Name == r.Name || served {
 			continue
 		}
 		status := regions.ModelStatus{
@@ -164,23 +167,25 @@ func withRoutes(routes []modelroute.Route, models []regions.ModelStatus) []regio
 			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
 			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, AliasOf: base.Name,
 		}
-		if i < 0 {
-			models = append(models, status)
+		if namesake != nil {
+			status.Host = namesake.Host
+		}
+		if replaced := findModel(out[:len(models)], r.Name); replaced != nil {
+			*replaced = status
 		} else {
-			status.Host = models[i].Host
-			models[i] = status
+			out = append(out, status)
 		}
 	}
-	slices.SortFunc(models, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
-	return models
+	slices.SortFunc(out, compareModels)
+	return out
 }
 
 // mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
 // The fallback does not count, so that directors prefer the regions that can serve the route without it.
-func mainTarget(r *modelroute.Route, served *regions.Status) (best *regions.ModelStatus) {
+func mainTarget(r *modelroute.Route, find func(regions.ModelName) *regions.ModelStatus) (best *regions.ModelStatus) {
 	weight := 0
 	for _, t := range r.Targets {
-		if m := served.Model(t.Model); m != nil && t.Weight > weight {
+		if m := find(t.Model); m != nil && t.Weight > weight {
 			best, weight = m, t.Weight
 		}
 	}

@@ -108,7 +108,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 		chat, mistral := r.Model("chat"), r.Model("mistral")
 		return chat != nil && chat.Pods.Ready == 1 && chat.PoolID == mistral.PoolID && chat.Arrivals == 0
 	})
-	if a, b := us.status(nil).ConfigHash, eu.status(nil).ConfigHash; a != b || a == new(Options).accessDigest() {
+	if a, b := us.Status().ConfigHash, eu.Status().ConfigHash; a != b || a == new(Options).accessDigest() {
 		t.Errorf("the regions report the key sets %x and %x; want equal ones that differ from having no keys", a, b)
 	}
 }
@@ -189,7 +189,7 @@ func TestRouteStatuses(t *testing.T) {
 		alias("absent", "elsewhere", "new"), alias("down", "down", "new"), alias("old", "new", ""), alias("retired", "new", ""),
 	}
 	var got []string
-	for _, m := range withRoutes(routes, models) {
+	for _, m := range withRoutes(routes, models, &adapterStatuses{}) {
 		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID, m.AliasOf))
 	}
 	if want := "chat=2new down=1 new=2 old=3 retired=2new"; strings.Join(got, " ") != want {

@@ -2,10 +2,12 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -47,23 +49,113 @@ func withClientName(req regions.Request) regions.Request {
 	return req
 }
 
-// withAdapters adds a status for each LoRA adapter, so that directors and other regions route it
-// like any model. The status is the base model's, restricted to the pods that have the adapter. It
-// has the base model's PoolID, which tells readers that the two share their pods, and it reports no
-// requests of its own. Slots and requests are therefore not counted twice.
-func (a *Agent) withAdapters(c *catalog, models []regions.ModelStatus) []regions.ModelStatus {
-	bases := regions.Status{Models: models}
-	for _, name := range c.names {
+// adapterGroup holds the LoRA adapters of one base model that the same pods have.
+type adapterGroup struct {
+	roster.Group
+	pods []regions.PodID
+}
+
+// groupAdapters returns a catalog's adapters in groups, in a fixed order.
+func groupAdapters(c *catalog) []adapterGroup {
+	hosts := c.hosts()
+	var groups []adapterGroup
+	positions := map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(c.Adapters)) {
 		adapter := c.Adapters[name]
-		if base := bases.Model(adapter.Base); base != nil && bases.Model(name) == nil && len(models) < wire.MaxModels {
-			part := a.pool.Subset(adapter.Base, adapter.Pods)
-			models = append(models, regions.ModelStatus{
-				Name: name, Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
+		key := fmt.Sprintf("%q %q", adapter.Base, adapter.Pods)
+		at, known := positions[key]
+		if !known {
+			at, positions[key] = len(groups), len(groups)
+			groups = append(groups, adapterGroup{roster.Group{Leader: adapter.Base, Adapters: true}, adapter.Pods})
+		}
+		groups[at].Followers = append(groups[at].Followers, roster.Follower{Name: name, Host: hosts[name]})
+	}
+	return groups
+}
+
+// hosts returns the configured DNS labels.
+func (c *catalog) hosts() map[regions.ModelName]string {
+	out := map[regions.ModelName]string{}
+	for _, m := range c.configured {
+		out[m.Name] = m.Host
+	}
+	return out
+}
+
+// adapterStatuses describes the LoRA adapters at one time, at a cost that does not grow with the size of a group.
+// It is immutable.
+type adapterStatuses struct {
+	groups []adapterStatus
+}
+
+// adapterStatus is the status of each adapter in a group: the base model's, restricted to the pods that have the
+// adapters. It has the base model's PoolID, which tells readers that they share their pods, and it reports no requests.
+// Slots and requests are therefore not counted twice.
+type adapterStatus struct {
+	roster.Group
+	status regions.ModelStatus
+	// available is unset if the base model has pods in rotation, and none of them has the adapters.
+	available bool
+}
+
+// describeAdapters returns the status of the groups whose base model is among models.
+func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelStatus) *adapterStatuses {
+	out := &adapterStatuses{}
+	for _, g := range groups {
+		base := findModel(models, g.Leader)
+		if base == nil {
+			continue
+		}
+		part := a.pool.Subset(g.Leader, g.pods)
+		out.groups = append(out.groups, adapterStatus{
+			Group: g.Group,
+			status: regions.ModelStatus{
+				Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
 				PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
-				Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT,
-			})
+				Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, Follows: g.Leader,
+			},
+			available: part.Pods.Taking() > 0 || base.Pods.Taking() == 0,
+		})
+	}
+	return out
+}
+
+func (g *adapterStatus) of(f roster.Follower) regions.ModelStatus {
+	m := g.status
+	m.Name, m.Host = f.Name, f.Host
+	return m
+}
+
+// find returns an adapter's status and base model. The status is nil for other names.
+func (s *adapterStatuses) find(name regions.ModelName) (_ *regions.ModelStatus, base regions.ModelName) {
+	for i := range s.groups {
+		g := &s.groups[i]
+		at, ok := slices.BinarySearchFunc(g.Followers, name, func(f roster.Follower, name regions.ModelName) int { return cmp.Compare(f.Name, name) })
+		if ok {
+			return new(g.of(g.Followers[at])), g.Leader
 		}
 	}
-	slices.SortFunc(models, func(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
-	return models
+	return nil, ""
+}
+
+// besides returns the status of each adapter whose name is not among models.
+func (s *adapterStatuses) besides(models []regions.ModelStatus) (out []regions.ModelStatus) {
+	for i := range s.groups {
+		for _, f := range s.groups[i].Followers {
+			if findModel(models, f.Name) == nil {
+				out = append(out, s.groups[i].of(f))
+			}
+		}
+	}
+	return out
+}
+
+// followers returns the groups whose availability other members can tell from that of their base models.
+func (s *adapterStatuses) followers() (out []roster.Group) {
+	for i := range s.groups {
+		if s.groups[i].available {
+			out = append(out, s.groups[i].Group)
+		}
+	}
+	return out
 }

@@ -50,17 +50,19 @@ type Agent struct {
 	signals  *signals.Signals
 	gossip   *gossip.Node   // nil if standalone
 	spill    *spill.Spiller // nil if standalone
-	proxy    *proxy.Proxy
-	gateway  *gateway.Gateway
-	guard    *guard.Guard
-	counts   *keeper.Keeper // usage of the keys that have fleet-wide limits
-	server   *http1.Server
-	tls      *livetls.Config
-	admin    *admin.Mux
-	records  records
-	files    stateFiles
-	overlap  overlapping
-	watchdog admin.Watchdog // watches the status loop
+	// earlierDirector is when a director that cannot read rosters last sent a row.
+	earlierDirector atomic.Pointer[time.Time]
+	proxy           *proxy.Proxy
+	gateway         *gateway.Gateway
+	guard           *guard.Guard
+	counts          *keeper.Keeper // usage of the keys that have fleet-wide limits
+	server          *http1.Server
+	tls             *livetls.Config
+	admin           *admin.Mux
+	records         records
+	files           stateFiles
+	overlap         overlapping
+	watchdog        admin.Watchdog // watches the status loop
 
 	listeners     []net.Listener
 	adminListener net.Listener // nil if the admin API is disabled

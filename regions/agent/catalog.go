@@ -26,6 +26,8 @@ type catalog struct {
 	// LoRA adapters.
 	settings map[regions.ModelName]Model
 	names    []regions.ModelName // of models and adapters, sorted
+	// adapterGroups holds the adapters by base model and pods.
+	adapterGroups []adapterGroup
 	// retired lists the models that operators have retired, and withdrawn those that the configuration or the pods
 	// still have.
 	retired, withdrawn []regions.ModelName
@@ -138,6 +140,7 @@ func (a *Agent) applyLocked(configured []Model) {
 		c.names = append(c.names, m.Name)
 	}
 	slices.Sort(c.names)
+	c.adapterGroups = groupAdapters(c)
 	a.catalog.Store(c)
 	if !maps.Equal(c.Synonyms, last.Synonyms) {
 		a.setPolicyLocked(a.access.Load())

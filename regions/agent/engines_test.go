@@ -140,9 +140,17 @@ func TestAdapters(t *testing.T) {
 	if _, list := eu.get(eu.url("/v1/models")); !strings.Contains(list, `"sql"`) {
 		t.Errorf("the adapter is not listed: %s", list)
 	}
-	m.waitForRegion("eu-west", "the adapter shares its base's pool", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "the adapter follows its base, which counts its requests", func(r *regions.Region) bool {
+		sql := m.director.Followers().Entry(r.ID, r.Models, "sql")
+		return len(r.Models) == 1 && r.Models[0].Arrivals == 4 && sql != nil && sql.Follows == "org/base:8b"
+	})
+	if state, passes := eu.checkHealth("sql", ""); state != "serving" || !passes {
+		t.Errorf("the adapter's health is %q", state)
+	}
+	m.sends(eu, spillRowFrom("eu-west", "org/base:8b"))
+	m.waitForRegion("eu-west", "an earlier release's director gets an entry for the adapter", func(r *regions.Region) bool {
 		base, sql := r.Model("org/base:8b"), r.Model("sql")
-		return sql != nil && sql.Slots == regions.Slots(3) && sql.PoolID == base.PoolID && base.Arrivals == 4 && sql.Arrivals == 0
+		return sql != nil && sql.Slots == regions.Slots(3) && sql.PoolID == base.PoolID && sql.Arrivals == 0
 	})
 
 	// No pod of this region has the adapter, and its credential must stay here.

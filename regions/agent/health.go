@@ -55,12 +55,13 @@ const planDelay = regions.StatusEvery + director.SpillEvery
 // regionHealth is what the health URL reports on. It is immutable.
 type regionHealth struct {
 	models       []regions.ModelStatus
+	adapters     adapterStatuses
 	failingSince map[regions.ModelName]time.Time
 }
 
 // next returns the state after a new status.
-func (h *regionHealth) next(now time.Time, models []regions.ModelStatus) *regionHealth {
-	next := &regionHealth{models, map[regions.ModelName]time.Time{}}
+func (h *regionHealth) next(now time.Time, models []regions.ModelStatus, adapters *adapterStatuses) *regionHealth {
+	next := &regionHealth{models, *adapters, map[regions.ModelName]time.Time{}}
 	for i := range models {
 		if m := &models[i]; serviceOf(m) != serving {
 			next.failingSince[m.Name] = cmp.Or(h.failingSince[m.Name], now)
@@ -71,11 +72,12 @@ func (h *regionHealth) next(now time.Time, models []regions.ModelStatus) *region
 
 // only returns the state of one model, which has no pods if the region does not list it.
 func (h *regionHealth) only(name regions.ModelName) (_ *regionHealth, listed bool) {
-	one, status := regions.ModelStatus{Name: name}, regions.Status{Models: h.models}
-	if m := status.Model(name); m != nil {
-		one, listed = *m, true
+	m, since := findModel(h.models, name), h.failingSince[name]
+	if adapter, base := h.adapters.find(name); m == nil && adapter != nil {
+		m, since = adapter, h.failingSince[base]
 	}
-	return &regionHealth{[]regions.ModelStatus{one}, h.failingSince}, listed
+	one := cmp.Or(m, &regions.ModelStatus{Name: name})
+	return &regionHealth{models: []regions.ModelStatus{*one}, failingSince: map[regions.ModelName]time.Time{name: since}}, m != nil
 }
 
 // judge returns the best condition among the models, and whether a global balancer should send their clients here.

@@ -56,7 +56,7 @@ func directed(statuses ...*regions.Status) *spill.Spiller {
 
 // healthFor returns the state of a region whose status has not changed for some time before healthEpoch.
 func healthFor(d time.Duration, s *regions.Status) *regionHealth {
-	return new(regionHealth).next(healthEpoch.Add(-d), s.Models).next(healthEpoch, s.Models)
+	return new(regionHealth).next(healthEpoch.Add(-d), s.Models, &adapterStatuses{}).next(healthEpoch, s.Models, &adapterStatuses{})
 }
 
 func TestHealthURLNeverFailsEverywhere(t *testing.T) {

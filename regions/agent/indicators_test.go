@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -17,7 +16,7 @@ func TestStatusHasIndicators(t *testing.T) {
 	o, pods := m.options("eu-west", "mistral")
 	o.Gossip.Seeds = nil
 	eu := m.start(o, pods)
-	status := func(s *site) *regions.Status { return new(s.status(s.pool.Models(time.Now(), nil))) }
+	status := func(s *site) *regions.Status { return new(s.Status()) }
 
 	m.sends(us, spillRowFrom("us-east", "mistral", eu.target(8)))
 	stream, err := us.open("mistral", "s", 10_000)

@@ -112,7 +112,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 		t.Errorf("without: %s", text)
 	}
 	regionstest.Eventually(t, testTimeout, func() bool {
-		model := s.status(s.pool.Models(time.Now(), nil)).Models[0]
+		model := s.Status().Models[0]
 		return model.HasKV && model.KV == 250
 	}, "the status has the KV cache utilization of the one pod that reports it")
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -28,11 +27,6 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 		return lease, true
 	}
 	return nil, false
-}
-
-// HealthOf returns what another region reports about its pods, for the requests that wait for it.
-func (s spillover) HealthOf(region regions.ID, model regions.ModelName) evict.Health {
-	return evict.PeerHealth(s.agent.gossip.Snapshot(), region, model)
 }
 
 // issueVoucher signs a single-use token for a request that spills over to

@@ -1,18 +1,23 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Status returns the region's current status, as this agent sees it.
 func (a *Agent) Status() regions.Status {
-	return a.status(a.modelStatuses(a.opts.Now()))
+	s, adapters := a.status(a.modelStatuses(a.opts.Now()))
+	s.Models = append(s.Models, adapters.besides(s.Models)...)
+	slices.SortFunc(s.Models, compareModels)
+	return s
 }
 
 // modelStatuses describes each model's pods and queue.
@@ -23,20 +28,29 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	return models
 }
 
-// status builds the region's current status. Gossip fills in Agent, Epoch and
-// Version.
-func (a *Agent) status(models []regions.ModelStatus) regions.Status {
+func compareModels(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) }
+
+// findModel returns the status of a model in a sorted list, or nil.
+func findModel(models []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
+	at, ok := slices.BinarySearchFunc(models, name, func(m regions.ModelStatus, name regions.ModelName) int { return cmp.Compare(m.Name, name) })
+	if !ok {
+		return nil
+	}
+	return &models[at]
+}
+
+// status builds the region's current status, with entries for the models and routes, and describes the adapters apart.
+// Gossip fills in Agent, Epoch and Version.
+func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterStatuses) {
 	current := a.catalog.Load()
 	a.addIndicators(models)
-	models = a.withAdapters(current, models)
-	for i := range models {
-		m := &models[i]
-		if j := slices.IndexFunc(current.configured, func(c Model) bool { return c.Name == m.Name }); j >= 0 {
-			m.Host = current.configured[j].Host
+	for _, configured := range current.configured {
+		if m := findModel(models, configured.Name); m != nil {
+			m.Host = configured.Host
 		}
 	}
-	access := a.access.Load()
-	models = withRoutes(access.routes(current.Synonyms), models)
+	access, adapters := a.access.Load(), a.describeAdapters(current.adapterGroups, models)
+	models = withRoutes(access.routes(current.Synonyms), models, adapters)
 	geographies := a.geographies(a.opts.Region)
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
@@ -44,7 +58,7 @@ func (a *Agent) status(models []regions.ModelStatus) regions.Status {
 		TicketKey: a.ticketKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
 		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
 		Access: a.accessReport(access),
-	}
+	}, adapters
 }
 
 // statusResponder returns the handler for directors' status probes. Rejected
@@ -68,6 +82,7 @@ func (a *Agent) publish(ctx context.Context) error {
 	tick := time.NewTicker(regions.StatusEvery)
 	defer tick.Stop()
 	conditions, changed := map[regions.ModelName]condition{}, false
+	var folder roster.Folder
 	for {
 		now := a.opts.Now()
 		a.verdicts.update(now)
@@ -78,17 +93,16 @@ func (a *Agent) publish(ctx context.Context) error {
 			a.applyDrainOverride(now)
 			a.applyRetirements(now)
 		}
-		status := a.status(models)
+		status, adapters := a.status(models)
 		if !a.opts.Standalone {
-			if err := a.gossip.PublishStatus(a.withWithdrawn(status)); err != nil {
-				a.log.Error("failed to publish status", "error", err)
-			}
+			a.publishStatus(now, &folder, status, adapters)
 			a.pool.ShareReserves(now, a.gossip.Snapshot().Region(a.opts.Region))
 			a.spill.Divide(now)
 			a.spill.Replan(now)
+			a.moveFollowerConnections(now)
 			a.forgetPeers(now)
 		}
-		a.health.Store(a.health.Load().next(now, status.Models))
+		a.health.Store(a.health.Load().next(now, status.Models, adapters))
 		a.watchdog.Advance()
 		if changed {
 			a.coalesce(ctx)

@@ -156,7 +156,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
 		a.spill = spill.New(spill.Options{
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
-			Snapshot: a.gossip.Snapshot, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
+			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
 		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
@@ -237,12 +237,7 @@ func (a *Agent) handleRecord(r gossip.Received) {
 			a.log.Warn("failed to decode spillover targets", "from", r.Body.Origin, "error", err)
 			return
 		}
-		a.spill.Heard(r.Heard, *row)
-		a.records.outages.Heard()
-		if row.Source == a.opts.Region {
-			a.guard.Leave(row.Model, row.Leave, guard.LeaveOver)
-			a.guard.Rehome(row.Model, row.Rehome, guard.LeaveOver)
-		}
+		a.handleSpillRow(r.Heard, row)
 	case wire.Kind_PODS:
 		a.handlePeerReport(r)
 	case wire.Kind_RECORD:

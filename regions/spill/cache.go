@@ -55,12 +55,9 @@ func (s *Spiller) Sooner(now time.Time, req regions.Request, backlog time.Durati
 	}
 	row, _ := s.Row(now, req.Model)
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		r := s.opts.Snapshot().Region(t.Region)
-		if r == nil || t.Budget < regions.Slots(1) {
-			continue
-		}
-		if m := r.Model(req.Model); m != nil && s.rtt(r.ID)+m.Wait.Duration()+m.TTFT.Duration() < backlog {
-			return r.ID, true
+		m := s.entryIn(t.Region, req.Model)
+		if m != nil && t.Budget >= regions.Slots(1) && s.rtt(t.Region)+m.Wait.Duration()+m.TTFT.Duration() < backlog {
+			return t.Region, true
 		}
 	}
 	return "", false

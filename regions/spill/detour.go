@@ -27,8 +27,8 @@ func (s *Spiller) Beyond(now time.Time, req regions.Request, wait time.Duration)
 // detour returns the delay that spilling over to a region adds to a request.
 func (s *Spiller) detour(to regions.ID, model regions.ModelName) time.Duration {
 	delay := s.rtt(to)
-	if r := s.opts.Snapshot().Region(to); r != nil && r.Model(model) != nil {
-		delay += r.Model(model).Wait.Duration()
+	if m := s.entryIn(to, model); m != nil {
+		delay += m.Wait.Duration()
 	}
 	return delay
 }

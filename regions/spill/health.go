@@ -1,6 +1,7 @@
 package spill
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -24,20 +25,29 @@ func (s *Spiller) HasWorkingTarget(now time.Time, req regions.Request) bool {
 	row, _ := s.Row(now, req.Model)
 	same := s.sameAs(req)
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		if same(t.Region) && evict.PeerHealth(s.opts.Snapshot(), t.Region, req.Model) == evict.Working {
+		if same(t.Region) && s.HealthOf(t.Region, req.Model) == evict.Working {
 			return true
 		}
 	}
 	return false
 }
 
-// Offered reports whether a director has named a target for the request after the given time.
+// HealthOf returns what another region reports about its pods for a model.
+func (s *Spiller) HealthOf(region regions.ID, model regions.ModelName) evict.Health {
+	if m := s.entryIn(region, model); m != nil {
+		model = cmp.Or(m.Follows, model)
+	}
+	return evict.PeerHealth(s.opts.Snapshot(), region, model)
+}
+
+// Offered reports whether a director has named a target for the request, or confirmed it, after the given time.
 func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
 	s.mu.Lock()
-	row := s.rows[req.Model]
+	row, directed := s.directedLocked(now, req.Model)
+	confirmed := s.heard.After(after)
 	s.mu.Unlock()
-	for range s.scopeOf(&req).targets(&row.SpillRow) {
-		return row.received.After(after) && now.Sub(row.received) < row.Lifetime
+	for range s.scopeOf(&req).targets(&row) {
+		return directed && confirmed
 	}
 	return false
 }

@@ -16,14 +16,14 @@ func (s *Spiller) usageLocked(k target) *usage {
 }
 
 func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, req *regions.Request) *Lease {
-	l := &Lease{spiller: s, target: *t, model: req.Model, low: req.Class < regions.ClassNormal, sent: now}
+	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, req.Model), low: req.Class < regions.ClassNormal, sent: now}
 	l.countLocked(now, regions.Slots(1))
 	return l
 }
 
 // countLocked changes the usage of the lease's target, and returns it.
 func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
-	used := l.spiller.usageLocked(target{l.target.Region, l.model})
+	used := l.spiller.usageLocked(l.budget)
 	used.change(now, by)
 	if l.low {
 		used.lowInFlight += by
@@ -35,7 +35,7 @@ func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
 type Lease struct {
 	spiller  *Spiller
 	target   regions.SpillTarget
-	model    regions.ModelName
+	budget   target
 	low      bool
 	sent     time.Time
 	released bool // guarded by the spiller's lock

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -70,7 +71,8 @@ func (s *Spiller) stale(now time.Time) bool {
 // plan runs the director's planner on this agent's snapshot. It plans only the cell for clients of
 // unknown location, because spillover depends on where the source region is, not the client.
 func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
-	in := director.Inputs{Snapshot: s.opts.Snapshot(), Cells: []regions.Cell{{ID: regions.UnknownCell}}}
+	snapshot, _ := roster.Project(s.opts.Snapshot(), s.followers(), nil, nil)
+	in := director.Inputs{Snapshot: snapshot, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
 	var trips []regions.Trip
 	if s.opts.Trips != nil {
 		trips = s.opts.Trips()

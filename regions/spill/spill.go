@@ -9,18 +9,21 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// Options configures a [Spiller]. All fields but Trips and Prefixes are required.
+// Options configures a [Spiller]. All fields but Followers, Trips and Prefixes are required.
 type Options struct {
 	// Region and Agent identify the local agent.
 	Region regions.ID
 	Agent  regions.AgentID
 	// Snapshot returns the agent's view of the fleet. It must not block.
 	Snapshot func() regions.Snapshot
+	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
+	Followers func() *roster.Index
 	// Trips returns the measured RTTs between regions. It may be nil.
 	Trips func() []regions.Trip
 	// Prefixes, if not nil, records which prompts each region was sent.
@@ -38,6 +41,7 @@ type Spiller struct {
 
 	mu        sync.Mutex
 	rows      map[regions.ModelName]receivedRow
+	heard     time.Time                              // when the latest row arrived, which confirms the others
 	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
 	failed    map[regions.ID]time.Time               // latest connection failure
 	usage     map[target]*usage
@@ -74,13 +78,14 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rows[row.Model] = receivedRow{row, now, s.rows[row.Model].failover.with(now, &row)}
+	s.heard = now
 	s.countLocked(now, row)
 }
 
 // countLocked updates, for each target, the usage that a new row already accounts for.
 func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 	for _, t := range slices.Concat(row.Targets, row.Further) {
-		s.usageLocked(target{t.Region, row.Model}).count(now)
+		s.usageLocked(s.budgetOf(t.Region, row.Model)).count(now)
 	}
 }
 
@@ -99,10 +104,10 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	cached := 0                         // prompt bytes that best probably has
 	var over regions.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
-		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(target{t.Region, req.Model}).mayAsk(now, req.Class, must) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, req.Model)).mayAsk(now, req.Class, must) {
 			continue
 		}
-		would := s.usageLocked(target{t.Region, req.Model}).withOneMore()
+		would := s.usageLocked(s.budgetOf(t.Region, req.Model)).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
 			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), &req); best.Region == "" || n > cached {
@@ -149,12 +154,14 @@ func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
 	if req.Same == (regions.Fingerprint{}) {
 		return func(regions.ID) bool { return true }
 	}
-	reports := s.opts.Snapshot().Reports
+	reports, followers := s.opts.Snapshot().Reports, s.followers()
 	return func(id regions.ID) bool {
 		return slices.ContainsFunc(reports, func(r regions.Report) bool {
-			return r.Status.Region == id && slices.ContainsFunc(r.Status.Models, func(m regions.ModelStatus) bool {
-				return m.Name == req.Model && m.Fingerprint == req.Same
-			})
+			if r.Status.Region != id {
+				return false
+			}
+			m := followers.Entry(id, r.Status.Models, req.Model)
+			return m != nil && m.Fingerprint == req.Same
 		})
 	}
 }
@@ -167,16 +174,38 @@ func (s *Spiller) Row(now time.Time, m regions.ModelName) (regions.SpillRow, boo
 }
 
 func (s *Spiller) rowLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
-	if row, ok := s.rows[m]; ok && now.Sub(row.received) < row.Lifetime {
-		return row.SpillRow, true
+	if row, ok := s.directedLocked(now, m); ok {
+		return row, true
 	}
-	row, ok := s.fallback[m]
-	return row, ok
+	if row, ok := s.fallback[m]; ok {
+		return row, true
+	}
+	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) {
+		row, ok := s.fallback[leader]
+		return row, ok
+	})
+}
+
+// directedLocked returns a model's row as directors have planned it, unless that has expired.
+func (s *Spiller) directedLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+	if row, ok := s.receivedLocked(now, m); ok {
+		return row, true
+	}
+	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) { return s.receivedLocked(now, leader) })
+}
+
+// receivedLocked returns the row that a director has sent for a model, unless it has expired.
+func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+	row, ok := s.rows[m]
+	return row.SpillRow, ok && now.Sub(row.received) < row.Lifetime
 }
 
 // Knows reports whether any region has the model, even if none can serve it now. Directors send
-// a row for every model in the fleet, and an expired row still shows that the model exists.
+// a row for every model that is not a follower, and an expired row still shows that the model exists.
 func (s *Spiller) Knows(m regions.ModelName) bool {
+	if s.followers().Knows(m) {
+		return true
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, heard := s.rows[m]

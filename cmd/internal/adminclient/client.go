@@ -24,9 +24,9 @@ import (
 const (
 	// timeout is the time limit for one call. Daemons respond from memory, so a healthy one needs far less.
 	timeout = 15 * time.Second
-	// maxResponse is the size limit of a response body, in bytes. It leaves ample room for a plan for 100
-	// regions, which is 1 MB.
-	maxResponse = 16 << 20
+	// maxResponse is the size limit of a response body, in bytes. It leaves room for 20 regions that each list
+	// 8,192 names, which take 50 MB.
+	maxResponse = 256 << 20
 )
 
 // Options configures a Client.

@@ -9,9 +9,11 @@ import (
 	"cmp"
 	"container/list"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,6 +183,13 @@ func (g *Guard) Rehome(model regions.ModelName, ages regions.AgeRange, over time
 			g.metrics.asked.Inc()
 		}
 	}
+}
+
+// Models returns the models that open connections use.
+func (g *Guard) Models() []regions.ModelName {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Keys(g.uses))
 }
 
 // LeaveAll is like [Guard.Leave] for all connections. It cannot be undone.

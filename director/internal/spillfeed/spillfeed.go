@@ -1,0 +1,147 @@
+// Package spillfeed decides which spillover rows a director sends to a region, so that an idle model costs little.
+package spillfeed
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// settleTime is how long a row is still sent in every round after it has changed or its model has had load. That makes
+	// up for lost packets, and covers the period over which an agent averages its own spillover.
+	settleTime = 5 * director.SpillEvery
+	// refreshRounds is the number of rounds in which the other rows are sent once, in turn. Three in a row can be lost
+	// within [director.SpillLifetime].
+	refreshRounds = 7
+
+	// EarlierReleaseRows is the number of rows that an agent of release 0.4.0 or earlier is sent. It stores 512 records
+	// of a director, of all kinds.
+	EarlierReleaseRows = 480
+)
+
+// Feed holds what one region has been sent.
+type Feed struct {
+	region regions.ID
+	agents []process
+	rows   map[regions.ModelName]*sentRow
+}
+
+// process identifies a run of an agent.
+type process struct {
+	agent regions.AgentID
+	epoch uint64
+}
+
+type sentRow struct {
+	row    regions.SpillRow // without the table's hash, which changes with other models
+	active time.Time        // when it last changed or its model had load
+	sent   time.Time
+}
+
+// New returns the feed of a region that has been sent nothing.
+func New(region regions.ID) *Feed {
+	return &Feed{region: region, rows: map[regions.ModelName]*sentRow{}}
+}
+
+// Due returns the rows to send in this round, given all of the region's. There is at least one if there are any, and an
+// agent takes it as a confirmation of the others. A model that has left the table gets a row without a lifetime.
+func (f *Feed) Due(now time.Time, rows []regions.SpillRow, t *director.Table, s regions.Snapshot) []regions.SpillRow {
+	agents, earlierRelease := agentsOf(s, f.region)
+	if earlierRelease {
+		clear(f.rows)
+		return firstRows(rows, t, f.region)
+	}
+	if len(rows) == 0 {
+		return nil // a director that is cut off leaves the agents to its peers
+	}
+	restarted := slices.ContainsFunc(agents, func(p process) bool { return !slices.Contains(f.agents, p) })
+	f.agents = agents
+	for _, row := range slices.Concat(rows, f.withdrawals(rows)) {
+		row.Table = 0
+		last := f.rows[row.Model]
+		if last == nil || restarted || hasLoad(t.Services[row.Model]) || !reflect.DeepEqual(last.row, row) {
+			f.rows[row.Model] = &sentRow{row: row, active: now}
+		}
+	}
+	maps.DeleteFunc(f.rows, func(_ regions.ModelName, r *sentRow) bool { return r.row.Lifetime == 0 && r.settled(now) })
+	return f.take(now, t.Hash)
+}
+
+func (r *sentRow) settled(now time.Time) bool { return now.Sub(r.active) >= settleTime }
+
+// withdrawals returns a row without a lifetime for each model that was sent and is not among rows.
+func (f *Feed) withdrawals(rows []regions.SpillRow) (out []regions.SpillRow) {
+	for name := range f.rows {
+		_, listed := slices.BinarySearchFunc(rows, name, func(r regions.SpillRow, name regions.ModelName) int { return cmp.Compare(r.Model, name) })
+		if !listed {
+			out = append(out, regions.SpillRow{Source: f.region, Model: name})
+		}
+	}
+	return out
+}
+
+// take returns the rows that have not settled, and this round's share of the others.
+func (f *Feed) take(now time.Time, table uint64) []regions.SpillRow {
+	var due, settled []*sentRow
+	for _, r := range f.rows {
+		if r.settled(now) {
+			settled = append(settled, r)
+		} else {
+			due = append(due, r)
+		}
+	}
+	slices.SortFunc(settled, func(a, b *sentRow) int { return cmp.Or(a.sent.Compare(b.sent), cmp.Compare(a.row.Model, b.row.Model)) })
+	due = append(due, settled[:(len(settled)+refreshRounds-1)/refreshRounds]...)
+	out := make([]regions.SpillRow, len(due))
+	for i, r := range due {
+		r.sent, out[i] = now, r.row
+		out[i].Table = table
+	}
+	slices.SortFunc(out, func(a, b regions.SpillRow) int { return cmp.Compare(a.Model, b.Model) })
+	return out
+}
+
+// hasLoad reports whether any region has requests for a service, which may be nil.
+func hasLoad(s *director.Service) bool {
+	return s != nil && slices.ContainsFunc(s.Supply, func(have director.Supply) bool { return have.Now > 0 && have.Tier != director.Silent })
+}
+
+// agentsOf returns a region's live agents, and whether any is of a release that needs every row in every round.
+func agentsOf(s regions.Snapshot, region regions.ID) (agents []process, earlierRelease bool) {
+	live := s.Agents(region, s.Region(region).Heard)
+	for _, r := range s.Reports {
+		if slices.Contains(live, r.Status.Agent) {
+			agents = append(agents, process{r.Status.Agent, r.Status.Epoch})
+			earlierRelease = earlierRelease || !r.Status.ReadsRosters
+		}
+	}
+	return agents, earlierRelease
+}
+
+// HasEarlierRelease reports whether a region gets at most [EarlierReleaseRows].
+func HasEarlierRelease(s regions.Snapshot, region regions.ID) bool {
+	_, earlierRelease := agentsOf(s, region)
+	return earlierRelease
+}
+
+// firstRows returns the rows that an earlier release has room for, those of the region's own models first.
+func firstRows(rows []regions.SpillRow, t *director.Table, region regions.ID) []regions.SpillRow {
+	if len(rows) <= EarlierReleaseRows {
+		return rows
+	}
+	var own, others []regions.SpillRow
+	for _, row := range rows {
+		if t.Supply(region, row.Model).Tier == director.Absent {
+			others = append(others, row)
+		} else {
+			own = append(own, row)
+		}
+	}
+	return append(own, others...)[:EarlierReleaseRows]
+}

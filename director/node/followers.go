@@ -1,0 +1,104 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
+)
+
+// project returns the snapshot to plan with: the statuses, with entries for the followers that need a plan and without
+// the retired models.
+func project(s regions.Snapshot, followers *roster.Index, hosts []Host, active []override.Override, known []director.Known) (regions.Snapshot, *roster.View) {
+	var apart, planned []regions.ModelName
+	for i := range hosts {
+		if hosts[i].Ruled() {
+			apart = append(apart, hosts[i].Model)
+		}
+	}
+	for _, o := range active {
+		apart = append(apart, o.Model)
+	}
+	for _, k := range known {
+		if followers.Knows(k.Model) {
+			planned = append(planned, k.Model)
+		}
+	}
+	s, view := roster.Project(s, followers, apart, planned)
+	return withoutRetired(s, active), view
+}
+
+// service returns the plan that applies to a model, or nil if the fleet has no such model.
+func (w *routingState) service(m regions.ModelName) *director.Service {
+	return w.table.Services[w.view.Plan(m)]
+}
+
+// models returns the planned models and the followers that share their plans, in order.
+func (w *routingState) models() []regions.ModelName {
+	out := w.table.Models()
+	for name := range w.view.Index().All() {
+		if w.table.Services[name] == nil && w.service(name) != nil {
+			out = append(out, name)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// allEntries returns a region's entries for all its names.
+func allEntries(w *routingState, r *regions.Region) []regions.ModelStatus {
+	return w.view.Index().Expand(r)
+}
+
+// plannedEntries returns a region's own entries, and those of its followers that have a plan.
+func plannedEntries(w *routingState, r *regions.Region) []regions.ModelStatus {
+	out := slices.Clone(r.Models)
+	if planned := w.inputs.Snapshot.Region(r.ID); planned != nil {
+		for _, m := range planned.Models {
+			if m.Follows != "" && r.Model(m.Name) == nil {
+				out = append(out, m)
+			}
+		}
+	}
+	return out
+}
+
+// describeModels returns the API's form of a region's entries, without those of retired models.
+func (w *routingState) describeModels(id regions.ID, entries []regions.ModelStatus) []adminapi.Model {
+	out := make([]adminapi.Model, 0, len(entries))
+	for i := range entries {
+		m := &entries[i]
+		if pin := w.table.Orders.Pinned(m.Name); pin == nil || !pin.Retires() {
+			out = append(out, modelToAPI(m, w.table.Supply(id, w.view.Plan(m.Name))))
+		}
+	}
+	return out
+}
+
+// reportLeftOut records the names that exceed a limit of the fleet as this director's problems.
+func (n *Node) reportLeftOut(w *routingState) {
+	var tooMany error
+	if names := w.view.Index().LeftOut(); len(names) > 0 {
+		tooMany = fmt.Errorf("the fleet holds %d adapters and idle models; only their own regions serve %s", roster.MaxFleetNames, roster.Summary(names))
+	}
+	trouble.Set(n.log, "fleet names", trouble.Problem{
+		Kind: trouble.Other, Title: "The fleet has too many names", Remedy: "Unload adapters or models, or split the fleet.",
+	}, tooMany)
+
+	var unsent error
+	for _, p := range w.table.Regions {
+		if len(w.table.Services) > spillfeed.EarlierReleaseRows+1 && spillfeed.HasEarlierRelease(w.inputs.Snapshot, p.ID) {
+			unsent = fmt.Errorf("an agent of %s runs release 0.4.0 or earlier, which takes spillover targets for %d of the fleet's %d planned models",
+				p.ID, spillfeed.EarlierReleaseRows, len(w.table.Services)-1)
+		}
+	}
+	trouble.Set(n.log, "earlier release", trouble.Problem{
+		Kind: trouble.Other, Title: "A region cannot spill over all models", Remedy: "Upgrade its agents.",
+	}, unsent)
+}

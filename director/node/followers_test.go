@@ -1,0 +1,87 @@
+package node
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// loadAdapters replaces a region's adapters of llama with count for each prefix.
+func (r *rig) loadAdapters(id regions.ID, count int, prefixes ...string) {
+	r.tb.Helper()
+	g := roster.Group{Leader: "llama", Adapters: true}
+	for _, prefix := range prefixes {
+		for i := range count {
+			g.Followers = append(g.Followers, roster.Follower{Name: regions.ModelName(fmt.Sprint(prefix, "-", i))})
+		}
+	}
+	list, err := roster.New([]roster.Group{g})
+	if err != nil {
+		r.tb.Fatal(err)
+	}
+	r.publish(id, func(s *regions.Status) { s.Roster = list.ID })
+	r.rosters.Add(list)
+	r.rosters.Sync(r.snapshot(), r.now)
+}
+
+// wantAnswer checks the first address that a British client gets for a name.
+func (r *rig) wantAnswer(name, want string) {
+	r.tb.Helper()
+	answer, _, _ := r.answers().Lookup(name+".inference.test.", dnsserver.Client{Prefix: british})
+	if got := first(answer); got != want {
+		r.tb.Errorf("%s: got %s, want %s", name, got, want)
+	}
+}
+
+func TestThousandsOfNames(t *testing.T) {
+	r := three(t, Host{Label: "private", Model: "all-7", Only: []regions.ID{"ap-northeast"}}, Host{Label: "law", Model: "us-7"})
+	r.loadAdapters("eu-west", 1500, "all", "eu")
+	r.loadAdapters("us-east", 1500, "all", "us")
+	r.loadAdapters("ap-northeast", 1500, "all", "ap")
+	r.after(0)
+	for name, want := range map[string]string{
+		"all-1499": atEU, "eu-1499": atEU, "us-1499": atUS, "ap-0": atAP, "_triton-http._tcp.ap-1499": atAP,
+		"private": atAP, "all-8": atEU, "law": atUS, "us-7": "nothing", "us-1500": "nothing",
+	} {
+		r.wantAnswer(name, want)
+	}
+	if answer, _, _ := r.answers().Lookup("_why.ap-9.inference.test.", dnsserver.Client{Prefix: british}); answer == nil || len(answer.TXT) == 0 {
+		t.Error("no explanation for an adapter")
+	}
+	d, err := r.answers().Decide("", "ap-9", netip.MustParseAddr("81.2.69.160"))
+	if err != nil || d.Model != "ap-9" || d.Candidates[0].Region != "ap-northeast" {
+		t.Errorf("redirect: got %+v, %v", d, err)
+	}
+	w := r.state.Load()
+	if planned, all := w.table.Models(), w.models(); len(planned) != 6 || len(all) != 6002 || len(w.control.Known) != 5 {
+		t.Errorf("%d names have plans for %v, and directors exchange %v", len(all), planned, w.control.Known)
+	}
+
+	r.publishAll(nil)
+	r.after(time.Second)
+	if next := r.state.Load(); next == w || next.labels != w.labels {
+		t.Error("a plan for the same names copies the labels")
+	}
+
+	r.publish("eu-west", func(s *regions.Status) { s.Models[0].Pods = regions.PodCounts{Gone: 3} })
+	r.after(time.Millisecond)
+	r.wantAnswer("all-1499", atUS)
+}
+
+func TestUnloadedAdaptersKeepOnlyTheirNames(t *testing.T) {
+	r := three(t)
+	r.loadAdapters("ap-northeast", 120, "ap")
+	r.after(0)
+	r.wantAnswer("ap-0", atAP)
+	r.loadAdapters("ap-northeast", 0)
+	r.after(time.Second)
+	r.wantAnswer("ap-0", atEU)
+	if planned := r.state.Load().table.Models(); len(planned) != 2 {
+		t.Errorf("there are still plans for %v", planned)
+	}
+}

@@ -1,0 +1,161 @@
+package roster
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+
+func model(name regions.ModelName) regions.ModelStatus {
+	return regions.ModelStatus{Name: name, PoolID: 1, Slots: regions.Slots(8), Pods: regions.PodCounts{Ready: 1}}
+}
+
+func numbered(prefix string, i int) regions.ModelName {
+	return regions.ModelName(fmt.Sprintf("%s%05d", prefix, i))
+}
+
+func models(count int) (out []regions.ModelStatus) {
+	for i := range count {
+		out = append(out, model(numbered("m", i)))
+	}
+	return out
+}
+
+func adapters(base regions.ModelName, prefix string, count int) Group {
+	g := Group{Leader: base, Adapters: true}
+	for i := range count {
+		g.Followers = append(g.Followers, Follower{Name: numbered(prefix, i)})
+	}
+	return g
+}
+
+func names(entries []regions.ModelStatus) string {
+	var out []string
+	for _, m := range entries {
+		out = append(out, string(m.Name))
+	}
+	return strings.Join(out, " ")
+}
+
+func TestFewModelsKeepTheirEntries(t *testing.T) {
+	got := new(Folder).Fold(start, Names{Models: models(fewModels)})
+	if len(got.Entries) != fewModels || got.Roster != nil {
+		t.Errorf("got %d entries and the roster %v", len(got.Entries), got.Roster)
+	}
+}
+
+func TestModelsHaveEntriesWhileInUse(t *testing.T) {
+	var f Folder
+	all := models(1000)
+	idle := f.Fold(start, Names{Models: all})
+	if got := names(idle.Entries); got != "m00000" || len(idle.Roster.Groups[0].Followers) != 999 {
+		t.Fatalf("idle: got the entries %s", got)
+	}
+	all[500].Arrivals, all[700].InFlight = 1, 1
+	for _, step := range []struct {
+		after time.Duration
+		want  string
+	}{
+		{time.Second, "m00000 m00500 m00700"},
+		{idleAfter, "m00000 m00500 m00700"},
+		{idleAfter + time.Second, "m00000 m00700"},
+	} {
+		got := f.Fold(start.Add(step.after), Names{Models: all})
+		if names(got.Entries) != step.want || got.Roster != idle.Roster {
+			t.Errorf("after %v: got the entries %s, want %s and the same roster", step.after, names(got.Entries), step.want)
+		}
+	}
+}
+
+func TestModelsInAnotherConditionHaveAnotherLeader(t *testing.T) {
+	all := models(100)
+	all[0].Failing = regions.Whole
+	all[10].Pods, all[11].Pods = regions.PodCounts{Gone: 1}, regions.PodCounts{Gone: 1}
+	all[20].PoolID = 2
+	if got, want := names(new(Folder).Fold(start, Names{Models: all}).Entries), "m00000 m00001 m00010 m00020"; got != want {
+		t.Errorf("got the entries %s, want %s", got, want)
+	}
+}
+
+// Whatever the names and the load, every release accepts the status, and no name is lost.
+func TestFoldStaysWithinTheProtocol(t *testing.T) {
+	for what, change := range map[string]func(i int, m *regions.ModelStatus){
+		"busy":     func(_ int, m *regions.ModelStatus) { m.InFlight, m.Arrivals = 1, 1<<60 },
+		"own pods": func(i int, m *regions.ModelStatus) { m.PoolID = uint64(i) },
+		"long names": func(_ int, m *regions.ModelStatus) {
+			m.Name, m.Queued = m.Name+regions.ModelName(strings.Repeat("x", 240)), 1
+		},
+	} {
+		for _, earlier := range []bool{false, true} {
+			all := models(1000)
+			for i := range all {
+				change(i, &all[i])
+			}
+			got := new(Folder).Fold(start, Names{Models: all, Adapters: []Group{adapters(all[999].Name, "a", 1000)}, ForEarlierReleases: earlier})
+			status := &regions.Status{
+				Agent: "eu/a", Region: "eu", Protocol: 1, Models: got.Entries, Roster: got.Roster.ID,
+				Endpoints: []regions.Endpoint{{Scheme: "https", Host: "eu.example.com", Port: 443}},
+			}
+			if _, err := wire.EncodeStatus(status); err != nil || len(got.LeftOut) > 0 {
+				t.Errorf("%s: %v, and %d names are left out", what, err, len(got.LeftOut))
+			}
+			s := regions.NewSnapshot([]regions.Report{{Status: status}})
+			if served := indexOf(s, got.Roster).Expand(s.Region("eu")); len(served) != 2000 {
+				t.Errorf("%s: the fleet learns of %d names, want 2000", what, len(served))
+			}
+		}
+	}
+}
+
+func TestEarlierReleasesGetEntries(t *testing.T) {
+	n := Names{Models: models(100), Adapters: []Group{adapters("m00000", "a", 1)}, ForEarlierReleases: true}
+	n.AdapterEntries = []regions.ModelStatus{model("a00000")}
+	if got := new(Folder).Fold(start, n); len(got.Entries) != 101 || got.Entries[0].Name != "a00000" {
+		t.Errorf("got the entries %s", names(got.Entries))
+	}
+}
+
+func TestNamesThatDoNotFitAreReported(t *testing.T) {
+	n := Names{Models: models(maxEntries + 1)}
+	for _, m := range n.Models {
+		n.Adapters = append(n.Adapters, adapters(m.Name, string(m.Name)+"-a", 1))
+	}
+	if got := new(Folder).Fold(start, n).LeftOut; !slices.Equal(got, []regions.ModelName{"m00256-a00000"}) {
+		t.Errorf("too many base models: got %v", got)
+	}
+
+	random, huge := rand.NewChaCha8([32]byte{}), Group{Leader: "m00000", Adapters: true}
+	for range MaxNames - 1 {
+		var name [80]byte
+		_, _ = random.Read(name[:])
+		huge.Followers = append(huge.Followers, Follower{Name: regions.ModelName(fmt.Sprintf("%x", name))})
+	}
+	got := new(Folder).Fold(start, Names{Models: models(1), Adapters: []Group{huge}})
+	if got.Err == nil || len(got.LeftOut) != MaxNames-1 || len(got.Entries) != 1 {
+		t.Errorf("too much text: got %v, %d names left out and %d entries", got.Err, len(got.LeftOut), len(got.Entries))
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	r, _ := New([]Group{adapters("llama", "a", 3), {Leader: "b", Followers: []Follower{{"c", "host", regions.Fingerprint{Version: 1}}}}})
+	f.Add(r.Encoded)
+	f.Add([]byte("not compressed"))
+	f.Fuzz(func(t *testing.T, encoded []byte) {
+		r, err := Decode(encoded)
+		if err != nil {
+			return
+		}
+		if err := check(r.Groups); err != nil || r.ID != IDOf(encoded) {
+			t.Errorf("accepted %+v: %v", r, err)
+		}
+		newIndex(map[regions.ID][]*Roster{"eu": {r}}, nil, start)
+	})
+}

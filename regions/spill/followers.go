@@ -1,0 +1,93 @@
+package spill
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// rowSource returns the row of a model that has one of its own.
+type rowSource func(regions.ModelName) (regions.SpillRow, bool)
+
+// followers returns the names that regions serve without an entry in their statuses.
+func (s *Spiller) followers() *roster.Index {
+	if s.opts.Followers == nil {
+		return nil
+	}
+	return s.opts.Followers()
+}
+
+// entryIn returns what a region reports about a model, or nil.
+func (s *Spiller) entryIn(id regions.ID, m regions.ModelName) *regions.ModelStatus {
+	r := s.opts.Snapshot().Region(id)
+	if r == nil {
+		return nil
+	}
+	return s.followers().Entry(id, r.Models, m)
+}
+
+// budgetOf returns the budget that requests for a model use in a region. An adapter uses that of its base model.
+func (s *Spiller) budgetOf(region regions.ID, m regions.ModelName) target {
+	if h, ok := s.followers().HolderIn(region, m); ok && h.Adapter {
+		return target{region, h.Leader}
+	}
+	return target{region, m}
+}
+
+// deriveRow returns a follower's row: those targets in the rows of its leaders that serve it.
+func (s *Spiller) deriveRow(name regions.ModelName, rowOf rowSource) (regions.SpillRow, bool) {
+	holders := s.followers().Holders(name)
+	out := regions.SpillRow{Source: s.opts.Region, Model: name, Leave: regions.Whole}
+	var leaders []regions.ModelName
+	var targets []regions.SpillTarget
+	most := 1
+	for _, h := range holders {
+		row, ok := rowOf(h.Leader)
+		if ok && h.Region == s.opts.Region {
+			out.Leave, out.Rehome = row.Leave, row.Rehome
+		}
+		if !ok || slices.Contains(leaders, h.Leader) {
+			continue
+		}
+		leaders, most = append(leaders, h.Leader), max(most, len(row.Targets))
+		targets = append(targets, s.targetsAmong(&row, holders)...)
+	}
+	if len(leaders) > 1 {
+		slices.SortStableFunc(targets, func(a, b regions.SpillTarget) int { return cmp.Compare(s.rtt(a.Region), s.rtt(b.Region)) })
+		most = len(targets)
+	}
+	most = min(most, len(targets))
+	out.Targets, out.Further = targets[:most:most], targets[most:]
+	return out, len(leaders) > 0
+}
+
+// targetsAmong returns the targets of a leader's row in which the holders follow that leader.
+func (s *Spiller) targetsAmong(row *regions.SpillRow, holders []roster.Holder) (out []regions.SpillTarget) {
+	for i, t := range slices.Concat(row.Targets, row.Further) {
+		if !slices.ContainsFunc(holders, func(h roster.Holder) bool { return h.Region == t.Region && h.Leader == row.Model }) {
+			continue
+		}
+		if i >= len(row.Targets) {
+			peer := s.opts.Snapshot().Region(t.Region)
+			if peer == nil || len(peer.Endpoints) == 0 {
+				continue
+			}
+			t.Endpoint = peer.Endpoints[0]
+		}
+		out = append(out, t)
+	}
+	return out
+}
+
+// Derived returns the row of a name for which directors send none, because it follows other models.
+func (s *Spiller) Derived(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, own := s.receivedLocked(now, m); own {
+		return regions.SpillRow{}, false
+	}
+	return s.directedLocked(now, m)
+}

@@ -1,0 +1,102 @@
+package spill
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// withAdapters returns the spiller of us in a fleet in which the given regions have adapters of llama.
+func withAdapters(t *testing.T, adapters map[regions.ID][]regions.ModelName) *Spiller {
+	t.Helper()
+	s := known(map[regions.ID]int32{"us": 0, "ca": 10, "eu": 70, "ap": 140})()
+	var library roster.Library
+	for _, report := range s.Reports {
+		g := roster.Group{Leader: "llama", Adapters: true}
+		for _, name := range adapters[report.Status.Region] {
+			g.Followers = append(g.Followers, roster.Follower{Name: name})
+		}
+		r, err := roster.New([]roster.Group{g})
+		if err != nil {
+			t.Fatal(err)
+		}
+		report.Status.Roster = r.ID
+		library.Add(r)
+	}
+	library.Sync(s, epoch)
+	return New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return s }, Followers: library.Index})
+}
+
+// leases returns the regions in which a model gets slots, until it gets no more.
+func leases(s *Spiller, ms int, m regions.ModelName) (out []regions.ID) {
+	for {
+		lease, ok := s.Spill(at(ms), regions.Request{Model: m}, false)
+		if !ok {
+			return out
+		}
+		out = append(out, lease.Region())
+	}
+}
+
+func TestAdaptersUseTheRowOfTheirBase(t *testing.T) {
+	s := withAdapters(t, map[regions.ID][]regions.ModelName{"us": {"sql"}, "eu": {"sql", "law"}, "ap": {"law"}})
+	row := rowFrom("us", "llama", room("ca", 1), room("eu", 2))
+	row.Further, row.Leave = []regions.SpillTarget{{Region: "ap", Budget: regions.Slots(1)}}, 100
+	s.Heard(at(0), row)
+	for _, c := range []struct {
+		model regions.ModelName
+		want  []regions.ID
+	}{
+		{"sql", []regions.ID{"eu", "eu"}},
+		{"law", []regions.ID{"ap"}}, // the budget in eu is spent
+		{"llama", []regions.ID{"ca"}},
+		{"other", nil},
+	} {
+		if got := leases(s, 1, c.model); !slices.Equal(got, c.want) || s.Knows(c.model) != (c.want != nil) {
+			t.Errorf("%s: got slots in %v, want %v", c.model, got, c.want)
+		}
+	}
+	local, _ := s.Derived(at(1), "sql")
+	remote, _ := s.Derived(at(1), "law")
+	if local.Leave != 100 || remote.Leave != regions.Whole || remote.Targets[1].Endpoint.Host != "ap.example.com" {
+		t.Errorf("got the rows %+v and %+v", local, remote)
+	}
+}
+
+func TestOwnRowPrevailsUntilWithdrawn(t *testing.T) {
+	s := withAdapters(t, map[regions.ID][]regions.ModelName{"eu": {"sql"}})
+	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
+	s.Heard(at(0), rowFrom("us", "sql", room("ap", 1)))
+	own := leases(s, 1, "sql")
+	s.Heard(at(2), regions.SpillRow{Source: "us", Model: "sql"})
+	if got := append(own, leases(s, 3, "sql")...); !slices.Equal(got, []regions.ID{"ap", "eu"}) {
+		t.Errorf("got slots in %v", got)
+	}
+}
+
+func TestAdaptersSpillWithoutDirectors(t *testing.T) {
+	s := withAdapters(t, map[regions.ID][]regions.ModelName{"ap": {"law", "sql"}})
+	s.Replan(at(0))
+	if got := leases(s, 1, "sql"); len(got) == 0 || got[0] != "ap" || s.Offered(at(1), at(0), regions.Request{Model: "sql"}) {
+		t.Errorf("got slots in %v, want some in ap that no director has offered", got)
+	}
+}
+
+func TestAnyRowConfirmsTheOthers(t *testing.T) {
+	s := withAdapters(t, nil)
+	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
+	req := regions.Request{Model: "llama"}
+	if s.Offered(at(6000), at(3000), req) {
+		t.Error("offered although the directors are silent")
+	}
+	s.Heard(at(5000), rowFrom("us", "mistral"))
+	if !s.Offered(at(6000), at(3000), req) {
+		t.Error("not offered after a confirmation")
+	}
+	s.Heard(at(31_000), rowFrom("us", "mistral"))
+	if s.Offered(at(31_000), at(30_000), req) {
+		t.Error("offered after its lifetime")
+	}
+}
