@@ -1,6 +1,8 @@
 package gossip
 
 import (
+	"bytes"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -38,12 +40,21 @@ type rosterRequest struct {
 // Followers returns the names that regions serve without an entry in their statuses. The result is immutable.
 func (n *Node) Followers() *roster.Index { return n.rosters.index.Load() }
 
-// PublishRoster offers the agent's roster, which may be nil, to the members that request it. Call it before publishing a
-// status that refers to the roster.
-func (n *Node) PublishRoster(r *roster.Roster) {
-	n.rosters.mu.Lock()
-	defer n.rosters.mu.Unlock()
-	n.rosters.own = r
+// PublishRoster offers the agent's encoded roster to the members that request it. Call it before publishing a status that
+// refers to the roster.
+func (n *Node) PublishRoster(encoded []byte) error {
+	s := &n.rosters
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.own != nil && bytes.Equal(s.own.Encoded, encoded) {
+		return nil
+	}
+	r, err := roster.Decode(encoded)
+	if err != nil {
+		return fmt.Errorf("publish roster: %w", err)
+	}
+	s.own = r
+	return nil
 }
 
 // findRoster returns the roster with an ID, or nil.

@@ -18,10 +18,12 @@ func (p *proc) loadAdapters(t *testing.T, count int) *roster.Roster {
 		g.Followers = append(g.Followers, roster.Follower{Name: regions.ModelName(fmt.Sprint("tenant-", i+1))})
 	}
 	r, err := roster.New([]roster.Group{g})
+	if err == nil {
+		err = p.PublishRoster(r.Encoded)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.PublishRoster(r)
 	p.roster.Store(r)
 	return r
 }

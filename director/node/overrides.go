@@ -102,7 +102,7 @@ func unknown(what, name string, known []string) error {
 		return admin.Invalid("no %s %q: this director has not discovered any yet", what, name)
 	}
 	if len(known) > maxChoices {
-		return admin.Invalid("no %s %q among %d; rhumb status --json lists them", what, name, len(known))
+		return admin.Invalid("no %s %q among %d; rhumb status -o json lists them", what, name, len(known))
 	}
 	return admin.Invalid("no %s %q; choose one of %s", what, name, strings.Join(known, ", "))
 }

@@ -26,11 +26,11 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 	}
 	folded := folder.Fold(now, names)
 	s.Models, s.ReadsRosters = folded.Entries, true
+	var err error
 	if folded.Roster != nil {
-		s.Roster = folded.Roster.ID
+		s.Roster, err = folded.Roster.ID, a.gossip.PublishRoster(folded.Roster.Encoded)
 	}
-	a.gossip.PublishRoster(folded.Roster)
-	if err := a.gossip.PublishStatus(a.withWithdrawn(s)); err != nil {
+	if err = errors.Join(err, a.gossip.PublishStatus(a.withWithdrawn(s))); err != nil {
 		a.log.Error("failed to publish status", "error", err)
 	}
 	var leftOut error
