@@ -104,6 +104,9 @@ func (i *receiver) handleMessage(in inbound) {
 		if i.importRecords(in.probeResponse, in.at, viaProbe) {
 			i.notifyChanged()
 		}
+		if encoded := in.probeResponse.GetRoster(); encoded != nil {
+			i.handleRoster(encoded, in.at)
+		}
 		return
 	}
 	content := in.message[1:]

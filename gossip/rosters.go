@@ -57,6 +57,14 @@ func (n *Node) PublishRoster(encoded []byte) error {
 	return nil
 }
 
+// Roster returns an encoded roster, or nil if this member lacks it.
+func (n *Node) Roster(id regions.RosterID) []byte {
+	if r := n.findRoster(id); r != nil {
+		return r.Encoded
+	}
+	return nil
+}
+
 // findRoster returns the roster with an ID, or nil.
 func (n *Node) findRoster(id regions.RosterID) *roster.Roster {
 	s := &n.rosters

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -188,6 +190,36 @@ func TestRelayedStatusIsNeverFresh(t *testing.T) {
 		hear(p.director)
 		if age, _ := p.stored(); age != regions.SecondHand {
 			t.Errorf("%s: %v old", name, age)
+		}
+	}
+}
+
+// Without gossip, a probe delivers the roster that it asks for.
+func TestProbeDeliversRoster(t *testing.T) {
+	p := newPair(t, testFleet(t))
+	r, err := roster.New([]roster.Group{{Leader: "llama", Followers: []roster.Follower{{Name: "sql"}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	status := regions.Status{Region: "eu", Endpoints: p.agent.cert().Grant.Endpoints, Roster: r.ID}
+	if err := errors.Join(p.agent.PublishRoster(r.Encoded), p.agent.PublishStatus(status)); err != nil {
+		t.Fatal(err)
+	}
+	roots := p.director.opts.Roots
+	for _, id := range []regions.RosterID{{}, r.ID} {
+		question, token := challenge.Question{Region: "eu", Roster: id}.Sign(p.director.Identity())
+		answer, err := challenge.NewRespondent("eu", roots).Respond(token, p.agent, p.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		by, account, err := question.Open(answer, fleet.NewTokenVerifier(roots), p.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.director.Hear(by, account, p.now)
+		p.director.handleMessage(<-p.director.inbox)
+		if got, want := p.director.Followers().Knows("sql"), id == r.ID; got != want {
+			t.Errorf("the director knows the follower: %t, want %t", got, want)
 		}
 	}
 }

@@ -55,6 +55,7 @@ type prober struct {
 type member interface {
 	Identity() *fleet.Identity
 	Snapshot() regions.Snapshot
+	Roster(regions.RosterID) []byte
 	RegionExpiry(regions.ID) time.Time
 	Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *challenge.Mark)
 }
@@ -166,7 +167,7 @@ func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply
 	p.mu.Lock()
 	above := p.above[r.ID]
 	p.mu.Unlock()
-	question, token := challenge.Ask(p.member.Identity(), r.ID, above)
+	question, token := challenge.Question{Region: r.ID, Above: above, Roster: p.missingRoster(r)}.Sign(p.member.Identity())
 	answer, result := p.get(ctx, r, challenge.Path+"?nonce="+token)
 	switch {
 	case result.Err != nil:
@@ -183,6 +184,16 @@ func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply
 	defer p.mu.Unlock()
 	p.above[r.ID] = behind
 	return mind.Account, nil
+}
+
+// missingRoster returns the roster of a region's latest status if gossip has not delivered it.
+func (p *prober) missingRoster(r *regions.Region) (id regions.RosterID) {
+	for _, report := range p.member.Snapshot().Reports {
+		if report.Status.Region == r.ID && !report.Heard.Before(r.Heard) && p.member.Roster(report.Status.Roster) == nil {
+			id = report.Status.Roster
+		}
+	}
+	return id
 }
 
 // outcome holds the probe details whose change is logged. The reply alone would not show that a failing gateway

@@ -97,6 +97,8 @@ func (p *fakeMember) Snapshot() regions.Snapshot {
 	return p.snapshot()
 }
 
+func (p *fakeMember) Roster(regions.RosterID) []byte { return nil }
+
 func (p *fakeMember) RegionExpiry(regions.ID) time.Time { return p.regionExpiry }
 
 func (p *fakeMember) Account(*challenge.Mark) (*wire.State, error) {

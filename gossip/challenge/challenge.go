@@ -18,6 +18,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -78,11 +80,18 @@ type Question struct {
 	// the status in the previous response was older than the one it has stored, as happens when an
 	// agent restarts without its saved epoch.
 	Above *Mark `json:"above,omitempty"`
+	// Roster is a list of names that the director lacks. The response has it if there is room.
+	Roster regions.RosterID `json:"roster,omitzero"`
 }
 
 // Ask creates a request and the signed token to send to the region.
 func Ask(by *fleet.Identity, region regions.ID, above *Mark) (Question, string) {
-	q := Question{Region: region, Nonce: make([]byte, nonceSize), Above: above}
+	return Question{Region: region, Above: above}.Sign(by)
+}
+
+// Sign returns the request with a new nonce, and the signed token to send to the region.
+func (q Question) Sign(by *fleet.Identity) (Question, string) {
+	q.Nonce = make([]byte, nonceSize)
 	_, _ = rand.Read(q.Nonce)     // never fails
 	message, _ := json.Marshal(q) // plain data always marshals
 	return q, by.Token(requestDomain, message)
@@ -124,7 +133,17 @@ func (r *Respondent) Respond(token string, by Speaker, now time.Time) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
+	if holder, ok := by.(rosterHolder); ok && q.Roster != (regions.RosterID{}) {
+		if state.Roster = holder.Roster(q.Roster); proto.Size(state) > MaxAnswer-ed25519.SignatureSize {
+			state.Roster = nil
+		}
+	}
 	return q.signResponse(by.Identity(), state)
+}
+
+// rosterHolder is a [Speaker] that has rosters.
+type rosterHolder interface {
+	Roster(regions.RosterID) []byte
 }
 
 // verifyRequest parses a request and checks that it is signed by a director, addressed to this region

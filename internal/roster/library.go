@@ -20,24 +20,22 @@ type Want struct {
 
 // Library holds the rosters of all regions. The zero value is ready to use. It is not safe for concurrent use.
 type Library struct {
-	held   map[regions.ID][]*Roster
-	added  map[regions.RosterID]*Roster // since the last Sync
-	wanted []Want
-	index  *Index
+	held  map[regions.ID][]*Roster
+	added map[regions.RosterID]*Roster // since the last Sync
+	index *Index
 }
 
 // Sync selects the rosters that the live agents of each region refer to, and returns those that are missing. Until a
 // region's rosters are complete, its previous ones apply.
-func (l *Library) Sync(s regions.Snapshot, now time.Time) []Want {
+func (l *Library) Sync(s regions.Snapshot, now time.Time) (wanted []Want) {
 	held := map[regions.ID][]*Roster{}
-	l.wanted = nil
 	for region, all := range references(s) {
 		complete := true
 		for _, w := range all {
 			if r := l.Find(w.ID); r != nil {
 				held[region] = append(held[region], r)
 			} else {
-				l.wanted, complete = append(l.wanted, w), false
+				wanted, complete = append(wanted, w), false
 			}
 		}
 		if !complete {
@@ -48,8 +46,8 @@ func (l *Library) Sync(s regions.Snapshot, now time.Time) []Want {
 		l.index = newIndex(held, l.index, now)
 	}
 	l.held, l.added = held, nil
-	slices.SortFunc(l.wanted, func(a, b Want) int { return slices.Compare(a.ID[:], b.ID[:]) })
-	return l.wanted
+	slices.SortFunc(wanted, func(a, b Want) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	return wanted
 }
 
 // references returns the distinct rosters of each region's live agents, in a fixed order.
@@ -84,9 +82,6 @@ func appendMissing(to, from []*Roster) []*Roster {
 	}
 	return to
 }
-
-// Wanted returns the rosters that the last Sync found missing.
-func (l *Library) Wanted() []Want { return l.wanted }
 
 // Add offers a roster to the next Sync, which keeps it only if a status refers to it.
 func (l *Library) Add(r *Roster) {
