@@ -310,7 +310,7 @@ bench-routing: build ## compare cache hits and TTFT with sglang-router, vllm-rou
 	.tools/engines/routers/bin/python $(ENGINES)/routing.py $(ARGS)
 
 .PHONY: bench-gateway
-bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy and sglang-router; ARGS=--help
+bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy, Caddy and sglang-router; ARGS=--help
 	$(ENGINES)/setup gateway
 	go build -o bin/instantpod ./simulations/internal/instantpod
 	.tools/engines/routers/bin/python $(ENGINES)/gateway.py $(ARGS)

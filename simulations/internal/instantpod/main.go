@@ -1,22 +1,25 @@
 // Command instantpod serves Triton's and OpenAI's inference routes with fixed responses, so that a
 // benchmark sees only the cost of the proxy in front of it. Its arguments are the addresses to listen on.
+//
+// A request for a stream sets its length and pace in its text, as in "Send 100 tokens, 25 ms apart".
 package main
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
 
-// tokens is the length of a stream.
-const tokens = 100
+// pacePattern matches the instruction for a stream, which must be within the first paceWindow bytes of the body.
+var pacePattern = regexp.MustCompile(`Send (\d+) tokens, (\d+) ms apart`)
 
-var tokenInterval = flag.Duration("interval", 25*time.Millisecond, "time between the tokens of a stream")
+const paceWindow = 512
 
 const (
 	chunk       = `data: {"id":"chatcmpl-0123456789abcdef","object":"chat.completion.chunk","created":1700000000,"model":"llama","choices":[%s]%s}` + "\n\n"
@@ -32,7 +35,14 @@ var (
 		`"choices":[{"index":0,"message":{"role":"assistant","content":"` + text + `"},"finish_reason":"length"}]` + usage + `}`
 	chatEvent = fmt.Sprintf(chunk, fmt.Sprintf(choice, " word", "null"), "")
 	chatEnd   = fmt.Sprintf(chunk, fmt.Sprintf(choice, " word", `"length"`), "")
+
+	// embeddings has 32 vectors of 1,024 dimensions, in 650 kB.
+	embedding  = `{"object":"embedding","index":0,"embedding":[` + repeatItem("-0.0123456789012345", 1024) + `]}`
+	embeddings = `{"object":"list","model":"llama","data":[` + repeatItem(embedding, 32) + `],"usage":{"prompt_tokens":10,"total_tokens":10}}`
 )
+
+// repeatItem returns the content of a JSON array with n equal items.
+func repeatItem(item string, n int) string { return strings.Repeat(item+",", n-1) + item }
 
 func serve(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // the benchmark checks the responses
@@ -46,16 +56,18 @@ func serve(w http.ResponseWriter, r *http.Request) {
 			reply = "\x00\x00\x00\x00\x02\x08\x01" // a message whose first field, ready or live, is true
 		}
 	case strings.HasSuffix(path, "/generate_stream"):
-		stream(w, fmt.Sprintf(tritonEvent, "None"))
+		stream(w, body, fmt.Sprintf(tritonEvent, "None"))
 		reply = fmt.Sprintf(tritonEvent, "length")
 	case strings.HasSuffix(path, "/completions") && bytes.Contains(body, []byte(`"stream":true`)):
-		stream(w, chatEvent)
+		stream(w, body, chatEvent)
 		if reply = chatEnd; bytes.Contains(body, []byte(`"include_usage":true`)) {
 			reply += fmt.Sprintf(chunk, "", usage)
 		}
 		reply += "data: [DONE]\n\n"
 	case strings.HasSuffix(path, "/completions"):
 		reply = completion
+	case path == "/v1/embeddings":
+		reply = embeddings
 	case strings.HasSuffix(path, "/infer"):
 		reply = inferred
 	case path == "/v1/models":
@@ -70,23 +82,34 @@ func serve(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, reply)
 }
 
-// stream sends all tokens but the last.
-func stream(w http.ResponseWriter, event string) {
+// paceOf returns the tokens that a request asks for, and the time between them. Without an instruction, it is one token.
+func paceOf(body []byte) (tokens int, interval time.Duration) {
+	match := pacePattern.FindSubmatch(body[:min(len(body), paceWindow)])
+	if match == nil {
+		return 1, 0
+	}
+	tokens, _ = strconv.Atoi(string(match[1])) // the pattern admits only digits
+	millis, _ := strconv.Atoi(string(match[2]))
+	return tokens, time.Duration(millis) * time.Millisecond
+}
+
+// stream sends all tokens of a request but the last.
+func stream(w http.ResponseWriter, body []byte, event string) {
+	tokens, interval := paceOf(body)
 	w.Header().Set("Content-Type", "text/event-stream")
 	for range tokens - 1 {
 		_, _ = io.WriteString(w, event)
 		_ = http.NewResponseController(w).Flush()
-		time.Sleep(*tokenInterval)
+		time.Sleep(interval)
 	}
 }
 
 func main() {
-	flag.Parse()
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	failed := make(chan error)
-	for _, addr := range flag.Args() {
+	for _, addr := range os.Args[1:] {
 		go func() {
 			failed <- (&http.Server{Addr: addr, Handler: http.HandlerFunc(serve), Protocols: protocols}).ListenAndServe()
 		}()
