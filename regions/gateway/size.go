@@ -39,9 +39,7 @@ func (v *requestState) findTurns(body *client.Body, messages *turns.Messages) {
 	if !v.hashesTurns || v.rec.Shape.Prompts > 1 || v.promptBytes < prefix.Bytes(1) {
 		return
 	}
-	if content := body.Content(); content != nil {
-		v.turns = messages.Turns(content, &v.fields, v.promptBytes)
-	}
+	v.turns = messages.Turns(body, &v.fields, v.promptBytes)
 }
 
 // sizeOf returns the tokens that a request can use.

@@ -1,6 +1,6 @@
 // Package jsontext scans JSON text (RFC 8259) without decoding or copying it. The gateway scans every
 // prompt and every event, and nearly all of their bytes are in strings, so strings are scanned eight
-// bytes at a time, or 32 with AVX2.
+// bytes at a time, or 64 with AVX2.
 package jsontext
 
 import (

@@ -31,12 +31,55 @@ func TestStringRun(t *testing.T) {
 	}
 }
 
+// TestStringRunEscapes ends runs of backslashes with every byte, at every position around the end of a vector.
+func TestStringRunEscapes(t *testing.T) {
+	for slashes := 1; slashes <= 5; slashes++ {
+		for c := range 256 {
+			for at := 8; at < 80; at++ {
+				p := []byte(strings.Repeat("x", 160))
+				last := at + copy(p[at:], strings.Repeat(`\`, slashes))
+				p[last] = byte(c)
+				want, escaped := len(p), slashes%2 == 1
+				switch {
+				case escaped && !strings.ContainsRune(`"\/bfnrt`, rune(c)):
+					want = last - 1
+				case !escaped && (c == '"' || c == '\\' || c < ' '):
+					want = last
+				}
+				if got := StringRun(p); got != want {
+					t.Fatalf("StringRun(%q) = %d, want %d", p, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestBase64Run(t *testing.T) {
+	const alphabet = `ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/\`
+	for c := range 256 {
+		for at := range 100 {
+			p := []byte(alphabet + alphabet)[:100]
+			p[at] = byte(c)
+			want := len(p)
+			if strings.IndexByte(alphabet, byte(c)) < 0 {
+				want = at
+			}
+			if got := Base64Run(p); got != want {
+				t.Fatalf("Base64Run(%q) = %d, want %d", p, got, want)
+			}
+			if hasVectors && want-skipBase64(p) >= 32 {
+				t.Fatalf("skipBase64(%q) = %d, want nearly %d", p, skipBase64(p), want)
+			}
+		}
+	}
+}
+
 // FuzzStringRun compares long strings with a regular expression. The padding moves the text across the
 // boundaries of vectors.
 func FuzzStringRun(f *testing.F) {
 	content := regexp.MustCompile(`^(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[[:xdigit:]]{4})*`)
 	for pad := range uint8(80) {
-		for _, text := range []string{`\n\n`, `\\n"`, `\\\n\"`, `\n"`, `\u00e9\nn\x`, `\`} {
+		for _, text := range []string{`\n\n`, `\\n"`, `\\\n\"`, `\n"`, `\u00e9\nn\x`, `\`, `\t\"\\\/\b\f\r"`, strings.Repeat(`\`, 131) + `""`} {
 			f.Add(text, pad, uint8(0))
 			f.Add(text, pad, uint8(70))
 		}

@@ -5,3 +5,5 @@ package jsontext
 const hasVectors = false
 
 func skipPlain([]byte) int { return 0 }
+
+func skipBase64([]byte) int { return 0 }

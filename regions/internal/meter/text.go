@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
 
 // attachmentBytes is the size at which an attachment counts in an estimate. It corresponds to 1,024
@@ -53,7 +55,7 @@ func (t *Text) Write(p []byte) (int, error) {
 		// The run is too short unless it reaches this far, so search backwards from there for its end.
 		far := min(len(p), at+max(1, attachmentBytes-t.run))
 		start := far
-		for start > at && isBase64(p[start-1]) {
+		for start > at && jsontext.IsBase64(p[start-1]) {
 			start--
 		}
 		if start > at {
@@ -62,9 +64,7 @@ func (t *Text) Write(p []byte) (int, error) {
 			at = far
 			continue
 		}
-		for far < len(p) && isBase64(p[far]) {
-			far++
-		}
+		far += jsontext.Base64Run(p[far:])
 		t.run += far - at
 		if excess := min(far-at, t.run-attachmentBytes); excess > 0 && t.before.opensAttachment() {
 			t.count(p[counted : far-excess])
@@ -82,9 +82,4 @@ func (t *Text) count(p []byte) {
 	if t.To != nil {
 		_, _ = t.To.Write(p)
 	}
-}
-
-// isBase64 reports whether c continues a run. Some JSON encoders escape a slash, so a backslash does.
-func isBase64(c byte) bool {
-	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '/' && c <= '9' || c == '+' || c == '\\'
 }

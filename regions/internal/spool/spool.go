@@ -93,7 +93,8 @@ type Buffer struct {
 	Sender uint64
 
 	data   []byte
-	block  *block // holds data; nil if there is none
+	block  *block               // holds data; nil if there is none
+	view   atomic.Pointer[view] // nil until Reader is called for content in memory
 	file   *os.File
 	size   int64
 	budget *budget // nil until the size exceeds Threshold
@@ -195,15 +196,29 @@ func (b *Buffer) Reader() *io.SectionReader {
 	if b.file != nil {
 		return io.NewSectionReader(b.file, 0, b.size)
 	}
-	b.block.retain() // for good, since there is no telling when the reader is done
-	return io.NewSectionReader(bytes.NewReader(b.data), 0, int64(len(b.data)))
+	if b.block == nil {
+		return io.NewSectionReader(bytes.NewReader(nil), 0, 0)
+	}
+	if b.view.Load() == nil {
+		b.block.retain()
+		b.view.Store(&view{block: b.block, data: b.data})
+	}
+	return io.NewSectionReader(b.view.Load(), 0, int64(len(b.data)))
+}
+
+// ReadAt implements [io.ReaderAt]. Unlike Reader, it does not keep the memory beyond Forget.
+func (b *Buffer) ReadAt(p []byte, offset int64) (int, error) {
+	if b.file != nil {
+		return b.file.ReadAt(p, offset)
+	}
+	return bytes.NewReader(b.data).ReadAt(p, offset)
 }
 
 // Size returns the number of bytes written.
 func (b *Buffer) Size() int64 { return b.size }
 
-// Open returns a reader of the content, which must be in memory. It is cheaper than Reader, because the
-// memory can be reused once it has been read to its end.
+// Open returns a reader of the content, which must be in memory. Unlike one from Reader, it keeps the
+// memory until it has been read to its end, and no longer.
 func (b *Buffer) Open() io.ReadCloser {
 	b.block.retain()
 	return &blockReader{b.block, b.data}
@@ -222,6 +237,7 @@ func (b *Buffer) Forget() {
 // Close frees the storage. It is safe to call repeatedly and concurrently.
 func (b *Buffer) Close() {
 	b.closed.Do(func() {
+		b.view.Load().close()
 		if b.file != nil {
 			_ = b.file.Close() // the content is no longer needed
 		}

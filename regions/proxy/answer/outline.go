@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
 )
@@ -42,12 +43,16 @@ type gap struct {
 	from, to    int64
 }
 
+// readers are large enough to make the system calls for a body in a file negligible.
+var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
+
 // newOutline builds an outline in one pass over content. It leaves the validation of large values
 // to the pod.
 func newOutline(content *io.SectionReader) outline {
 	s := outliner{outline: outline{content: content}}
 	if content.Size() > maxInline {
-		s.in = bufio.NewReader(io.NewSectionReader(content, 0, content.Size()))
+		s.in = readers.Get().(*bufio.Reader)
+		s.in.Reset(io.NewSectionReader(content, 0, content.Size()))
 		s.members(func(name string) {
 			if name == "parameters" && s.peek() == '{' {
 				s.members(s.elide)
@@ -55,6 +60,8 @@ func newOutline(content *io.SectionReader) outline {
 				s.elide(name)
 			}
 		})
+		s.in.Reset(nil)
+		readers.Put(s.in)
 	}
 	if s.copyTo(content.Size()); s.failed {
 		return outline{}
@@ -65,19 +72,19 @@ func newOutline(content *io.SectionReader) outline {
 // expand restores the original values in text, a possibly edited copy of the outline. It returns
 // the result and its size.
 func (o outline) expand(text []byte) (io.Reader, int64) {
-	var parts []io.Reader
+	var pieces []piece
 	size := int64(len(text))
 	for _, g := range o.gaps { // one pass suffices, because edits keep the order of members
 		if before, after, found := bytes.Cut(text, g.placeholder); found {
-			parts = append(parts, bytes.NewReader(before), io.NewSectionReader(o.content, g.from, g.to-g.from))
+			pieces = append(pieces, piece{before, g.from, g.to})
 			size += g.to - g.from - int64(len(g.placeholder))
 			text = after
 		}
 	}
-	if parts == nil {
+	if pieces == nil {
 		return bytes.NewReader(text), size
 	}
-	return io.MultiReader(append(parts, bytes.NewReader(text))...), size
+	return &expansion{o.content, append(pieces, piece{text: text})}, size
 }
 
 // outliner builds an outline by scanning JSON in constant memory.

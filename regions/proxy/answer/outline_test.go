@@ -30,6 +30,11 @@ func FuzzOutline(f *testing.F) {
 		if got, _ := io.ReadAll(r); string(got) != body || size != int64(len(body)) {
 			t.Errorf("outline %q expands to %d bytes, want %d", o.text, size, len(body))
 		}
+		var written strings.Builder
+		r, _ = o.expand(o.text)
+		if n, err := io.Copy(&written, r); written.String() != body || n != size || err != nil {
+			t.Errorf("outline %q writes %d bytes, want %d: %v", o.text, n, size, err)
+		}
 		if json.Valid([]byte(body)) && !json.Valid(o.text) {
 			t.Errorf("invalid outline %q", o.text)
 		}

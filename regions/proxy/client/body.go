@@ -219,12 +219,15 @@ func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, b.stored.Reader())
 }
 
+// ReadAt reads a part of a whole body, until Forget or Release.
+func (b *Body) ReadAt(p []byte, offset int64) (int, error) { return b.stored.ReadAt(p, offset) }
+
 // WriteRange writes the bytes of a whole body from start up to end to w.
 func (b *Body) WriteRange(w io.Writer, start, end int64) (err error) {
 	if data := b.stored.Bytes(); data != nil {
 		_, err = w.Write(data[start:end])
 	} else {
-		_, err = io.CopyN(w, io.NewSectionReader(b.stored.Reader(), start, end-start), end-start)
+		err = spool.WriteRange(w, b.stored.Reader(), start, end)
 	}
 	return err
 }
