@@ -12,6 +12,7 @@ import (
 func newAgent() *cobra.Command {
 	var requireKeys bool
 	cmd := newDaemon("agent", func() daemon.PrepareFunc { return daemon.Agent(requireKeys) })
+	cmd.PreRun = func(*cobra.Command, []string) { limitHeapGrowth() }
 	cmd.Short = "Run the agent of a region"
 	cmd.Long = `Run the agent of a region. It discovers and probes inference pods, proxies
 client requests to them and reports the region's status to the directors.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
 	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/backends"
@@ -26,8 +27,12 @@ func main() {
 	// signal handling, so a second signal kills the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
+	limitHeapGrowth = daemon.LimitHeapGrowth
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
+
+// limitHeapGrowth is called by the commands that run a gateway. It affects the whole process, so tests leave it out.
+var limitHeapGrowth = func() {}
 
 // Exit codes that scripts can use.
 const (

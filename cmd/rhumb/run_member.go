@@ -54,6 +54,7 @@ both.`,
 // runMember starts neither daemon unless both can bind their ports, and stops both if one fails.
 func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
 	queueStreams(cmd)
+	limitHeapGrowth()
 	var daemons []func(context.Context) error
 	prepareDirector, prepareAgent := daemon.SharedPort(requireKeys)
 	for _, d := range []struct {

@@ -130,6 +130,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
 	}
 	queueStreams(cmd)
+	limitHeapGrowth()
 	state := home.OpenServeState(f.keysFile, f.keyRule(cmd))
 	o := daemon.ServeOptions{
 		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,

@@ -40,21 +40,34 @@ type itinerary struct {
 
 // forward passes a request to the Forwarder. If the model cannot take the request and the request's
 // route has a fallback, it then passes the request on for that model. Hosted providers come last.
-func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req regions.Request) {
+func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request) {
+	var req regions.Request
+	if it := g.plan(d, v, r, &req); it != nil {
+		it.run()
+		return
+	}
+	g.opts.Forward.Forward(d.sealResponseIDs(v, v), r, req)
+}
+
+// plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
+func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *regions.Request) *itinerary {
+	*req = g.request(v, r)
+	if req.From == "" && g.hasModel(req.Model) {
+		g.opts.Arrived(r, *req, v.direct)
+	}
 	if v.route.name == routeChat && !v.route.isOllama() && g.opts.Fields != nil {
 		g.opts.Fields.Sample(v.begun, v.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
-	fallback := mayFallBack(v, req)
-	v.resort = g.providersFor(v, &req, fallback)
+	fallback := mayFallBack(v, *req)
+	v.resort = g.providersFor(v, req, fallback)
 	keepsName := v.routing.route == nil || v.routing.route.Synonym && v.route.isOllamaSpelling(v.asked, v.route.model)
 	unchanged := keepsName && v.resort == nil && v.routing.stored.engine == "" && !g.addsModel(v, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
 	onlyPathChanges := v.route.frontend == regions.HTTP && !fallback
 	if unchanged || onlyPathChanges {
-		g.opts.Forward.Forward(d.sealResponseIDs(v, v), r, req)
-		return
+		return nil
 	}
-	it := &itinerary{g: g, d: d, v: v, r: r, req: req, leg: toLastModel, stream: &watchedBody{ReadCloser: r.Body}}
+	it := &itinerary{g: g, d: d, v: v, r: r, req: *req, leg: toLastModel, stream: &watchedBody{ReadCloser: r.Body}}
 	if fallback {
 		it.leg = toPreferredModel
 	}
@@ -63,7 +76,7 @@ func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request, req
 	} else {
 		it.original = g.storedBody(r)
 	}
-	it.run()
+	return it
 }
 
 // run sends the request on one leg after another, until the client has a response. A request that a provider fails

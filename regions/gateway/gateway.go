@@ -321,16 +321,19 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Str
 	r = g.begin(v, r)
 	defer g.finish(v, r)
 	setDeadlines(v, r)
-	if err := g.handle(v, r); err != nil {
+	d := g.policy.Load()
+	if err := g.handle(d, v, r); err != nil {
 		writeError(v, r, err)
+	} else if v.forwards {
+		g.forward(d, v, r)
 	}
 	v.done = true
 	return v.rec.IdledOut
 }
 
-// handle runs the steps listed in the package comment. If it returns an error, it has not responded.
-func (g *Gateway) handle(v *requestState, r *http.Request) error {
-	d := g.policy.Load()
+// handle runs the steps listed in the package comment, but leaves forwarding to its caller, so that a stream does not
+// hold its frame. If it returns an error, it has not responded.
+func (g *Gateway) handle(d *accessPolicy, v *requestState, r *http.Request) error {
 	v.book = &d.book
 	originAllowed := d.allowOrigin(v, r)
 	path, err := validate(r)
@@ -338,8 +341,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 		return err
 	}
 	g.bindHost(v, r) // before clientOf removes X-Forwarded-Host
-	var direct bool
-	v.client, direct = clientOf(r, d.trusted)
+	v.client, v.direct = clientOf(r, d.trusted)
 	if cors.IsPreflight(r) {
 		return preflight(v, r, originAllowed)
 	}
@@ -383,11 +385,7 @@ func (g *Gateway) handle(v *requestState, r *http.Request) error {
 	if err := g.reserve(r.Context(), v); err != nil {
 		return err
 	}
-	req := g.request(v, r)
-	if req.From == "" && g.hasModel(req.Model) {
-		g.opts.Arrived(r, req, direct)
-	}
-	g.forward(d, v, r, req)
+	v.forwards = true
 	return nil
 }
 

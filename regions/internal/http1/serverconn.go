@@ -18,7 +18,7 @@ import (
 
 const (
 	// watchAfter is how long after the end of a request's body the server starts to watch for a
-	// disconnect. Watching takes a goroutine and a system call, which short requests thus avoid.
+	// disconnect. Watching takes a goroutine and system calls, which short requests thus avoid.
 	watchAfter = 20 * time.Millisecond
 	// lingerFor is how long the server discards input before it closes a connection on which the client
 	// may still be sending. Closing at once would reset the connection and lose the response.
@@ -46,27 +46,16 @@ type serverConn struct {
 	watcher *time.Timer   // runs watch
 	armed   bool          // watcher was started for this request
 	ending  atomic.Bool   // watch is being interrupted
-	watched chan struct{} // receives a value when watch returns
+	watched chan struct{} // receives a value when the watch ends
 }
 
 // serve serves requests until the connection is closed or passed to net/http.
 func (c *serverConn) serve() {
 	s := c.server.HTTP
-	ctx := context.WithValue(context.Background(), http.ServerContextKey, s)
-	if s.ConnContext != nil {
-		ctx = s.ConnContext(ctx, c.conn)
-	}
-	ctx, c.cancel = context.WithCancel(ctx)
+	c.open()
 	defer c.cancel()
-	c.socket = sock.Direct(c.conn)
-	c.in.conn, c.watched = c.socket, make(chan struct{}, 1)
-	// RemoteAddr must precede the first read from the socket, because it may consume a PROXY header.
-	c.request = (&http.Request{URL: new(url.URL), Header: http.Header{}, RemoteAddr: c.conn.RemoteAddr().String()}).WithContext(ctx)
-	if tls, ok := c.conn.(secure); ok {
-		c.request.TLS = new(tls.ConnectionState())
-	}
 	c.setState(http.StateNew)
-	blank, header := *c.request, http.Header{}
+	blank := *c.request
 	headBy := deadline(s.ReadHeaderTimeout) // only the first request's time runs from before its first byte
 	for until := headBy; c.await(until); until, headBy = deadline(s.IdleTimeout), (time.Time{}) {
 		head := c.in.head()
@@ -79,18 +68,35 @@ func (c *serverConn) serve() {
 		}
 		c.in.discard(len(head))
 		c.setState(http.StateActive)
-		c.response = response{conn: c, header: header}
+		c.response = response{conn: c, header: c.response.header}
 		if !c.handle() {
 			break
 		}
 		*c.request, *blank.URL = blank, url.URL{}
-		blank.Header, header = reuse(blank.Header), reuse(header)
+		blank.Header, c.response.header = reuse(blank.Header), reuse(c.response.header)
 		c.request.Header = blank.Header
 		c.setState(http.StateIdle)
 		c.busy.Store(false)
 	}
 	_ = c.conn.Close()
 	c.setState(http.StateClosed)
+}
+
+// open prepares the connection and its request. It is apart from serve, whose frame every open stream holds.
+func (c *serverConn) open() {
+	s := c.server.HTTP
+	ctx := context.WithValue(context.Background(), http.ServerContextKey, s)
+	if s.ConnContext != nil {
+		ctx = s.ConnContext(ctx, c.conn)
+	}
+	ctx, c.cancel = context.WithCancel(ctx)
+	c.socket = sock.Direct(c.conn)
+	c.in.conn, c.watched, c.response.header = c.socket, make(chan struct{}, 1), http.Header{}
+	// RemoteAddr must precede the first read from the socket, because it may consume a PROXY header.
+	c.request = (&http.Request{URL: new(url.URL), Header: http.Header{}, RemoteAddr: c.conn.RemoteAddr().String()}).WithContext(ctx)
+	if tls, ok := c.conn.(secure); ok {
+		c.request.TLS = new(tls.ConnectionState())
+	}
 }
 
 // reuse returns an empty header. It drops a large one, whose memory an idle connection would hold.
@@ -193,6 +199,12 @@ func (c *serverConn) bodyEnded(err error) {
 
 // watch cancels the request if the client disconnects. A pipelined request ends the watch.
 func (c *serverConn) watch() {
+	if !sock.Park(c.conn, c.in.fill, c.awaitInput) {
+		c.awaitInput()
+	}
+}
+
+func (c *serverConn) awaitInput() {
 	if c.in.fill() != nil && !c.ending.Load() {
 		c.cancel()
 	}

@@ -6,84 +6,96 @@ import (
 	"syscall"
 )
 
-// hangups is an epoll instance that reports when the peer of a connection closes or resets it. It exists,
+// events is an epoll instance that reports on connections that no goroutine is waiting for. It exists,
 // with its goroutine, only while there are connections to watch.
-var hangups struct {
+var events struct {
 	sync.Mutex
 	epoll *os.File
 	fd    int // of epoll
-	conns map[int32]*conn
+	conns map[int32]watched
+}
+
+// watched is a connection, and the function that its event calls.
+type watched struct {
+	conn   *conn
+	notify func(*conn)
 }
 
 // watchHangup arranges for c.hangUp to be called when its peer has hung up. It reports whether it could.
-// If so, the caller must call forgetHangup.
-func watchHangup(c *conn) bool {
-	h := &hangups
-	h.Lock()
-	watched := false
-	if h.epoll != nil || startHangupsLocked() {
+// If so, the caller must call forgetEvents.
+func watchHangup(c *conn) bool { return watchEvent(c, syscall.EPOLLRDHUP, (*conn).hangUp) }
+
+// watchInput is like watchHangup, but wakes a parked reader when a read would not have to wait.
+func watchInput(c *conn) bool {
+	return watchEvent(c, syscall.EPOLLIN|syscall.EPOLLRDHUP, func(c *conn) { c.in.wake() })
+}
+
+func watchEvent(c *conn, mask uint32, notify func(*conn)) (added bool) {
+	e := &events
+	e.Lock()
+	if e.epoll != nil || startEventsLocked() {
 		_ = c.raw.Control(func(fd uintptr) { // fails only on a closed connection
-			event := syscall.EpollEvent{Events: syscall.EPOLLRDHUP | syscall.EPOLLONESHOT, Fd: int32(fd)}
-			if watched = syscall.EpollCtl(h.fd, syscall.EPOLL_CTL_ADD, int(fd), &event) == nil; watched {
-				c.watchedAs, h.conns[event.Fd] = event.Fd, c
+			event := syscall.EpollEvent{Events: mask | syscall.EPOLLONESHOT, Fd: int32(fd)}
+			if added = syscall.EpollCtl(e.fd, syscall.EPOLL_CTL_ADD, int(fd), &event) == nil; added {
+				c.watchedAs, e.conns[event.Fd] = event.Fd, watched{c, notify}
 			}
 		})
 	}
-	unlockHangups()
-	return watched
+	unlockEvents()
+	return added
 }
 
-func forgetHangup(c *conn) {
-	h := &hangups
-	h.Lock()
-	if h.conns[c.watchedAs] == c { // or else c was closed, and another connection has its descriptor
-		delete(h.conns, c.watchedAs)
+func forgetEvents(c *conn) {
+	e := &events
+	e.Lock()
+	if e.conns[c.watchedAs].conn == c { // or else c was closed, and another connection has its descriptor
+		delete(e.conns, c.watchedAs)
 		// Closing a socket removes it from epoll, so there is nothing to do after an error.
-		_ = c.raw.Control(func(fd uintptr) { _ = syscall.EpollCtl(h.fd, syscall.EPOLL_CTL_DEL, int(fd), nil) })
+		_ = c.raw.Control(func(fd uintptr) { _ = syscall.EpollCtl(e.fd, syscall.EPOLL_CTL_DEL, int(fd), nil) })
 	}
-	unlockHangups()
+	unlockEvents()
 }
 
-// unlockHangups unlocks hangups, and closes its epoll instance if that is unused.
-func unlockHangups() {
-	h := &hangups
+// unlockEvents unlocks events, and closes its epoll instance if that is unused.
+func unlockEvents() {
+	e := &events
 	var unused *os.File
-	if len(h.conns) == 0 {
-		unused, h.epoll = h.epoll, nil
+	if len(e.conns) == 0 {
+		unused, e.epoll = e.epoll, nil
 	}
-	h.Unlock()
+	e.Unlock()
 	if unused != nil {
-		_ = unused.Close() // waits for reportHangups, which may need the lock
+		_ = unused.Close() // waits for reportEvents, which may need the lock
 	}
 }
 
-func startHangupsLocked() bool {
+func startEventsLocked() bool {
 	fd, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err != nil {
 		return false
 	}
 	_ = syscall.SetNonblock(fd, true) // makes the runtime poll it; cannot fail for a valid descriptor
-	h := &hangups
-	h.epoll, h.fd, h.conns = os.NewFile(uintptr(fd), "epoll"), fd, map[int32]*conn{}
-	raw, _ := h.epoll.SyscallConn()             // fails only for a nil file
-	go func() { _ = raw.Read(reportHangups) }() // returns when the file is closed
+	e := &events
+	e.epoll, e.fd, e.conns = os.NewFile(uintptr(fd), "epoll"), fd, map[int32]watched{}
+	raw, _ := e.epoll.SyscallConn()            // fails only for a nil file
+	go func() { _ = raw.Read(reportEvents) }() // returns when the file is closed
 	return true
 }
 
-// reportHangups handles all pending events. One that is out of date merely costs a connection some reads.
-func reportHangups(epoll uintptr) (done bool) {
-	var events [32]syscall.EpollEvent
+// reportEvents handles all pending events. One that is out of date merely costs a connection some reads, or its parking.
+func reportEvents(epoll uintptr) (done bool) {
+	var ready [32]syscall.EpollEvent
 	for {
-		n, err := syscall.EpollWait(int(epoll), events[:], 0)
+		n, err := syscall.EpollWait(int(epoll), ready[:], 0)
 		if n <= 0 && err != syscall.EINTR {
 			return false
 		}
-		hangups.Lock()
-		for _, event := range events[:max(0, n)] {
-			if c := hangups.conns[event.Fd]; c != nil {
-				c.hangUp()
+		events.Lock()
+		for _, event := range ready[:max(0, n)] {
+			if w, ok := events.conns[event.Fd]; ok {
+				w.notify(w.conn)
 			}
 		}
-		hangups.Unlock()
+		events.Unlock()
 	}
 }

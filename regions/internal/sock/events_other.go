@@ -4,4 +4,6 @@ package sock
 
 func watchHangup(*conn) bool { return false }
 
-func forgetHangup(*conn) {}
+func watchInput(*conn) bool { return false }
+
+func forgetEvents(*conn) {}

@@ -14,7 +14,7 @@ import (
 // that there are none. On Linux, Follow needs one: a read that does not fill the buffer shows the same.
 func Follow(c net.Conn, use func(p []byte) bool) error {
 	if wrapped, ok := c.(*conn); ok && watchHangup(wrapped) {
-		defer forgetHangup(wrapped)
+		defer forgetEvents(wrapped)
 		return wrapped.follow(use)
 	}
 	for {

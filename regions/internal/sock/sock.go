@@ -2,7 +2,7 @@
 // the gateway does one of each for every token. It saves three costs:
 //
 //   - A deadline reaches the runtime's timers only when an operation has to wait, and no timer is due earlier.
-//   - A connection needs no buffer while it waits; see [Receive].
+//   - A connection needs no buffer while it waits; see [Receive]. It may not need a goroutine either; see [Park].
 //   - On Linux, system calls bypass the scheduler. The socket is non-blocking, so they cannot stall it.
 package sock
 
@@ -57,7 +57,7 @@ type conn struct {
 	pushing atomic.Bool // a push is scheduled; see Coalesce
 
 	hungUp    atomic.Bool // see hangUp
-	watchedAs int32       // the descriptor; see watchHangup
+	watchedAs int32       // the descriptor; see watchEvent
 }
 
 // direction is the state of reading or of writing.
@@ -77,6 +77,11 @@ type direction struct {
 	deadline time.Time
 	waiting  bool      // the running operation has had to wait
 	applied  time.Time // the runtime's deadline, which may be left over from an earlier operation
+
+	// These fields are for [Park].
+	probing bool   // operations time out at once
+	woken   bool   // the reader must not be parked
+	resume  func() // nil unless the reader is parked
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -123,7 +128,7 @@ func (d *direction) begin(p []byte) error {
 	d.p, d.n, d.err = p, 0, nil
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.overdueLocked() {
+	if d.probing || d.overdueLocked() {
 		return os.ErrDeadlineExceeded
 	}
 	return nil
@@ -214,7 +219,9 @@ func (d *direction) applyLocked() {
 func (d *direction) setDeadline(t time.Time) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.deadline = t
+	if d.deadline = t; !t.IsZero() {
+		d.wakeLocked()
+	}
 	d.applyLocked()
 	return nil
 }
