@@ -43,13 +43,20 @@ func (l *Config) Set(c *tls.Config) { l.current.Store(c) }
 // Server returns a listener config that uses the current configuration for each
 // handshake. protocols are offered by ALPN (RFC 7301) in order of preference.
 func (l *Config) Server(protocols ...string) *tls.Config {
+	// Each connection keeps its configuration, so they share one until it is replaced.
+	type derived struct{ from, config *tls.Config }
+	var latest atomic.Pointer[derived]
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		NextProtos: protocols,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			c := l.current.Load().Clone()
-			c.NextProtos = protocols
-			return c, nil
+			current, d := l.current.Load(), latest.Load()
+			if d == nil || d.from != current {
+				d = &derived{current, current.Clone()}
+				d.config.NextProtos = protocols
+				latest.Store(d)
+			}
+			return d.config, nil
 		},
 	}
 }

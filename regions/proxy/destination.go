@@ -31,9 +31,7 @@ func (x *exchange) choose() (place.Place, error) {
 		x.try(now, admit.Line{})
 		return x.found()
 	}
-	x.search.BusyWait = x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
-	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
-	queued.BodyMemory = x.body.Memory()
+	queued := x.queued(now)
 	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for it
 	skipsQueue := isLaterStep || x.search.Futile()
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
@@ -51,6 +49,15 @@ func (x *exchange) choose() (place.Place, error) {
 	default:
 		return place.Place{}, x.cause()
 	}
+}
+
+// queued returns the request as the queue sees it. Its copies of the request stay out of the frame of choose, which is
+// on the deepest path of a request: a little more there doubles the stack of every stream.
+func (x *exchange) queued(now time.Time) regions.Request {
+	x.search.BusyWait = x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
+	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
+	queued.BodyMemory = x.body.Memory()
+	return queued
 }
 
 // try attempts to claim a destination for a queued request. It implements

@@ -150,6 +150,9 @@ func (s *Search) takesAnyPod() bool {
 // waited. Such a request is tried without queueing behind others.
 func (s *Search) Futile() bool { return s.check() != pool.Claimed }
 
+// Inlined, its copies of the request would add a kilobyte to the deepest stack of a request.
+//
+//go:noinline
 func (s *Search) check() pool.Refusal {
 	if p, ok := s.Places.Pool.(portChecker); ok {
 		return p.Check(*s.Request)
