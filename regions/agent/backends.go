@@ -20,9 +20,10 @@ import (
 func (a *Agent) Backends() backends.List {
 	all := append([]backends.Backend{}, a.providers.Backends()...)
 	pods := a.pool.Pods()
+	engines := a.enginesOf(a.catalog.Load().Pods)
 	for _, p := range pods {
 		if p.State.Takes() {
-			all = append(all, backends.Backend{Model: string(p.Model), Pod: string(p.ID), Engine: a.engine(p.ID)})
+			all = append(all, backends.Backend{Model: string(p.Model), Pod: string(p.ID), Engine: engines[p.ID]})
 		}
 	}
 	for i := range all {

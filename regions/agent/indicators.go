@@ -10,9 +10,9 @@ import (
 func (a *Agent) addIndicators(models []regions.ModelStatus) {
 	type usage struct{ sum, pods int }
 	kv := map[regions.ModelName]usage{}
-	for _, p := range a.pool.Pods() {
-		if r, known := a.signals.Reading(p.ID, p.Model); known && r.Full >= 0 && p.State.Takes() {
-			kv[p.Model] = usage{kv[p.Model].sum + int(min(r.Full, regions.Whole)), kv[p.Model].pods + 1}
+	for at, full := range a.signals.KVUsage() {
+		if p, known := a.pool.Pod(at.Pod, at.Model); known && p.State.Takes() {
+			kv[p.Model] = usage{kv[p.Model].sum + int(min(full, regions.Whole)), kv[p.Model].pods + 1}
 		}
 	}
 	failures := a.proxy.Failures()

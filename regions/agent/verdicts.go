@@ -43,13 +43,23 @@ func (v *verdicts) update(now time.Time) {
 	pods := v.pool.Pods()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	current := make(map[regions.Seat]bool, len(pods))
+	known := 0
 	for i := range pods {
 		at := regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}
-		current[at] = true
-		if last, seen := v.last[at]; seen && last != standingOf(&pods[i]) {
+		last, seen := v.last[at]
+		if !seen {
+			continue
+		}
+		if known++; last != standingOf(&pods[i]) {
 			v.followLocked(now, at)
 		}
+	}
+	if known == len(v.last) {
+		return
+	}
+	current := make(map[regions.Seat]bool, len(pods))
+	for i := range pods {
+		current[regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}] = true
 	}
 	maps.DeleteFunc(v.last, func(at regions.Seat, _ standing) bool { return !current[at] })
 }

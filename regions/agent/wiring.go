@@ -255,8 +255,8 @@ func (a *Agent) ready() bool {
 // inFlight returns this agent's request count on each pod.
 func (a *Agent) inFlight() map[regions.PodID]int {
 	out := map[regions.PodID]int{}
-	for _, p := range a.pool.Pods() {
-		out[p.ID] += p.InFlight
+	for _, l := range a.pool.Loads() {
+		out[l.Pod] += int(l.InFlight)
 	}
 	return out
 }

@@ -46,7 +46,7 @@ func (s *backend) isBusy(now time.Time) bool {
 	if now.Sub(s.pod.restingDelivered) < suspectSilence {
 		return true
 	}
-	for _, other := range s.pod.awake {
+	for other := range s.pod.eachAwake {
 		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
 		holdsWork := other.load(now) > 0 && !other.overdue()
 		if justDelivered || holdsWork {

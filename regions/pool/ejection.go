@@ -44,8 +44,12 @@ func (p *Pool) tickLocked(now time.Time) {
 		p.compared = now
 	}
 	changed := false
-	due := p.settleLocked(now, compare)
-	for _, m := range due {
+	all := compare && now.Sub(p.tickedAll) >= restingEvery
+	if all {
+		p.tickedAll = now
+	}
+	p.settleLocked(now, all)
+	for _, m := range p.dueLocked(all) {
 		if compare {
 			m.refreshSlots(now, &p.options)
 		}
@@ -67,7 +71,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			m.speed.update(now)
 		}
 	}
-	p.listAwakeLocked(due)
+	p.listAwakeLocked(p.dueLocked(all))
 	if changed {
 		p.notify()
 	}
@@ -102,8 +106,8 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 
 // hasFreeSlot reports whether a backend in rotation could start a request at once.
 func (s *backend) hasFreeSlot(now time.Time, open int) bool {
-	if s.resting {
-		return true
+	if s.pod.isCrowded() { // a sum over the pod for each of its models would take quadratic time
+		return s.load(now) < min(open, s.admits(open))
 	}
 	c, room := s.candidate(now, open)
 	return room && c.ModelInFlight < open

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,81 +11,81 @@ import (
 // Several models of a Triton pod may run on one engine, as an ensemble and a BLS model do on TensorRT-LLM. Each has
 // the engine's slots, and the requests of all of them fill those slots.
 
-// linkEngines sets the sharers of each of the pod's backends.
+// engineGroup holds the backends of a pod that use the same slots. Most backends are alone in theirs.
+type engineGroup struct {
+	members []*backend // sorted by model
+	awake   []*backend // those that do not rest
+	isAwake bool       // it is in pod.awake
+	room    room       // what the group has added to pod.restingRoom
+}
+
+// sharedEngine returns the engine whose slots the backend may share, or "". Slots that the operator gives a model are its own.
+func (s *backend) sharedEngine() regions.ModelName {
+	if s.configured > 0 {
+		return ""
+	}
+	return s.facts.Engine
+}
+
+// linkEngines groups all of the pod's backends anew, and wakes them.
 func (p *pod) linkEngines() {
-	byEngine := map[regions.ModelName][]*backend{}
+	p.engines = map[regions.ModelName]*engineGroup{}
 	for _, s := range p.backends {
-		s.sharers = nil
-		if s.facts.Engine != "" {
-			s.link(byEngine[s.facts.Engine])
-			byEngine[s.facts.Engine] = append(byEngine[s.facts.Engine], s)
-		}
+		s.join()
 	}
+	p.wakeAll()
 }
 
-// relinkLocked updates the sharers of a backend whose engine has changed.
-func (p *Pool) relinkLocked(s *backend) {
+// join adds the backend to the members of its engine's group.
+func (s *backend) join() {
+	name := s.sharedEngine()
+	if s.group = s.pod.engines[name]; s.group == nil {
+		s.group = new(engineGroup)
+	}
+	if name != "" {
+		s.pod.engines[name] = s.group
+	}
+	i, _ := slices.BinarySearchFunc(s.group.members, s, func(a, b *backend) int { return cmp.Compare(a.model.name, b.model.name) })
+	s.group.members = slices.Insert(s.group.members, i, s)
+}
+
+// relinkLocked moves a backend out of the group of its previous engine, and into that of its present one.
+func (p *Pool) relinkLocked(now time.Time, s *backend, previous regions.ModelName) {
 	p.wakeLocked(s)
-	s.unlink()
-	if i := slices.IndexFunc(s.pod.backends, func(other *backend) bool { return other != s && s.sharesEngineWith(other) }); i >= 0 {
-		p.wakeLocked(s.pod.backends[i])
-		s.link(s.pod.backends[i:])
+	left, isThis := s.group, func(other *backend) bool { return other == s }
+	left.members, left.awake = slices.DeleteFunc(left.members, isThis), slices.DeleteFunc(left.awake, isThis)
+	if len(left.members) == 0 {
+		delete(s.pod.engines, previous)
 	}
-}
-
-// link makes s and those of the others that share its engine sharers of each other.
-func (s *backend) link(others []*backend) {
-	for _, other := range others {
-		if other != s && s.sharesEngineWith(other) {
-			s.sharers, other.sharers = append(s.sharers, other), append(other.sharers, s)
-		}
-	}
-}
-
-// unlink undoes link.
-func (s *backend) unlink() {
-	for _, other := range s.sharers {
-		other.sharers = slices.DeleteFunc(other.sharers, func(sharer *backend) bool { return sharer == s })
-	}
-	s.sharers = nil
-}
-
-// sharesEngineWith reports whether two models use the same slots. Slots that the operator gives a model are its own.
-func (s *backend) sharesEngineWith(other *backend) bool {
-	return s.facts.Engine != "" && s.facts.Engine == other.facts.Engine && s.configured <= 0 && other.configured <= 0
+	s.pod.restIdleGroups(now)
+	s.join()
+	s.resting = true // so that it is counted as awake in the new group
+	p.wakeLocked(s)
 }
 
 // sharedLoad returns the requests that all agents have on the backend's engine for other models.
 func (s *backend) sharedLoad(now time.Time) (load int) {
-	if s.resting {
-		return 0
-	}
-	for _, other := range s.sharers {
-		load += other.inFlight + other.reportedByPeers(now)
+	for _, other := range s.group.awake {
+		if other != s {
+			load += other.inFlight + other.reportedByPeers(now)
+		}
 	}
 	return load
 }
 
 // ownLoad returns the requests that this agent has on the backend's engine.
-func (s *backend) ownLoad() int {
-	load := s.inFlight
-	for _, other := range s.sharers {
-		load += other.inFlight
+func (s *backend) ownLoad() (load int) {
+	for _, member := range s.group.awake {
+		load += member.inFlight
 	}
 	return load
 }
 
-// standsForEngine reports whether this backend counts for its engine in a sum over the pod's models. That is the first
-// by name, preferring those in rotation.
-func (s *backend) standsForEngine() bool {
-	for _, other := range s.sharers {
-		precedes := other.model.name < s.model.name
-		if takes := other.state().Takes(); takes != s.state().Takes() {
-			precedes = takes
-		}
-		if precedes {
-			return false
-		}
+// leader returns the backend that counts for the group in a sum over the pod's models. That is the first by name,
+// preferring those in rotation.
+func (g *engineGroup) leader() *backend {
+	if len(g.members) == 1 {
+		return g.members[0]
 	}
-	return true
+	return g.members[max(0, slices.IndexFunc(g.members, func(s *backend) bool { return s.state().Takes() }))]
 }

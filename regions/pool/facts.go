@@ -51,7 +51,8 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	}
 	f = s.workers.ownLoad(f)
 	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != s.facts.Generated
-	if isResized := f.Slots != s.facts.Slots || f.Batch != s.facts.Batch; hasWork || isResized {
+	isResized := f.Slots != s.facts.Slots || f.Batch != s.facts.Batch
+	if countsInSum := hasWork && s.group.leader() == s; countsInSum || isResized {
 		p.wakeLocked(s)
 	}
 	changed := s.facts.Fingerprint != f.Fingerprint
@@ -62,13 +63,13 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	s.incarnation.fingerprint = f.Fingerprint
 	given, source := s.given(now, &p.options)
 	fresh := f.At.After(s.facts.At)
-	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 {
+	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 && !s.resting {
 		s.stall.progress.Mark() // responses that are not streamed show no tokens
 	}
-	engine := s.facts.Engine
+	engine := s.sharedEngine()
 	s.facts = f
-	if f.Engine != engine {
-		p.relinkLocked(s)
+	if s.sharedEngine() != engine {
+		p.relinkLocked(now, s, engine)
 	}
 	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)

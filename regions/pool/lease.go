@@ -277,6 +277,7 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 	}
 	if !s.listed && s.idle() {
 		s.pod.sweep()
+		p.wakeModelsLocked(s.pod)
 		p.sweepLocked()
 		p.notify()
 	}

@@ -32,7 +32,7 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	from := p.peerLocked(agent)
 	from.at = now
 	for _, current := range p.pods {
-		for _, s := range current.awake {
+		for s := range current.eachAwake {
 			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight}
 		}
 	}
@@ -176,7 +176,7 @@ func (p *Pool) Loads() []regions.PodLoad {
 	defer p.mu.Unlock()
 	var out []regions.PodLoad
 	for id, current := range p.pods {
-		for _, s := range current.awake {
+		for s := range current.eachAwake {
 			if s.inFlight > 0 {
 				out = append(out, regions.PodLoad{
 					Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight),

@@ -26,9 +26,10 @@ type pod struct {
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // empty until it is known
 
-	awake            []*backend // those that do not rest
-	restingRoom      room       // the sum of the others
-	restingDelivered time.Time  // when any of them last had output
+	engines          map[regions.ModelName]*engineGroup
+	awake            []*engineGroup // those that are not in restingRoom
+	restingRoom      room           // the sum of the groups that rest
+	restingDelivered time.Time      // when any of them last had output
 }
 
 // backend is the state of one model on one pod. Claim scans every backend of a
@@ -45,7 +46,7 @@ type backend struct {
 	probed      verdict.Checks // set by SetChecks
 	slots       int            // effective slot count
 	size        capacity.Size
-	sharers     []*backend               // the pod's other models on the same engine
+	group       *engineGroup
 	ports       [regions.OpenAI + 1]bool // the frontends that it serves
 	workers     *workers                 // nil unless the pod is a router
 	refused     []refused                // nil until it refuses a request as full
@@ -67,8 +68,7 @@ type backend struct {
 	versions       []int64 // of a Triton model; nil if unknown
 	context        int64   // tokens that a request may have; 0 if the pod lists none
 
-	restingRoom room      // what it and its sharers have added to pod.restingRoom
-	wanted      time.Time // when a request last found it full
+	wanted time.Time // when a request last found it full
 
 	estimator   capacity.Estimator
 	arrivals    capacity.Arrivals
@@ -179,17 +179,18 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 	}
 	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, s.backlog(now)
 	admits := s.admits(open)
-	others := s.pod.restingRoom.minus(s.restingRoom)
-	for _, other := range s.pod.awake {
-		if other == s {
-			continue
+	others := s.pod.restingRoom.minus(s.group.room)
+	for _, g := range s.pod.awake {
+		for _, other := range g.awake {
+			if other != s {
+				c.Prefill += other.backlog(now)
+			}
 		}
-		c.Prefill += other.backlog(now)
-		if slices.Contains(s.sharers, other) || !other.standsForEngine() {
-			continue
+		if g != s.group {
+			leader := g.leader()
+			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
+			others = others.plus(leader.room())
 		}
-		c.InFlight += other.load(now) + other.unreportedByPeers(now)
-		others = others.plus(other.room())
 	}
 	c.Slots += others.weight
 	isBelowLimit := c.ModelInFlight < admits && int64(c.InFlight) < int64(admits)+others.admits
@@ -237,7 +238,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	for _, m := range spec.Models {
 		s, of := p.backend(m.Name), find(m.Name)
 		if s == nil {
-			s = &backend{pod: p, model: of, terminating: spec.Terminating}
+			s = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating}
 			p.backends, p.byModel[m.Name] = append(p.backends, s), s
 			s.model.addBackend(s)
 		}
@@ -258,7 +259,6 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
 		s.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
 	}
-	p.wakeAll()
 	p.linkEngines()
 	return changed
 }
@@ -276,16 +276,19 @@ func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] 
 
 // sweep deletes idle unlisted backends and reports whether any backend remains.
 func (p *pod) sweep() bool {
+	before := len(p.backends)
 	p.backends = slices.DeleteFunc(p.backends, func(s *backend) bool {
 		ended := !s.listed && s.idle()
 		if ended {
 			delete(p.byModel, s.model.name)
-			s.unlink()
+			s.group = &engineGroup{members: []*backend{s}, awake: []*backend{s}} // its leases may outlive it
 			s.model.backends = slices.DeleteFunc(s.model.backends, func(other *backend) bool { return other == s })
 		}
 		return ended
 	})
-	p.awake = slices.DeleteFunc(p.awake, func(s *backend) bool { return p.byModel[s.model.name] != s })
+	if len(p.backends) < before {
+		p.linkEngines()
+	}
 	return len(p.backends) > 0
 }
 

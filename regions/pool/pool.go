@@ -46,6 +46,7 @@ type Pool struct {
 	leases     []Lease // preallocated and unused
 	ticked     time.Time
 	compared   time.Time
+	tickedAll  time.Time // when a tick last visited the resting models
 	rng        *rand.Rand
 	seen       seenTables
 	shortlist  []*backend          // scratch space: the pods to examine for a request
@@ -117,7 +118,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	}
 	p.crowded = nil
 	for _, current := range p.pods {
-		if current.sweep(); len(current.backends) > fewModels {
+		if current.sweep(); current.isCrowded() {
 			p.crowded = append(p.crowded, current)
 		}
 	}

@@ -8,12 +8,15 @@ import (
 )
 
 // The models of a pod share its capacity, so a request for one depends on all. A pod may have thousands, though, most of
-// them idle. Those rest: they count as one sum, and are visited only by the ticks that compare pods. Requests and the other
-// ticks then cost as much as the models in use.
+// them idle. Those rest: they count as one sum, and few ticks visit them. Requests and the other ticks then cost as much
+// as the models in use.
 
 const (
 	// fewModels is how many models a pod may have without any of them resting.
 	fewModels = 16
+
+	// restingEvery is how often a tick visits the resting models too.
+	restingEvery = 2 * time.Second
 
 	// wantedFor is how long a backend stays awake after a request has found it full, so that freed slots are announced.
 	wantedFor = 2 * time.Second
@@ -28,7 +31,7 @@ type room struct {
 func (r room) plus(other room) room  { return room{r.admits + other.admits, r.weight + other.weight} }
 func (r room) minus(other room) room { return room{r.admits - other.admits, r.weight - other.weight} }
 
-// room returns what the backend adds to its pod's capacity if it stands for its engine.
+// room returns what the backend adds to its pod's capacity if it leads its group.
 func (s *backend) room() room {
 	open := s.open()
 	if open == 0 {
@@ -37,90 +40,114 @@ func (s *backend) room() room {
 	return room{int64(s.admits(open)), s.weight(open)}
 }
 
-// isQuiet reports whether the backend has no work, and no state that a tick would soon change.
+func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
+
+// eachAwake yields the pod's backends that do not rest.
+func (p *pod) eachAwake(yield func(*backend) bool) {
+	for _, g := range p.awake {
+		for _, s := range g.awake {
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// isQuiet reports whether the backend has no work, and no state that needs frequent ticks.
 func (s *backend) isQuiet(now time.Time) bool {
 	st, h := &s.stall, &s.model.health
-	hasWork := !s.idle() || s.load(now) > 0 || now.Sub(s.wanted) < wantedFor
+	hasWork := !s.idle() || s.reportedByPeers(now) > 0 || now.Sub(s.wanted) < wantedFor
 	hasOutput := st.fresh || st.progress.marked.Load() || s.delivering
-	isWatched := st.isSilent() || h.silent || h.breaker.open
-	state := s.outlier.Pod()
-	isSettled := state == regions.PodReady || state == regions.PodGone
-	return s.listed && isSettled && !hasWork && !hasOutput && !isWatched
+	isWatched := st.isSilent() || h.silent || h.breaker.open || s.outlier.Pod() == regions.PodEjected
+	return s.listed && !hasWork && !hasOutput && !isWatched
 }
 
-// settle lets the pod's quiet backends rest. The models of one engine rest and wake together.
+// settle lets the pod's quiet backends rest.
 func (p *pod) settle(now time.Time) {
-	if len(p.backends) <= fewModels {
-		return
+	for _, g := range p.awake {
+		g.awake = slices.DeleteFunc(g.awake, func(s *backend) bool {
+			s.resting = s.isQuiet(now)
+			if s.resting && s.stall.delivered.After(p.restingDelivered) {
+				p.restingDelivered = s.stall.delivered
+			}
+			return s.resting
+		})
 	}
-	isBusy := func(s *backend) bool { return !s.isQuiet(now) }
-	for _, s := range p.awake {
-		if s.resting || isBusy(s) || slices.ContainsFunc(s.sharers, isBusy) {
-			continue
-		}
-		engine := s.engineRoom()
-		p.restingRoom = p.restingRoom.plus(engine)
-		s.rest(engine)
-		for _, other := range s.sharers {
-			other.rest(engine)
-		}
-	}
-	p.awake = slices.DeleteFunc(p.awake, func(s *backend) bool { return s.resting })
+	p.restIdleGroups(now)
 }
 
-// engineRoom returns what the backend and its sharers add to the pod's capacity.
-func (s *backend) engineRoom() room {
-	if i := slices.IndexFunc(s.sharers, (*backend).standsForEngine); i >= 0 {
-		return s.sharers[i].room()
-	}
-	return s.room()
-}
-
-func (s *backend) rest(engine room) {
-	s.resting, s.restingRoom = true, engine
-	if s.stall.delivered.After(s.pod.restingDelivered) {
-		s.pod.restingDelivered = s.stall.delivered
-	}
+// restIdleGroups moves the groups whose members all rest into the pod's sum, unless the pod reports requests for them.
+func (p *pod) restIdleGroups(now time.Time) {
+	p.awake = slices.DeleteFunc(p.awake, func(g *engineGroup) bool {
+		if len(g.members) == 0 {
+			return true
+		}
+		if len(g.awake) > 0 || g.leader().load(now) > 0 {
+			return false
+		}
+		g.isAwake, g.room = false, g.leader().room()
+		p.restingRoom = p.restingRoom.plus(g.room)
+		return true
+	})
 }
 
 // wakeLocked ends the rest of a backend. Call it before giving the backend work, or changing its state.
 func (p *Pool) wakeLocked(s *backend) {
-	if !s.resting {
-		return
+	if s.resting {
+		s.wake()
+		p.wakeModelLocked(s.model)
 	}
-	s.pod.restingRoom = s.pod.restingRoom.minus(s.restingRoom)
-	for _, woken := range append([]*backend{s}, s.sharers...) {
-		woken.resting, woken.restingRoom = false, room{}
-		s.pod.awake = append(s.pod.awake, woken)
-		p.wakeModelLocked(woken.model)
+}
+
+func (s *backend) wake() {
+	g, p := s.group, s.pod
+	if !g.isAwake {
+		p.awake, p.restingRoom = append(p.awake, g), p.restingRoom.minus(g.room)
+		g.isAwake, g.room = true, room{}
 	}
+	s.resting, g.awake = false, append(g.awake, s)
 }
 
 // wakeModelLocked has the next tick visit a model.
 func (p *Pool) wakeModelLocked(m *model) {
-	if !m.awake {
+	if !m.awake && p.models[m.name] == m {
 		m.awake = true
 		p.awake = append(p.awake, m)
 	}
 }
 
-// wakeAll ends the rest of the pod's backends, but not that of their models.
-func (p *pod) wakeAll() {
-	for _, s := range p.backends {
-		s.resting, s.restingRoom = false, room{}
+// wakeModelsLocked has the next tick visit the models of a pod's awake backends.
+func (p *Pool) wakeModelsLocked(of *pod) {
+	for s := range of.eachAwake {
+		p.wakeModelLocked(s.model)
 	}
-	p.awake, p.restingRoom = append(p.awake[:0], p.backends...), room{}
 }
 
-// settleLocked lets quiet backends rest, and returns the models that a tick must visit. If all is set, it returns every
-// model, and brings the sums of the resting backends up to date.
-func (p *Pool) settleLocked(now time.Time, all bool) []*model {
+// wakeAll ends the rest of the pod's backends, but not that of their models.
+func (p *pod) wakeAll() {
+	p.awake, p.restingRoom = p.awake[:0], room{}
+	for _, s := range p.backends {
+		s.group.isAwake, s.group.awake, s.group.room = false, s.group.awake[:0], room{}
+	}
+	for _, s := range p.backends {
+		s.wake()
+	}
+}
+
+// settleLocked lets quiet backends rest. If all is set, it also brings the sums of those that do up to date.
+func (p *Pool) settleLocked(now time.Time, all bool) {
 	for _, current := range p.crowded {
 		if all {
 			current.wakeAll()
 		}
-		current.settle(now)
+		if current.isCrowded() {
+			current.settle(now)
+		}
 	}
+}
+
+// dueLocked returns the models that a tick visits.
+func (p *Pool) dueLocked(all bool) []*model {
 	if all {
 		return p.sortedModelsLocked()
 	}
@@ -141,12 +168,17 @@ func (p *Pool) listAwakeLocked(visited []*model) {
 // waitingNames appends the names of the pod's other models that may be waiting for a slot, and then that of s. They begin
 // after s, so that models on one engine take turns.
 func (s *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
-	awake := s.pod.awake
-	own := slices.Index(awake, s)
-	for i := range awake {
-		if other := awake[(own+1+i)%len(awake)]; other != s && !other.wanted.IsZero() {
+	first, before := len(names), 0
+	for other := range s.pod.eachAwake {
+		if other == s {
+			before = len(names) - first
+		} else if !other.wanted.IsZero() {
 			names = append(names, other.model.name)
 		}
 	}
+	others := names[first:]
+	slices.Reverse(others[:before]) // three reversals make a rotation
+	slices.Reverse(others[before:])
+	slices.Reverse(others)
 	return append(names, s.model.name)
 }

@@ -58,7 +58,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		}
 		pod := p.pods["p"]
 		s := pod.backend(nthModel(rng.IntN(models)))
-		if len(pod.awake) < models/2 {
+		if len(slices.Collect(pod.eachAwake)) < models/2 {
 			rested++
 		}
 		got, _ := s.candidate(now, s.open())
@@ -83,8 +83,8 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	var freed []regions.ModelName
 	o.OnFree = func(name regions.ModelName) { freed = append(freed, name) }
 	p, now := crowdedPool(o, 1000), restEpoch.Add(time.Minute)
-	for _, name := range []regions.ModelName{"m1", "m2"} {
-		p.Learn(now, "p", name, regions.Facts{Engine: "m1", Active: -1, Waiting: -1})
+	for i := range 500 {
+		p.Learn(now, "p", nthModel(i), regions.Facts{Engine: "m1", Active: -1, Waiting: -1})
 	}
 	first, _ := p.Claim(now, regions.Request{Model: "m1"})
 	p.Claim(now, regions.Request{Model: "m1"})
@@ -94,8 +94,9 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	p.Tick(now.Add(time.Second))
 	freed = nil
 	first.Done(now.Add(time.Second), regions.Outcome{End: regions.EndServed})
-	if !slices.Equal(freed, []regions.ModelName{"m2", "m1"}) || len(p.awake) != 2 || len(p.pods["p"].awake) != 2 {
-		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), len(p.pods["p"].awake))
+	awake := len(slices.Collect(p.pods["p"].eachAwake))
+	if !slices.Equal(freed, []regions.ModelName{"m2", "m1"}) || len(p.awake) != 2 || awake != 2 {
+		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), awake)
 	}
 	if got := p.InUse("p"); !slices.Equal(got, []regions.ModelName{"m1"}) {
 		t.Errorf("in use: %v", got)

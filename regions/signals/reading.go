@@ -52,6 +52,26 @@ func (s *Signals) Reading(pod regions.PodID, model regions.ModelName) (Reading, 
 	return s.readingLocked(w, model, m, now), true
 }
 
+// KVUsage returns [Reading.Full] for each pod and model for which it is known.
+func (s *Signals) KVUsage() map[regions.Seat]regions.Permille {
+	s.mu.Lock()
+	watches := s.watches // SetPods replaces the map, and never changes it
+	s.mu.Unlock()
+	now, all := s.options.Now(), map[regions.Seat]regions.Permille{}
+	for id, w := range watches {
+		w.mu.Lock()
+		if w.hasKV || w.reportsKV {
+			for name, m := range w.models {
+				if full, at := w.kvUsageLocked(name, m); full >= 0 && now.Sub(at) <= staleAfter {
+					all[regions.Seat{Pod: id, Model: name}] = full
+				}
+			}
+		}
+		w.mu.Unlock()
+	}
+	return all
+}
+
 func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now time.Time) Reading {
 	r := Reading{Facts: w.factsLocked(name, m), Age: -1, Slots: m.slots.Slots(), Full: -1, Pending: -1, Wait: -1}
 	if m.slots.Learned() {

@@ -158,7 +158,7 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 	if w.stopped || m == nil || load.KV < 0 {
 		return
 	}
-	m.kvUsage, m.kvReported = load.KV, now
+	m.kvUsage, m.kvReported, w.reportsKV = load.KV, now, true
 	if now.Sub(m.published) >= reportInterval {
 		// The load report updates only the KV cache utilization. The request counts in f are from
 		// the last scrape, so mark them as unreported; otherwise they would get the report's newer

@@ -20,16 +20,17 @@ type watch struct {
 	ended   chan struct{}
 	running bool // Run has started its loop; guarded by Signals.mu
 
-	mu      sync.Mutex // guards the fields below and serializes OnFacts
-	pod     regions.Pod
-	page    triton.Metrics
-	engines []regions.ModelName // llmEngines of page
-	hasKV   bool                // page has the KV cache gauges of a model
-	at      time.Time           // last successful scrape; zero if none
-	tried   time.Time           // last scrape attempt
-	failing bool
-	models  map[regions.ModelName]*model
-	stopped bool
+	mu        sync.Mutex // guards the fields below and serializes OnFacts
+	pod       regions.Pod
+	page      triton.Metrics
+	engines   []regions.ModelName // llmEngines of page
+	hasKV     bool                // page has the KV cache gauges of a model
+	at        time.Time           // last successful scrape; zero if none
+	tried     time.Time           // last scrape attempt
+	failing   bool
+	reportsKV bool // a load report has had the KV cache utilization
+	models    map[regions.ModelName]*model
+	stopped   bool
 }
 
 // model holds the data for one model on one pod.

@@ -178,7 +178,7 @@ func wantedLines(page []byte) ([]byte, error) {
 		if end < 0 {
 			continue
 		}
-		if known(string(line[:end])) {
+		if name := string(line[:end]); known(name) && !addsNothing(name, line) {
 			out = append(out, line...)
 		}
 	}

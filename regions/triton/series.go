@@ -1,6 +1,7 @@
 package triton
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/prometheus/common/model"
@@ -15,15 +16,17 @@ const (
 	metricMemoryTotal = "nv_gpu_memory_total_bytes"
 	metricBatch       = "nv_trt_llm_request_metrics"
 	metricKV          = "nv_trt_llm_kv_cache_block_metrics"
+	metricQueued      = "nv_inference_queue_duration_us"
+	metricFailed      = "nv_inference_request_failure"
 )
 
 // counters maps each summed per-model metric to the function that accumulates
 // it.
 var counters = map[string]func(*ModelMetrics, float64){
 	"nv_inference_pending_request_count": func(m *ModelMetrics, v float64) { m.Pending = max(m.Pending, 0) + int64(v) },
-	"nv_inference_queue_duration_us":     func(m *ModelMetrics, v float64) { m.Queued += regions.Micros(v) },
+	metricQueued:                         func(m *ModelMetrics, v float64) { m.Queued += regions.Micros(v) },
 	"nv_inference_request_success":       func(m *ModelMetrics, v float64) { m.Served += int64(v) },
-	"nv_inference_request_failure":       func(m *ModelMetrics, v float64) { m.Failed += int64(v) },
+	metricFailed:                         func(m *ModelMetrics, v float64) { m.Failed += int64(v) },
 
 	"vllm:prompt_tokens_total":                 func(m *ModelMetrics, v float64) { m.tokens().Prompt += int64(v) },
 	"vllm:generation_tokens_total":             func(m *ModelMetrics, v float64) { m.tokens().Generated += int64(v) },
@@ -46,6 +49,12 @@ func known(name string) bool {
 	default:
 		return counters[name] != nil
 	}
+}
+
+// addsNothing reports whether a line is a zero that need not be parsed. Those are most lines of a server with many models,
+// each of which also has a count of successes.
+func addsNothing(metric string, line []byte) bool {
+	return (metric == metricFailed || metric == metricQueued) && bytes.HasSuffix(line, []byte("} 0\n"))
 }
 
 // add accumulates one sample.
