@@ -20,26 +20,27 @@ const (
 
 const ollamaAdminText = "the gateway serves only the models that it lists, and does not pull, create or delete any; do that on the Ollama server"
 
-// ollamaRoutes maps the POST paths to route names.
-var ollamaRoutes = map[string]string{
-	ollama.ChatPath:     routeChat,
-	ollama.GeneratePath: routeCompletions,
-	ollama.EmbedPath:    routeEmbeddings,
-	ollama.OldEmbedPath: routeEmbeddings,
-	ollama.ShowPath:     routeShow,
+// ollamaRoutes holds the route name for each purpose.
+var ollamaRoutes = [...]string{
+	ollama.Chat:           routeChat,
+	ollama.Complete:       routeCompletions,
+	ollama.Embed:          routeEmbeddings,
+	ollama.DescribeModel:  routeShow,
+	ollama.ListModels:     routeList,
+	ollama.DescribeServer: routeServer,
 }
 
 // findOllama is like find for the paths of Ollama's API. The ollama command begins with HEAD /.
 func findOllama(path string) (r route, allow string, ok bool) {
-	const read = "GET, HEAD"
-	switch path {
-	case "/", ollama.VersionPath:
-		return route{name: routeServer, fixed: path, gather: (*Gateway).describeOllama}, read, true
-	case ollama.TagsPath, ollama.RunningPath:
-		return route{name: routeList, fixed: path, gather: (*Gateway).describeOllama}, read, true
+	purpose := ollama.PurposeOf(path)
+	if path == "/" {
+		purpose = ollama.DescribeServer
 	}
-	name, ok := ollamaRoutes[path]
-	return route{name: name, frontend: regions.OpenAI, fixed: path, engine: engine.Ollama}, http.MethodPost, ok
+	name := ollamaRoutes[purpose]
+	if purpose == ollama.ListModels || purpose == ollama.DescribeServer {
+		return route{name: name, fixed: path, gather: (*Gateway).describeOllama}, "GET, HEAD", true
+	}
+	return route{name: name, frontend: regions.OpenAI, fixed: path, engine: engine.Ollama}, http.MethodPost, purpose != 0
 }
 
 // isOllama reports whether the route belongs to Ollama's API.

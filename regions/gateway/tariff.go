@@ -3,9 +3,9 @@ package gateway
 import (
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
@@ -63,11 +63,7 @@ func (g *Gateway) priceOf(v *requestState, book *budget.Book, model regions.Mode
 	if adapters, ok := g.opts.Forward.(baseFinder); ok {
 		base = adapters.BaseOf(model)
 	}
-	adapter := model // SGLang names an adapter BASE:ADAPTER, and clients may leave the base out
-	if prefix, rest, _ := strings.Cut(string(model), ":"); base != "" && prefix == string(base) {
-		adapter = regions.ModelName(rest)
-	}
-	return book.PriceOf(provider, model, adapter, base, v.asked)
+	return book.PriceOf(provider, model, shortname.OfAdapter(model, base), base, v.asked)
 }
 
 // quote returns the highest price that a request can meet, and whether its model has a price.

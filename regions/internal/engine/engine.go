@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 )
 
@@ -143,7 +144,7 @@ var engines = []Engine{
 			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority", Generated: "sglang:realtime_tokens_total",
 			Open: "sglang:http_requests_active",
 		},
-		AdapterSelector: ":",
+		AdapterSelector: shortname.AdapterSelector,
 		Chat:            Generation{Continues: Always, Unlimited: true},
 		Completion:      Generation{Continues: Always},
 		Messages:        Generation{Continues: Never}, // it closes a final assistant message

@@ -2,8 +2,8 @@ package engine
 
 import (
 	"fmt"
-	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -42,17 +42,17 @@ func (e *Engine) Find(listed ByName, name regions.ModelName) (Model, bool) {
 // ShortName returns the other name by which clients know a model, or "": its name without the default tag, or an
 // adapter's without its base model.
 func (e Engine) ShortName(m Model) regions.ModelName {
-	short, found := "", false
+	short := m.Name
 	switch {
 	case m.Base == "" && e.DefaultTag != "":
-		short, found = strings.CutSuffix(string(m.Name), e.DefaultTag)
-	case m.Base != "" && e.AdapterSelector != "":
-		short, found = strings.CutPrefix(string(m.Name), string(m.Base)+e.AdapterSelector)
+		short = shortname.Untagged(m.Name)
+	case e.AdapterSelector != "":
+		short = shortname.OfAdapter(m.Name, m.Base)
 	}
-	if !found {
+	if short == m.Name {
 		return ""
 	}
-	return regions.ModelName(short)
+	return short
 }
 
 // requestName returns the name that selects a listed model in a request. An engine with an AdapterSelector would

@@ -1,6 +1,8 @@
 // Package ollama describes Ollama's own API, which the gateway passes to Ollama pods without translation.
 package ollama
 
+import "github.com/rhumb-lb/rhumb/internal/shortname"
+
 // The paths that go to one pod. OldEmbedPath takes a single text.
 const (
 	ChatPath     = "/api/chat"
@@ -21,20 +23,46 @@ const (
 const StreamType = "application/x-ndjson"
 
 // DefaultTag is the tag of a model whose name has none.
-const DefaultTag = ":latest"
+const DefaultTag = shortname.DefaultTag
 
 // Generates reports whether a path generates text. It streams unless the request says otherwise.
 func Generates(path string) bool { return path == ChatPath || path == GeneratePath }
 
-// Has reports whether a path is one of those above.
-func Has(path string) bool {
+// Purpose is what a path of the API is for.
+type Purpose uint8
+
+// The purposes. The zero value is that of any other path.
+const (
+	Chat Purpose = iota + 1
+	Complete
+	Embed
+	DescribeModel
+	ListModels
+	DescribeServer
+)
+
+// PurposeOf returns the purpose of one of the paths above, or 0.
+func PurposeOf(path string) Purpose {
 	switch path {
-	case ChatPath, GeneratePath, EmbedPath, OldEmbedPath, ShowPath, TagsPath, RunningPath, VersionPath:
-		return true
+	case ChatPath:
+		return Chat
+	case GeneratePath:
+		return Complete
+	case EmbedPath, OldEmbedPath:
+		return Embed
+	case ShowPath:
+		return DescribeModel
+	case TagsPath, RunningPath:
+		return ListModels
+	case VersionPath:
+		return DescribeServer
 	default:
-		return false
+		return 0
 	}
 }
+
+// Has reports whether a path is one of those above.
+func Has(path string) bool { return PurposeOf(path) != 0 }
 
 // Administers reports whether a path changes the models that a server has.
 func Administers(path string) bool {
