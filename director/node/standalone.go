@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -23,6 +22,9 @@ type Standalone struct {
 	Backends func() backends.List
 	// Logger is the agent's logger, through which its version and problems are found. It may be replaced likewise.
 	Logger *slog.Logger
+	// StatusUpTo returns the agent's status, in which adapters may be left out if there are more than so many names. It may
+	// be replaced likewise.
+	StatusUpTo func(names int) regions.Status
 
 	status func() regions.Status
 	dashboardState
@@ -32,6 +34,7 @@ type Standalone struct {
 func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
 	s := &Standalone{status: status, Backends: func() backends.List { return backends.List{} }}
 	s.Logger = trouble.Attach(nil, "")
+	s.StatusUpTo = func(int) regions.Status { return status() }
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
 	s.mount(m, s.overview, s.problems)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return s.regions(snapshotOf(s.status(), time.Now())), nil })
@@ -64,11 +67,7 @@ const maxShownNames = 64
 
 // snapshot returns the status for the dashboard.
 func (s *Standalone) snapshot(now time.Time) regions.Snapshot {
-	status := s.status()
-	if len(status.Models) > maxShownNames {
-		status.Models = slices.DeleteFunc(slices.Clone(status.Models), func(m regions.ModelStatus) bool { return m.Follows != "" })
-	}
-	return snapshotOf(status, now)
+	return snapshotOf(s.StatusUpTo(maxShownNames), now)
 }
 
 func snapshotOf(status regions.Status, now time.Time) regions.Snapshot {

@@ -20,6 +20,15 @@ func (a *Agent) Status() regions.Status {
 	return s
 }
 
+// StatusUpTo is like [Agent.Status], but leaves out the LoRA adapters if the region has more than so many names.
+func (a *Agent) StatusUpTo(names int) regions.Status {
+	if len(a.models()) <= names {
+		return a.Status()
+	}
+	s, _ := a.status(a.modelStatuses(a.opts.Now()))
+	return s
+}
+
 // modelStatuses describes each model's pods and queue.
 func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	queued, low := a.proxy.Queued()

@@ -64,6 +64,7 @@ func newStandalone(a *agent.Agent, k *daemonEnv, reloadNow func(context.Context)
 	})
 	s := standalone{Agent: a, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, announce: announce}
 	s.dashboard.Backends = a.Backends
+	s.dashboard.StatusUpTo = a.StatusUpTo
 	s.dashboard.Logger = k.log
 	s.announce(s.env.gateway)
 	return s
