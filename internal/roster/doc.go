@@ -7,7 +7,7 @@
 // The package does no I/O.
 //
 //   - roster.go: the list and its encoding.
-//   - fold.go: an agent divides its names between its status and its roster.
+//   - fold.go: an agent divides its names between its status and its roster; busiest.go selects the models in use.
 //   - library.go: a member collects the rosters that statuses refer to.
 //   - index.go: the followers of all regions, in classes that can share a plan.
 //   - view.go: the few followers that the planner needs, added to a snapshot.

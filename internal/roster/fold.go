@@ -9,10 +9,8 @@ import (
 )
 
 const (
-	// fewModels is the number of models up to which all have an entry in the status, idle or not.
+	// fewModels is the number of models up to which all have an entry in the status. Of more, that many of the busiest do.
 	fewModels = 64
-	// idleAfter is how long a model keeps its entry after its last request.
-	idleAfter = 10 * time.Minute
 
 	// maxEntries and maxEntryBytes keep a status within what every release accepts. An entry takes at most entryBytes
 	// besides its name and host.
@@ -27,10 +25,8 @@ type Names struct {
 	Models []regions.ModelStatus
 	// Adapters are the LoRA adapters that are as available as their base models.
 	Adapters []Group
-	// ForEarlierReleases is set while the fleet has a member that cannot read rosters. As many names as possible then
-	// get an entry, including those of AdapterEntries.
-	ForEarlierReleases bool
-	AdapterEntries     []regions.ModelStatus
+	// ForEarlierReleases are further entries, of models or adapters, for members that cannot read rosters.
+	ForEarlierReleases []regions.ModelStatus
 }
 
 // Folded is how an agent publishes its names.
@@ -44,49 +40,32 @@ type Folded struct {
 
 // Folder divides an agent's names between its status and its roster. The zero value is ready to use.
 type Folder struct {
-	used   map[regions.ModelName]use
-	groups []Group
-	roster *Roster
-	err    error
-}
-
-// use records when a model last had a request.
-type use struct {
-	arrivals uint64
-	last     time.Time
-}
-
-// need ranks the reasons for an entry, strongest first.
-type need uint8
-
-const (
-	leads need = iota
-	busy
-	recent
-	idle
-	adapter
-)
-
-type candidate struct {
-	entry *regions.ModelStatus
-	need  need
+	busiest busiest
+	groups  []Group
+	roster  *Roster
+	err     error
 }
 
 // Fold returns the entries and the roster at now. The roster is the same object while its content does not change.
 // It does not depend on load: a busy model is in the roster too, and its entry takes precedence.
 func (f *Folder) Fold(now time.Time, n Names) Folded {
-	groups, many := n.Adapters, len(n.Models) > fewModels
-	if many {
-		groups = slices.Concat(groups, groupModels(n.Models))
+	groups, own := n.Adapters, n.Models
+	if len(n.Models) > fewModels {
+		groups, own = slices.Concat(groups, groupModels(n.Models)), nil
+		f.busiest.update(now, n.Models)
+		for i := range n.Models {
+			if f.busiest.has(n.Models[i].Name) {
+				own = append(own, n.Models[i])
+			}
+		}
 	}
-	candidates := f.rank(now, n.Models, groups)
-	if many && !n.ForEarlierReleases {
-		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.need == idle })
+	var leaders []regions.ModelStatus
+	for _, g := range groups {
+		if m := findEntry(n.Models, g.Leader); m != nil {
+			leaders = append(leaders, *m)
+		}
 	}
-	for i := range n.AdapterEntries {
-		candidates = append(candidates, candidate{&n.AdapterEntries[i], adapter})
-	}
-	out := Folded{Entries: fit(candidates)}
+	out := Folded{Entries: fit(leaders, own, n.ForEarlierReleases)}
 	out.Roster, out.Err = f.encode(groups)
 	out.LeftOut = leftOut(groups, &out)
 	return out
@@ -123,49 +102,17 @@ func groupModels(models []regions.ModelStatus) []Group {
 	return groups
 }
 
-// rank returns the models, those that most need an entry first.
-func (f *Folder) rank(now time.Time, models []regions.ModelStatus, groups []Group) []candidate {
-	leaders := map[regions.ModelName]bool{}
-	for _, g := range groups {
-		leaders[g.Leader] = true
-	}
-	used := make(map[regions.ModelName]use, len(f.used))
-	out := make([]candidate, len(models))
-	for i := range models {
-		m := &models[i]
-		u, loaded := f.used[m.Name], m.InFlight > 0 || m.Queued > 0
-		if loaded || m.Arrivals != u.arrivals {
-			u = use{m.Arrivals, now}
+// fit returns the first distinct entries of the lists that a status has room for, sorted by name.
+func fit(lists ...[]regions.ModelStatus) (out []regions.ModelStatus) {
+	taken, size := map[regions.ModelName]bool{}, 0
+	for _, list := range lists {
+		for i := range list {
+			m := &list[i]
+			more := entryBytes + len(m.Name) + len(m.Host)
+			if !taken[m.Name] && len(out) < maxEntries && size+more <= maxEntryBytes {
+				out, taken[m.Name], size = append(out, *m), true, size+more
+			}
 		}
-		if u != (use{}) {
-			used[m.Name] = u
-		}
-		out[i].entry = m
-		switch {
-		case leaders[m.Name]:
-			out[i].need = leads
-		case loaded:
-			out[i].need = busy
-		case !u.last.IsZero() && now.Sub(u.last) < idleAfter:
-			out[i].need = recent
-		default:
-			out[i].need = idle
-		}
-	}
-	f.used = used
-	slices.SortStableFunc(out, func(a, b candidate) int { return cmp.Compare(a.need, b.need) })
-	return out
-}
-
-// fit returns the entries of the first candidates that a status has room for, sorted by name.
-func fit(candidates []candidate) []regions.ModelStatus {
-	var out []regions.ModelStatus
-	size := 0
-	for _, c := range candidates[:min(len(candidates), maxEntries)] {
-		if size += entryBytes + len(c.entry.Name) + len(c.entry.Host); size > maxEntryBytes {
-			break
-		}
-		out = append(out, *c.entry)
 	}
 	slices.SortFunc(out, compareEntries)
 	return out
@@ -203,7 +150,7 @@ func leftOut(groups []Group, folded *Folded) (names []regions.ModelName) {
 		if led && folded.Err == nil {
 			continue
 		}
-		if !led && !g.Adapters { // a base model is also in a group of models
+		if !led && !g.Adapters { // a base model follows another
 			names = append(names, g.Leader)
 		}
 		for _, f := range g.Followers {

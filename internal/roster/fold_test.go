@@ -75,6 +75,31 @@ func TestModelsHaveEntriesWhileInUse(t *testing.T) {
 	}
 }
 
+// The entries are bounded, and follow load soon, but not with every sample.
+func TestBusiestModelsHaveEntries(t *testing.T) {
+	var f Folder
+	all, random := models(300), rand.New(rand.NewPCG(1, 2))
+	last, changes := "", 0
+	for now := start; now.Before(start.Add(time.Minute + rankEvery)); now = now.Add(regions.StatusEvery) {
+		for i := range all {
+			all[i].InFlight = random.Uint32N(2)
+		}
+		if !now.Before(start.Add(time.Minute - regions.StatusEvery)) {
+			all[299].Queued = 100
+		}
+		got := f.Fold(now, Names{Models: all}).Entries
+		if len(got) > fewModels+1 {
+			t.Fatalf("got %d entries", len(got))
+		}
+		if names(got) != last {
+			last, changes = names(got), changes+1
+		}
+	}
+	if rankings := int(time.Minute/rankEvery) + 1; changes > rankings || !strings.Contains(last, "m00299") {
+		t.Errorf("after %d changes, got the entries %s", changes, last)
+	}
+}
+
 func TestModelsInAnotherConditionHaveAnotherLeader(t *testing.T) {
 	all := models(100)
 	all[0].Failing = regions.Whole
@@ -94,12 +119,12 @@ func TestFoldStaysWithinTheProtocol(t *testing.T) {
 			m.Name, m.Queued = m.Name+regions.ModelName(strings.Repeat("x", 240)), 1
 		},
 	} {
-		for _, earlier := range []bool{false, true} {
+		for _, earlier := range []int{0, 1000} {
 			all := models(1000)
 			for i := range all {
 				change(i, &all[i])
 			}
-			got := new(Folder).Fold(start, Names{Models: all, Adapters: []Group{adapters(all[999].Name, "a", 1000)}, ForEarlierReleases: earlier})
+			got := new(Folder).Fold(start, Names{Models: all, Adapters: []Group{adapters(all[999].Name, "a", 1000)}, ForEarlierReleases: all[:earlier]})
 			status := &regions.Status{
 				Agent: "eu/a", Region: "eu", Protocol: 1, Models: got.Entries, Roster: got.Roster.ID,
 				Endpoints: []regions.Endpoint{{Scheme: "https", Host: "eu.example.com", Port: 443}},
@@ -116,9 +141,9 @@ func TestFoldStaysWithinTheProtocol(t *testing.T) {
 }
 
 func TestEarlierReleasesGetEntries(t *testing.T) {
-	n := Names{Models: models(100), Adapters: []Group{adapters("m00000", "a", 1)}, ForEarlierReleases: true}
-	n.AdapterEntries = []regions.ModelStatus{model("a00000")}
-	if got := new(Folder).Fold(start, n); len(got.Entries) != 101 || got.Entries[0].Name != "a00000" {
+	n := Names{Models: models(100), Adapters: []Group{adapters("m00000", "a", 1)}}
+	n.ForEarlierReleases = append(models(2), model("a00000"))
+	if got := new(Folder).Fold(start, n); names(got.Entries) != "a00000 m00000 m00001" {
 		t.Errorf("got the entries %s", names(got.Entries))
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"unicode"
 
@@ -120,17 +119,4 @@ func checkName(name regions.ModelName) error {
 		return fmt.Errorf("model name %q contains a control character", name)
 	}
 	return nil
-}
-
-// Summary returns the number of names and the first few, for a message.
-func Summary(names []regions.ModelName) string {
-	const shown = 3
-	var quoted []string
-	for _, name := range names[:min(len(names), shown)] {
-		quoted = append(quoted, strconv.Quote(string(name)))
-	}
-	if len(names) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(quoted, ", "), len(names)-shown)
-	}
-	return strings.Join(quoted, ", ")
 }

@@ -9,7 +9,7 @@ import (
 
 // maxStandIns bounds the plans that are made for classes. The followers of smaller classes get the plan of a leader,
 // whose regions spill their requests over.
-const maxStandIns = 256
+const maxStandIns = 64
 
 // View assigns each name to the one whose plan it shares. It is immutable. A nil View has no followers.
 //

@@ -13,16 +13,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
 
-// earlierReleaseFor is how long after the last message from a member of an earlier release the status keeps the form that
-// it needs. It spans several of the exchanges that bring other regions' statuses.
-const earlierReleaseFor = 2 * time.Minute
+const (
+	// earlierReleaseFor is how long after the last message from a member of an earlier release the status keeps the form
+	// that it needs. It spans several of the exchanges that bring other regions' statuses.
+	earlierReleaseFor = 2 * time.Minute
+
+	// Release 0.4.0 discovered this many names. Its directors make a plan for each, so they are given no more.
+	earlierReleaseModels   = 64
+	earlierReleaseAdapters = 128
+)
 
 // publishStatus gossips a status, whose entries are those of all models and routes. Adapters and most idle models go
 // into its roster.
 func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.Status, adapters *adapterStatuses) {
-	names := roster.Names{Models: s.Models, Adapters: adapters.followers(), ForEarlierReleases: a.hasEarlierRelease(now)}
-	if names.ForEarlierReleases {
-		names.AdapterEntries = adapters.besides(s.Models)
+	names := roster.Names{Models: s.Models, Adapters: adapters.followers()}
+	if a.hasEarlierRelease(now) {
+		discovered := a.catalog.Load().Discovered
+		names.ForEarlierReleases = slices.Concat(
+			firstDiscovered(s.Models, discovered, earlierReleaseModels),
+			firstDiscovered(adapters.besides(s.Models), discovered, earlierReleaseAdapters),
+		)
 	}
 	folded := folder.Fold(now, names)
 	s.Models, s.ReadsRosters = folded.Entries, true
@@ -41,6 +51,20 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 	trouble.Set(a.log, "published names", trouble.Problem{
 		Kind: trouble.Other, Title: "The fleet does not learn of some models", Remedy: "Unload or rename models, or split the region.",
 	}, leftOut)
+}
+
+// firstDiscovered returns the entries without the discovered names beyond the first most.
+func firstDiscovered(entries []regions.ModelStatus, discovered map[regions.ModelName]bool, most int) (out []regions.ModelStatus) {
+	for i := range entries {
+		m := &entries[i]
+		if discovered[m.Name] {
+			if most--; most < 0 {
+				continue
+			}
+		}
+		out = append(out, *m)
+	}
+	return out
 }
 
 // hasEarlierRelease reports whether the fleet has a member that cannot read rosters.
