@@ -102,3 +102,18 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 		t.Errorf("in use: %v", got)
 	}
 }
+
+func BenchmarkRequestAmongModels(b *testing.B) {
+	for _, models := range []int{1, 1000, 8192} {
+		b.Run(fmt.Sprint(models), func(b *testing.B) {
+			o := DefaultOptions()
+			o.OnFree = func(regions.ModelName) {}
+			p, now := crowdedPool(o, models), restEpoch
+			for b.Loop() {
+				now = now.Add(10 * time.Microsecond)
+				l, _ := p.Claim(now, regions.Request{Model: "m0"})
+				l.Done(now, regions.Outcome{End: regions.EndServed})
+			}
+		})
+	}
+}
