@@ -26,6 +26,9 @@ const (
 	sharedWait         = 100 * time.Millisecond
 	sharedWaitPerModel = 2 * time.Millisecond
 
+	// maxSeparateAfterShared bounds those connections. Hundreds at once would keep a slow pod from responding to any.
+	maxSeparateAfterShared = 2 * modelsPerRound
+
 	// maxReadyBytes bounds the response for one model on a shared connection.
 	maxReadyBytes = 64 << 10
 
@@ -54,15 +57,14 @@ func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, 
 	v.mu.RUnlock()
 	p := last.next(pod.Models, index)
 	r := &readiness{v: v, e: e, at: pod.HTTP, report: report, isCrowded: len(pod.Models) > modelsPerRound}
-	r.ask(ctx, p.due)
+	postponed := r.ask(ctx, p.due)
 	if p.doubtsReady(r.failed) {
-		r.ask(ctx, p.ready)
-		p.ready = nil
+		p.ready = r.ask(ctx, p.ready)
 	}
 	for _, name := range p.unloaded {
 		report(name, regions.SawNotReady)
 	}
-	next := turns{ready: slices.Concat(p.ready, r.passed), failed: slices.Concat(p.unloaded, r.failed)}
+	next := turns{ready: slices.Concat(p.ready, r.passed), failed: slices.Concat(postponed, p.unloaded, r.failed)}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	e.turns = next
@@ -83,23 +85,26 @@ func (r *readiness) record(name regions.ModelName, sight regions.Sight) {
 	}
 }
 
-// ask records the result for each of the models.
-func (r *readiness) ask(ctx context.Context, names []regions.ModelName) {
+// ask records the results for the models, and returns those that must wait for another round.
+func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postponed []regions.ModelName) {
 	if len(names) > maxSeparate && r.down == 0 {
 		names = names[r.askOnOneConnection(ctx, names):]
 	}
-	if r.isCrowded && len(names) > 0 && r.down == 0 {
-		first := names[:min(len(names), modelsPerRound)]
-		r.down = r.askWithLiveness(ctx, first)
-		names = names[len(first):]
+	if !r.isCrowded {
+		r.askSeparately(ctx, names)
+		return nil
+	}
+	if len(names) > 0 && r.down == 0 {
+		first := names[:min(len(names), maxSeparateAfterShared)]
+		r.down, names = r.askWithLiveness(ctx, first), names[len(first):]
 	}
 	if r.down == 0 {
-		r.askSeparately(ctx, names)
-		return
+		return names
 	}
 	for _, name := range names {
 		r.record(name, r.down)
 	}
+	return nil
 }
 
 // askWithLiveness is askSeparately. It returns the way in which the server as a whole fails to respond, or 0.

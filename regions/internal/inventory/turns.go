@@ -15,7 +15,7 @@ const modelsPerRound = 16
 // modified.
 type turns struct {
 	ready  []regions.ModelName // passed the last round
-	failed []regions.ModelName
+	failed []regions.ModelName // or are yet to be asked about
 }
 
 // plan divides a pod's models by what a round does with them.

@@ -42,6 +42,7 @@ type crowdedPod struct {
 	dials, requests   int
 	indexReadings     int
 	indexReadingTakes time.Duration
+	readinessTakes    time.Duration
 }
 
 func (p *crowdedPod) dial(context.Context, string, string) (net.Conn, error) {
@@ -83,7 +84,7 @@ func (p *crowdedPod) respond(path string) (status int, body string, delay time.D
 	case p.hung:
 		return 0, "", 0
 	case notReadiness == nil:
-		return [...]int{modelReady: 200, modelUnloaded: 404, modelUnhealthy: 400, modelHung: 0}[p.models[n]], "", 0
+		return [...]int{modelReady: 200, modelUnloaded: 404, modelUnhealthy: 400, modelHung: 0}[p.models[n]], "", p.readinessTakes
 	case path != "/v2/repository/index":
 		return http.StatusOK, `{"versions":["1"]}`, 0
 	case p.forbidsIndex:
@@ -168,7 +169,7 @@ func TestManyModelsTakeTurns(t *testing.T) {
 	for name, p := range map[string]*crowdedPod{"index": {}, "no index": {forbidsIndex: true}, "no keep-alive": {closes: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p.start(t).wantReady(1, "at rest", manyModels)
+				p.start(t).wantReady(roundsPerTurn, "at rest", manyModels)
 				for _, state := range []modelState{modelUnloaded, modelUnhealthy, modelHung} {
 					p.models[77] = state
 					p.wantReady(roundsPerTurn, fmt.Sprint("one has state ", state), manyModels-1)
@@ -186,17 +187,28 @@ func TestManyModelsFailTogether(t *testing.T) {
 		for want, fault := range map[regions.Sight]*bool{regions.SawRefused: &p.dead, regions.SawTimeout: &p.hung} {
 			*fault = true
 			for range 2 {
-				if got := p.run(1); got[want] != manyModels || p.dials > modelsPerRound+4 {
+				if got := p.run(1); got[want] != manyModels || p.dials > maxSeparateAfterShared+4 {
 					t.Errorf("got %v from %d connections, want %v for all", got, p.dials, want)
 				}
 			}
 			*fault = false
 			p.wantReady(1, "the pod is back", manyModels)
 		}
-		for i := range 2 * modelsPerRound {
+		const hung = maxSeparateAfterShared + 1
+		for i := range hung {
 			p.models[i] = modelHung
 		}
-		p.wantReady(roundsPerTurn+1, "the first models hang", manyModels-2*modelsPerRound)
+		p.wantReady(roundsPerTurn+1, "the first models hang", manyModels-hung)
+	})
+}
+
+func TestSlowPodIsNotFlooded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := (&crowdedPod{readinessTakes: 2 * sharedWait}).start(t)
+		if p.dials > maxSeparateAfterShared+6 {
+			t.Errorf("the first round opened %d connections", p.dials)
+		}
+		p.wantReady(manyModels/modelsPerRound, "at the start", manyModels)
 	})
 }
 
