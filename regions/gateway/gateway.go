@@ -487,4 +487,8 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 }
 
 // hasModel reports whether the region lists the model, which makes it safe as a metric label.
-func (g *Gateway) hasModel(m regions.ModelName) bool { return slices.Contains(g.opts.Models(), m) }
+func (g *Gateway) hasModel(m regions.ModelName) bool {
+	models := g.opts.Models()
+	_, found := slices.BinarySearch(models, m) // an agent's list is sorted, and may have thousands
+	return found || slices.Contains(models, m)
+}

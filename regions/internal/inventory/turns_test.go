@@ -169,7 +169,11 @@ func TestManyModelsTakeTurns(t *testing.T) {
 	for name, p := range map[string]*crowdedPod{"index": {}, "no index": {forbidsIndex: true}, "no keep-alive": {closes: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p.start(t).wantReady(roundsPerTurn, "at rest", manyModels)
+				rounds := 1
+				if p.closes {
+					rounds = roundsPerTurn
+				}
+				p.start(t).wantReady(rounds, "at the start", manyModels)
 				for _, state := range []modelState{modelUnloaded, modelUnhealthy, modelHung} {
 					p.models[77] = state
 					p.wantReady(roundsPerTurn, fmt.Sprint("one has state ", state), manyModels-1)
