@@ -11,6 +11,7 @@ import dataclasses
 import io
 import json
 import re
+import shlex
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -139,7 +140,7 @@ def find_unready(machines: list[Machine]) -> str:
 
 
 def start(fleet: Fleet, machines: list[Machine], shape: Shape) -> None:
-    command = f"rhumb init --zone {ZONE} --invite"
+    command = f"{shlex.quote(str(fleet.rhumb))} init --zone {ZONE} --invite"
     for n, m in enumerate(machines):
         m.start_pod(shape)
         command += f" --region {m.name},lat=40,lon={-180 + 360 * n // len(machines)},address={m.address}"
