@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/internal/probing"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -33,6 +34,7 @@ type directorNode struct {
 	changed    bool
 	snapshot   regions.Snapshot
 	findings   mind.Findings
+	probed     []probeHistory // by region
 	controller *mind.Mind
 	table      *director.Table
 	latency    director.Latency    // latencies used to compute the current plan
@@ -73,6 +75,7 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 	d.generation++
 	d.replyDelay, d.headroom = 0, director.Headroom{}
 	d.reports, d.findings, d.table = map[regions.AgentID]regions.Report{}, mind.Findings{}, nil
+	d.probed = make([]probeHistory, len(d.w.regions))
 	d.snapshot, d.census = regions.Snapshot{}, census.New()
 	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
 	maps.Copy(d.reports, reports)
@@ -140,14 +143,27 @@ func (d *directorNode) probe() {
 	all := d.snapshot.Regions()
 	d.findings.Keep(all)
 	for i := range all {
-		d.probeRegion(d.w.byName[all[i].ID])
+		d.probeRegion(d.w.byName[all[i].ID], &all[i])
 	}
 }
 
-// probeRegion probes one region over a new connection, which takes three round trips.
-func (d *directorNode) probeRegion(r *region) {
+// probeHistory says when a director last opened a connection to a region, and last asked it for its statuses. A failed
+// probe clears both.
+type probeHistory struct{ dialed, signed time.Time }
+
+// probeRegion probes one region. That takes one round trip on the held connection, and three on a new one.
+func (d *directorNode) probeRegion(r *region, known *regions.Region) {
 	began, generation := d.w.clock.Time(), d.generation // without skew, so that a clock jump cannot reorder probes
-	took := 3*d.w.net.Watcher(d.index, r.index) + d.w.net.Resent(r.index, 3, true)
+	history, trips := &d.probed[r.index], 1
+	isNew := probing.NeedsConnection(history.dialed, began)
+	if isNew {
+		history.dialed, trips = began, 3
+	}
+	isSigned := probing.NeedsStatus(d.snapshot, known, history.signed, d.now())
+	if isSigned {
+		history.signed = d.now()
+	}
+	took := time.Duration(trips)*d.w.net.Watcher(d.index, r.index) + d.w.net.Resent(r.index, trips, isNew)
 	answered, refused := took < mind.ProbeTimeout, false
 	switch {
 	case d.w.net.Weather[r.index].Hidden || !d.w.net.Reaches(network.Director(d.index), network.Region(r.index)):
@@ -156,12 +172,15 @@ func (d *directorNode) probeRegion(r *region) {
 		took, answered, refused = d.w.net.Watcher(d.index, r.index), false, true
 	}
 	var statuses []*regions.Status
-	if answered && !d.w.gossipOnly {
+	if answered && isSigned && !d.w.gossipOnly {
 		statuses = r.probeResponse()
 	}
 	d.w.clock.After(min(took, mind.ProbeTimeout), func() {
 		if d.generation != generation || d.down {
 			return
+		}
+		if !answered {
+			*history = probeHistory{}
 		}
 		for _, s := range statuses {
 			d.receive(regions.Report{Status: s, Heard: d.now()})
@@ -247,9 +266,11 @@ func (a *agent) applySpillRows(rows []regions.SpillRow) {
 func (r *region) probeResponse() []*regions.Status {
 	var out []*regions.Status
 	for _, a := range r.agents {
-		if !a.ended && !a.inactive {
+		if !a.ended && !a.inactive && a.heartbeat.status != nil {
 			a.version++
-			out = append(out, a.status(r.w.clock.Time()))
+			s := *a.heartbeat.status // an agent signs its last status again
+			s.Version = a.version
+			out = append(out, &s)
 		}
 	}
 	return out

@@ -63,7 +63,7 @@ func (w *World) sendStatus(a *agent, s *regions.Status) {
 		if d.down || d.isolated || !w.net.Hears(d.index, r.index) || w.net.Lost(r.index) {
 			continue
 		}
-		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.receive(regions.Report{Status: s, Heard: d.now()}) })
+		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.receive(regions.Report{Status: s, Heard: d.now(), Said: d.now()}) })
 	}
 }
 
@@ -78,6 +78,9 @@ func (d *directorNode) receive(r regions.Report) {
 	}
 	if old.Heard.After(r.Heard) {
 		r.Heard = old.Heard // a newer status must not make the agent look silent for longer
+	}
+	if r.Said.IsZero() {
+		r.Said = old.Said
 	}
 	d.reports[r.Status.Agent] = r
 	d.changed = true
