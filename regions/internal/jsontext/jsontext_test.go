@@ -54,8 +54,9 @@ func TestStringRunEscapes(t *testing.T) {
 	}
 }
 
-func TestBase64Run(t *testing.T) {
+func TestSetRun(t *testing.T) {
 	const alphabet = `ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/\`
+	set := NewSet(alphabet)
 	for c := range 256 {
 		for at := range 100 {
 			p := []byte(alphabet + alphabet)[:100]
@@ -64,11 +65,8 @@ func TestBase64Run(t *testing.T) {
 			if strings.IndexByte(alphabet, byte(c)) < 0 {
 				want = at
 			}
-			if got := Base64Run(p); got != want {
-				t.Fatalf("Base64Run(%q) = %d, want %d", p, got, want)
-			}
-			if hasVectors && want-skipBase64(p) >= 32 {
-				t.Fatalf("skipBase64(%q) = %d, want nearly %d", p, skipBase64(p), want)
+			if got := set.Run(p); got != want {
+				t.Fatalf("Run(%q) = %d, want %d", p, got, want)
 			}
 		}
 	}

@@ -10,7 +10,7 @@ var hasVectors = cpu.X86.HasAVX2
 //go:noescape
 func skipPlain(p []byte) int
 
-// skipBase64 returns a length that is less than 32 bytes short of [Base64Run].
+// skipSet is like [Set.Run], but may stop within the last 32 bytes.
 //
 //go:noescape
-func skipBase64(p []byte) int
+func skipSet(p []byte, s *Set) int

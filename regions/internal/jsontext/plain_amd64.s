@@ -90,23 +90,20 @@ done:
 	MOVQ CX, ret+24(FP)
 	RET
 
-// A byte is in base64 if the entries for its low and its high four bits share a bit. The bits stand for the
-// high halves 2, 3, 4 and 6, 5, and 7.
-DATA  base64Low<>+0(SB)/8, $0x1e1e1e1e1e1e1e1a
-DATA  base64Low<>+8(SB)/8, $0x0504040c051c1e1e
-GLOBL base64Low<>(SB), RODATA|NOPTR, $16
-DATA  base64High<>+0(SB)/8, $0x1004080402010000
-DATA  base64High<>+8(SB)/8, $0
-GLOBL base64High<>(SB), RODATA|NOPTR, $16
+// bits has the bit of a Set's entry for each value of a byte's high four bits.
+DATA  bits<>+0(SB)/8, $0x8040201008040201
+DATA  bits<>+8(SB)/8, $0
+GLOBL bits<>(SB), RODATA|NOPTR, $16
 
-// func skipBase64(p []byte) int
-TEXT ·skipBase64(SB), NOSPLIT, $0-32
+// func skipSet(p []byte, s *Set) int
+TEXT ·skipSet(SB), NOSPLIT, $0-40
+	MOVQ           s+24(FP), BX
 	MOVQ           p_base+0(FP), SI
 	MOVQ           p_len+8(FP), DX
 	SUBQ           $32, DX
 	FILL(0x0f, X4, Y4)
-	VBROADCASTI128 base64Low<>(SB), Y5
-	VBROADCASTI128 base64High<>(SB), Y6
+	VBROADCASTI128 (BX), Y5
+	VBROADCASTI128 bits<>(SB), Y6
 	VPXOR          Y7, Y7, Y7
 	XORL           CX, CX
 
@@ -122,11 +119,15 @@ step:
 	VPCMPEQB  Y1, Y7, Y1
 	VPMOVMSKB Y1, AX
 	TESTL     AX, AX
-	JNZ       done
+	JNZ       found
 	ADDQ      $32, CX
 	JMP       step
 
+found:
+	BSFL AX, AX
+	ADDQ AX, CX
+
 done:
 	VZEROUPPER
-	MOVQ CX, ret+24(FP)
+	MOVQ CX, ret+32(FP)
 	RET

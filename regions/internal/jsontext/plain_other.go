@@ -6,4 +6,4 @@ const hasVectors = false
 
 func skipPlain([]byte) int { return 0 }
 
-func skipBase64([]byte) int { return 0 }
+func skipSet([]byte, *Set) int { return 0 }

@@ -136,6 +136,9 @@ func (m *Meter) Body(p []byte) {
 	}
 }
 
+// numberList has the bytes of numbers in an array, which are nearly all of an embedding.
+var numberList = jsontext.NewSet("0123456789+-.eE, ")
+
 // Scan reads the counts in the next bytes of a JSON object. It uses constant memory.
 func (m *Meter) Scan(p []byte) {
 	s := &m.scanner
@@ -148,7 +151,10 @@ func (m *Meter) Scan(p []byte) {
 			s.depth, s.scopes[1], s.ended = 1, cmp.Or(s.root, inTop), c != '{'
 		case c >= '0' && c <= '9':
 			s.number = min(s.number*10+int64(c-'0'), maxCount+1)
-		case c == ',' || c == '}' || c == ']':
+		case c == ',':
+			m.endValue(c)
+			at += numberList.Run(p[at+1:]) // without a key, none of them is a count
+		case c == '}' || c == ']':
 			m.endValue(c)
 		default:
 			s.punctuation(c)

@@ -12,6 +12,9 @@ import (
 // tokens, which is typical of an image.
 const attachmentBytes = 1024 * bytesPerToken
 
+// base64 has the bytes that continue a run. Some JSON encoders escape a slash, so a backslash does.
+var base64 = jsontext.NewSet(`ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/\`)
+
 // Text is a writer that measures the JSON text of a prompt. An image of a megabyte costs far fewer tokens than a
 // megabyte of text, so an attachment counts with only its first attachmentBytes.
 type Text struct {
@@ -55,7 +58,7 @@ func (t *Text) Write(p []byte) (int, error) {
 		// The run is too short unless it reaches this far, so search backwards from there for its end.
 		far := min(len(p), at+max(1, attachmentBytes-t.run))
 		start := far
-		for start > at && jsontext.IsBase64(p[start-1]) {
+		for start > at && base64.Has(p[start-1]) {
 			start--
 		}
 		if start > at {
@@ -64,7 +67,7 @@ func (t *Text) Write(p []byte) (int, error) {
 			at = far
 			continue
 		}
-		far += jsontext.Base64Run(p[far:])
+		far += base64.Run(p[far:])
 		t.run += far - at
 		if excess := min(far-at, t.run-attachmentBytes); excess > 0 && t.before.opensAttachment() {
 			t.count(p[counted : far-excess])

@@ -102,6 +102,8 @@ func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
 		} else if err != nil {
 			return err
 		}
+	case !encoded && !rpc.IsCall(r) && r.ContentLength > l.Buffer:
+		from = fullReader{from}
 	case rpc.IsCall(r):
 		messages := Inflate(r.Header, io.NopCloser(from), l)
 		defer messages.Close()
@@ -111,6 +113,19 @@ func (b *Body) receive(r *http.Request, from io.Reader, l Limits) (err error) {
 	b.length = b.stored.Size()
 	delete(r.Header, "Content-Encoding")
 	return err
+}
+
+// fullReader fills each read unless the input ends, because a few large writes to a file cost much less than one for
+// each TLS record.
+type fullReader struct{ from io.Reader }
+
+func (f fullReader) Read(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		var more int
+		more, err = f.from.Read(p[n:])
+		n += more
+	}
+	return n, err
 }
 
 // messageStore stores a gRPC call, which announces its size in its first bytes rather than in a header.
@@ -128,13 +143,15 @@ func (m messageStore) Write(p []byte) (int, error) {
 	return m.buffer.Write(p)
 }
 
-var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+const copySize = 64 << 10
+
+var copyBuffers = sync.Pool{New: func() any { return new([copySize]byte) }}
 
 const errZstdWindow = peek.BodyError("the request's zstd window exceeds 8 MiB: compress it at level 19 or below, without --long")
 
 // decode decompresses all of from into to and returns the decompressed size.
 func decode(to io.Writer, from io.Reader, encoding string, limit int64) (n int64, err error) {
-	buf := copyBuffers.Get().(*[32 << 10]byte)
+	buf := copyBuffers.Get().(*[copySize]byte)
 	defer copyBuffers.Put(buf)
 	plain, err := peek.Decode(from, encoding)
 	if err == nil {
