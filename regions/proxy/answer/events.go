@@ -195,11 +195,23 @@ func (e *Events) parse(h Heard, p []byte) Heard {
 		}
 		if tooLong != nil || e.torn {
 			h = e.hearPiece(h, event, tooLong == nil)
+		} else if out, ok := e.repeatEvent(event); ok {
+			h.Out, h.Some, h.Output = e.appendEvent(h.Out, out), true, true
 		} else {
 			h = e.hearEvent(h, event)
 		}
 	}
 	return h
+}
+
+// repeatEvent is like Repeat for an event that has arrived together with a parsed one. Parsing it too would make the
+// session believe that no two events are alike, and give up the shortcut for the rest of the stream.
+func (e *Events) repeatEvent(event []byte) (out []byte, ok bool) {
+	if !e.output || !e.started {
+		return nil, false
+	}
+	out, n := e.session.Repeat(event, nil)
+	return out, n > 0
 }
 
 // hearPiece adds part of an oversized event to h.
