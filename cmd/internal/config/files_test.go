@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -162,5 +163,18 @@ director: {dns: {listen: ["127.0.0.1:53"]}, geo: %s}
 				t.Errorf("%s is in %s, want %s", addr, got, want)
 			}
 		}
+	}
+}
+
+func TestModelsBeyondTheLimitAreNamed(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("agent:\n  listen: [\"127.0.0.1:8080\"]\n  backends: [\"http://127.0.0.1:8000\"]\n  models:\n")
+	for i := range roster.MaxNames + 2 {
+		fmt.Fprintf(&text, "    - name: m%d\n", i)
+	}
+	var warned []string
+	_, err := Parse("rhumb.yaml", []byte(text.String()), Source{Warn: func(p Problem) { warned = append(warned, p.String()) }})
+	if err != nil || len(warned) != 1 || !strings.Contains(warned[0], "leaves out 2: m8192, m8193; unload") {
+		t.Errorf("got %q, %v", warned, err)
 	}
 }
