@@ -18,8 +18,8 @@ import (
 
 // Backends lists the providers' models, one pod in rotation for each engine and model, and the pods that are left out.
 func (a *Agent) Backends() backends.List {
-	all := append([]backends.Backend{}, a.providers.Backends()...)
 	pods := a.pool.Pods()
+	all := append(make([]backends.Backend, 0, len(pods)), a.providers.Backends()...)
 	engines := a.enginesOf(a.catalog.Load().Pods)
 	for _, p := range pods {
 		if p.State.Takes() {

@@ -167,13 +167,18 @@ func (a *Agent) followInventory(ctx context.Context) error {
 	}
 }
 
-// coalescePerPod limits work that visits every pod to a few percent of a core.
-const coalescePerPod = 200 * time.Microsecond
+// These limit work that visits every pod and model to a few percent of a core.
+const (
+	coalescePerPod   = 200 * time.Microsecond
+	coalescePerModel = 100 * time.Microsecond
+)
 
 // coalesce waits after such work for a pod's change, so that further changes are handled together. A change to every
 // pod, as at startup, would otherwise take quadratic time.
 func (a *Agent) coalesce(ctx context.Context) {
-	wakeup.Sleep(ctx, time.Duration(len(a.catalog.Load().Pods))*coalescePerPod)
+	c := a.catalog.Load()
+	forModels := min(time.Duration(len(c.settings))*coalescePerModel, regions.StatusEvery/2)
+	wakeup.Sleep(ctx, max(time.Duration(len(c.Pods))*coalescePerPod, forModels))
 }
 
 func (a *Agent) models() []regions.ModelName { return a.catalog.Load().names }

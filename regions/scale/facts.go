@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -21,6 +22,7 @@ type Traffic struct {
 // would not serve it.
 func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traffic) *Facts {
 	f := &Facts{At: now, Complete: complete}
+	f.Models = slices.Grow(f.Models, len(models))
 	for _, m := range models {
 		fitting, configured := t.PodSize(m.Name)
 		failover, hasFailover := t.Failover[m.Name]
