@@ -8,7 +8,7 @@ from pathlib import Path
 
 import resolver
 from fleet import POD_PORT, ROOT, ZONE, Failure, Fleet, http_url, open_fleet
-from timeouts import SDKS, Client, enter_namespaces, use_resolver, wait
+from timeouts import SDKS, Client, enter_namespaces, nearest_zone, start_regions, use_resolver, wait
 
 # Nearest to the clients first. All but the last are killed in turn.
 REGIONS = {
@@ -49,17 +49,10 @@ def start(fleet: Fleet, ttl: int) -> str:
         *(fleet.rhumb, "pod", f"--model={MODEL}", "--slots=64", f"--openai={pod}"),
         *(f"--listen={fleet.host(2, 2)}:{POD_PORT}", "--grpc=", "--metrics-listen="),
     )
-    # All regions share this machine, so one that seems slow has only met another process.
-    zone = {
-        "ttl": f"{ttl}s",
-        "names": [{"name": MODEL, "model": MODEL, "policy": "nearest"}, {"name": "two", "model": MODEL, "answers": 2}],
-        "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in REGIONS]}],
-    }
+    zone = nearest_zone(REGIONS, [MODEL]) | {"ttl": f"{ttl}s"}
+    zone["names"].append({"name": "two", "model": MODEL, "answers": 2})
     fleet.start_directors(1, zone, location="endpoint")
-    for number, (region, location) in enumerate(REGIONS.items(), 1):
-        pods = [{"name": "pod", "models": [MODEL], "openai": pod}]
-        fleet.start_region(region, location, [fleet.host(1, number)], pods, models=[{"name": MODEL, "slots": 64}])
-    fleet.wait_for_routes(MODEL, regions=len(REGIONS))
+    start_regions(fleet, REGIONS, [MODEL], [{"name": "pod", "models": [MODEL], "openai": pod}])
     address = f"127.0.0.1:{POD_PORT}"
     fleet.start("connect", fleet.rhumb, "connect", http_url(fleet.directors[0]), "--listen", address)
     fleet.wait_for(f"http://{address}/v2/health/ready")

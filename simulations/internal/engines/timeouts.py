@@ -12,9 +12,10 @@ import re
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import resolver
 from fleet import (
@@ -211,18 +212,28 @@ def start(fleet: Fleet) -> dict[str, str]:
         {"name": "messages", "models": ["scribe"], "openai": f"{fleet.host(2, 2)}:{POD_PORT}"},
         fleet.start_triton("triton", fleet.host(2, 3), ["echo"]),
     ]
-    # All regions share this machine, so one that seems slow has only met another process.
-    by_distance = {
-        "names": [{"name": model, "model": model, "policy": "nearest"} for model in MODELS],
-        "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in REGIONS]}],
+    fleet.start_directors(1, nearest_zone(REGIONS, MODELS), location="endpoint")
+    return start_regions(fleet, REGIONS, MODELS, pods, learn_slots=False)
+
+
+def nearest_zone(regions: Iterable[str], models: Iterable[str]) -> dict[str, Any]:
+    """Routes by distance alone. All regions share this machine, so one that seems slow has only met another process."""
+    return {
+        "names": [{"name": model, "model": model, "policy": "nearest"} for model in models],
+        "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in regions]}],
     }
-    fleet.start_directors(1, by_distance, location="endpoint")
-    agents = {region: fleet.host(1, n) for n, region in enumerate(REGIONS, 1)}
-    models = [{"name": model, "slots": 64} for model in MODELS]
+
+
+def start_regions(
+    fleet: Fleet, locations: dict[str, str], models: Sequence[str], pods: list[dict[str, Any]], **settings: Any
+) -> dict[str, str]:
+    """Starts regions in front of the same pods, and returns their agents' addresses once all are routed to."""
+    agents = {region: fleet.host(1, n) for n, region in enumerate(locations, 1)}
+    configured = [{"name": model, "slots": 64} for model in models]
     for region, agent in agents.items():
-        fleet.start_region(region, REGIONS[region], [agent], pods, models=models, learn_slots=False)
-    for model in MODELS:
-        fleet.wait_for_routes(model, regions=len(REGIONS))
+        fleet.start_region(region, locations[region], [agent], pods, models=configured, **settings)
+    for model in models:
+        fleet.wait_for_routes(model, regions=len(locations))
     return agents
 
 
