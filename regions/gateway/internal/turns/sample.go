@@ -58,7 +58,7 @@ func hashStart(window []byte) (hash uint64, used int) {
 func hashEnd(window []byte) (hash uint64, used int) {
 	for room := sampleBytes; used < len(window); used++ {
 		rest := window[:len(window)-used]
-		piece := rest[bytes.LastIndexByte(rest, '"')+1:]
+		piece := rest[lastQuote(rest)+1:]
 		if isText(piece) {
 			if len(piece) >= room {
 				return mix(hash, xxhash.Sum64(piece[len(piece)-room:])), used + room
@@ -69,6 +69,16 @@ func hashEnd(window []byte) (hash uint64, used int) {
 		used += len(piece)
 	}
 	return hash, len(window)
+}
+
+// lastQuote returns the offset of the last quote in p, or -1. Only a forward search uses vectors, so it rules out
+// blocks with that.
+func lastQuote(p []byte) int {
+	const block = 64
+	for len(p) > block && bytes.IndexByte(p[len(p)-block:], '"') < 0 {
+		p = p[:len(p)-block]
+	}
+	return bytes.LastIndexByte(p, '"')
 }
 
 // billingHeader begins a system text that some coding agents change in each request.
