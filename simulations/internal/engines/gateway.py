@@ -177,7 +177,9 @@ def parse_options() -> argparse.Namespace:
     add("--shapes", nargs="+", choices=shapes, default=shapes, help="kinds of request to send")
     add("--rounds", type=positive, default=5, help="runs per proxy")
     add("--pods", type=positive, default=2, help="mock pods")
-    add = parser.add_argument_group("forwarding only", f"These options apply to {', '.join(plain_shapes(1, 1, 2))}.").add_argument
+    add = parser.add_argument_group(
+        "forwarding only", f"These options apply to {', '.join(plain_shapes(1, 1, 2))}."
+    ).add_argument
     add("--tls", action="store_true", help="use TLS between the clients and the proxy")
     add("--streams", type=positive, default=500, help="concurrent streams")
     add("--token-rate", type=positive, default=20_000, help="most tokens per second of all streams together")

@@ -52,7 +52,8 @@ http {{
   upstream pods {{ least_conn; {pods} keepalive 2048; }}
   server {{
     listen {host}:{port} ssl http2 backlog=8192;
-    location / {{ proxy_pass http://pods; proxy_http_version 1.1; proxy_buffering off; proxy_set_header Connection ""; }}
+    proxy_http_version 1.1; proxy_buffering off; proxy_set_header Connection "";
+    location / {{ proxy_pass http://pods; }}
   }}
 }}
 """
