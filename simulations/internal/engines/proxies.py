@@ -243,7 +243,7 @@ def start_rhumb(features: bool, site: Site) -> None:
 
 
 def start_rhumb_serve(binary: Path, site: Site) -> None:
-    """Starts rhumb serve with TLS and a new key. Like usage records and the access log, the rest is the default."""
+    """Starts rhumb serve with TLS and a new key. It writes usage records by default."""
     fleet = site.fleet
     agent = {
         "listen": [f"{site.host}:{HTTP_PORT}"],
