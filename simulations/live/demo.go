@@ -42,7 +42,7 @@ func Demo(ctx context.Context, at layout.Layout, task Task, out io.Writer) error
 	if err != nil {
 		return err
 	}
-	w, err := New(ctx, Options{Bin: bin, Dir: dir, Layout: at})
+	w, err := New(ctx, Options{Bin: bin, Dir: dir, Layout: at, noHoldDown: task.Failover > 0})
 	if err == nil {
 		err = errors.Join(w.runTask(ctx, task, out), w.End(ctx))
 	}

@@ -34,7 +34,7 @@ type Options struct {
 	Dir    string
 	Layout layout.Layout
 
-	// noHoldDown disables flap damping, for tests. With damping, a recovered region regains
+	// noHoldDown disables flap damping, for tests and repeated failovers. With damping, a recovered region regains
 	// its clients over 30 s, during which routing depends on timing and load.
 	noHoldDown bool
 }
