@@ -144,19 +144,19 @@ func TestRegionWithoutWorkingAddress(t *testing.T) {
 		for phase := time.Millisecond; phase < 1500*time.Millisecond; phase += 250 * time.Millisecond {
 			synctest.Test(t, func(t *testing.T) {
 				var broken atomic.Bool
-				o := Options{Now: time.Now, Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+				dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 					if broken.Load() && strings.HasPrefix(address, "[") {
 						return c.dial(ctx)
 					}
 					return pipeTo(http.StatusOK), nil
-				}}
+				}
 				snapshot := func() regions.Snapshot {
 					report := func(id regions.ID, url string) regions.Report {
 						return regions.Report{Heard: time.Now(), Status: &regions.Status{Agent: regions.AgentID(id), Region: id, Endpoints: regionAt(t, id, url).Endpoints}}
 					}
 					return regions.NewSnapshot([]regions.Report{report("eu", "http://[2001:db8::1]:80"), report("us", "http://192.0.2.1:80")})
 				}
-				p, _ := newProber(newMembers(t), o.Dial, func() {})
+				p, _ := newProber(newMembers(t), dial, func() {})
 				p.addresses = addresses.New(addresses.Options{
 					Snapshot: snapshot, Check: p.client.Check, Changed: func() {}, Now: time.Now, Log: p.log, Registry: prometheus.NewRegistry(),
 				})

@@ -127,7 +127,14 @@ func (g *distantGateway) roundTrip(timeout time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	took := g.RTT
-	for ; g.random.Float64() < g.Loss || g.random.Float64() < g.Loss; timeout *= 2 {
+	delivered := func() bool { return g.random.Float64() >= g.Loss }
+	bothWays := func() bool {
+		if !delivered() {
+			return false
+		}
+		return delivered()
+	}
+	for ; !bothWays(); timeout *= 2 {
 		took += timeout
 	}
 	return took

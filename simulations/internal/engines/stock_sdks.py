@@ -49,7 +49,8 @@ def start(fleet: Fleet, ttl: int) -> str:
         *(fleet.rhumb, "pod", f"--model={MODEL}", "--slots=64", f"--openai={pod}"),
         *(f"--listen={fleet.host(2, 2)}:{POD_PORT}", "--grpc=", "--metrics-listen="),
     )
-    zone = nearest_zone(REGIONS, [MODEL]) | {"ttl": f"{ttl}s"}
+    zone = nearest_zone(REGIONS, [MODEL])
+    zone["ttl"] = f"{ttl}s"
     zone["names"].append({"name": "two", "model": MODEL, "answers": 2})
     fleet.start_directors(1, zone, location="endpoint")
     start_regions(fleet, REGIONS, [MODEL], [{"name": "pod", "models": [MODEL], "openai": pod}])
