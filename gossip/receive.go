@@ -289,11 +289,13 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 	if j.Digest != nil || kind == wire.Kind_PODS {
 		r.raw = nil
 	}
+	before := i.store.get(k)
 	if reason, ok := i.store.put(k, r, now); !ok {
 		return i.handleUnstored(k, body, by, reason)
 	}
 	i.count(kind, "accepted")
 	i.propagate(k, body, cert, raw, received, by)
+	i.announceRoster(k, before, r, now)
 	i.applyRecord(body, cert, received, j, now)
 	return j.Status != nil
 }

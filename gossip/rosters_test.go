@@ -36,7 +36,7 @@ func TestRostersAreSentOnceAndOutliveTheirAgent(t *testing.T) {
 		w.until(converge, "all have joined", func() bool { return d.alive() == 3 && eu.alive() == 3 && us.alive() == 3 })
 		r := eu.loadAdapters(t, 5000)
 		w.until(time.Second, "the director has the roster", func() bool { return d.follows("tenant-5000") })
-		w.until(3*time.Second, "all members have it", func() bool { return us.follows("tenant-5000") && eu.follows("tenant-5000") })
+		w.until(time.Second, "all members have it", func() bool { return us.follows("tenant-5000") && eu.follows("tenant-5000") })
 		advance(time.Minute)
 		if sent := eu.metric("rhumb_gossip_record_bytes_total", "kind=roster"); sent != float64(2*len(r.Encoded)) {
 			t.Errorf("the agent sent %v bytes of a roster of %d to two members", sent, len(r.Encoded))

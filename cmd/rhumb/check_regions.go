@@ -76,7 +76,11 @@ func checkRegions(ctx context.Context, o *smoketest.Options, known []adminapi.Re
 		if len(r.Models) == 0 {
 			all = append(all, smoketest.Result{Region: r.ID, Skipped: "the region has no model"})
 		}
-		for _, m := range r.Models {
+		models, skipped := withFewFollowers(r.Models)
+		if skipped > 0 {
+			all = append(all, smoketest.Result{Region: r.ID, Skipped: fmt.Sprintf("%d more adapters and idle models", skipped)})
+		}
+		for _, m := range models {
 			listed[m.Name] = true
 			// If every region of a model is drained, they still get its clients.
 			spared := r.State == "draining" && !slices.ContainsFunc(plan, func(s adminapi.Service) bool { return s.Model == m.Name && s.Barred })
@@ -97,4 +101,21 @@ func checkRegions(ctx context.Context, o *smoketest.Options, known []adminapi.Re
 		}
 	}
 	return all
+}
+
+// maxCheckedFollowers is the number of a region's adapters and idle models that are tested. A request can make a pod load one.
+const maxCheckedFollowers = 128
+
+// withFewFollowers returns the models without the followers beyond maxCheckedFollowers, and the number of those.
+func withFewFollowers(all []adminapi.Model) (kept []adminapi.Model, skipped int) {
+	followers := 0
+	for _, m := range all {
+		if m.Follows != "" {
+			followers++
+		}
+		if m.Follows == "" || followers <= maxCheckedFollowers {
+			kept = append(kept, m)
+		}
+	}
+	return kept, len(all) - len(kept)
 }

@@ -107,7 +107,7 @@ func formatFollowers(r *adminapi.Region) []string {
 		}
 	}
 	return mapSlice(slices.Sorted(maps.Keys(followers)), func(leader string) string {
-		return fmt.Sprintf("%s in %s also stands for %s\n", leader, r.ID, roster.Summary(followers[leader]))
+		return fmt.Sprintf("%s has the same status for %s as for %s\n", r.ID, roster.Summary(followers[leader]), leader)
 	})
 }
 
@@ -173,6 +173,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		Share    float64 `json:"traffic_share"`
 		Failing  float64 `json:"failing,omitempty"`
 		Slowdown float64 `json:"slowdown_ms,omitempty"`
+		Follows  string  `json:"follows,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -187,7 +188,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))

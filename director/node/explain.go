@@ -137,7 +137,8 @@ func (n *Node) adminPreflight(r *http.Request) (any, error) {
 		}
 	}
 	strains := []string{}
-	for _, s := range preflight.Try(n.loop.state.Load().inputs, now, all...) {
+	w := n.loop.state.Load()
+	for _, s := range w.withSharers(preflight.Try(w.inputs, now, all...)) {
 		strains = append(strains, s.String())
 	}
 	return adminapi.Preflight{Strains: strains}, nil

@@ -3,10 +3,12 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
+	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -79,6 +81,30 @@ func (w *routingState) describeModels(id regions.ID, entries []regions.ModelStat
 		}
 	}
 	return out
+}
+
+// noteSharers adds to each critical finding about a model the other names that it concerns.
+func (w *routingState) noteSharers(all []adminapi.Finding) {
+	for i := range all {
+		f := &all[i]
+		if f.Model == "" || f.Region != "" || f.Severity != adminapi.Critical {
+			continue
+		}
+		if others := w.view.Sharers(regions.ModelName(f.Model)); len(others) > 0 {
+			f.Detail = strings.TrimSpace(f.Detail + "\nThis also concerns " + roster.Summary(others) + ".")
+		}
+	}
+}
+
+// withSharers returns the predicted overloads, naming with each model the others that have its plan.
+func (w *routingState) withSharers(strains []preflight.Strain) []preflight.Strain {
+	for i := range strains {
+		s := &strains[i]
+		if others := w.view.Sharers(s.Model); len(others) > 0 {
+			s.Model = regions.ModelName(roster.Summary(slices.Insert(others, 0, s.Model)))
+		}
+	}
+	return strains
 }
 
 // reportLeftOut records the names that exceed a limit of the fleet as this director's problems.

@@ -3,9 +3,11 @@ package node
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -62,6 +64,11 @@ func TestThousandsOfNames(t *testing.T) {
 		t.Errorf("%d names have plans for %v, and directors exchange %v", len(all), planned, w.control.Known)
 	}
 
+	findings := []adminapi.Finding{{Severity: adminapi.Critical, Model: "ap-0"}}
+	if w.noteSharers(findings); !strings.HasSuffix(findings[0].Detail, "and 1496 more.") {
+		t.Errorf("a finding about a shared plan says %q", findings[0].Detail)
+	}
+
 	r.publishAll(nil)
 	r.after(time.Second)
 	if next := r.state.Load(); next == w || next.labels != w.labels {
@@ -83,5 +90,22 @@ func TestUnloadedAdaptersKeepOnlyTheirNames(t *testing.T) {
 	r.wantAnswer("ap-0", atEU)
 	if planned := r.state.Load().table.Models(); len(planned) != 2 {
 		t.Errorf("there are still plans for %v", planned)
+	}
+}
+
+// A follower is known to be idle only while its region has room to report the models in use.
+func TestRetiringAFollower(t *testing.T) {
+	for inUse, wantRefusal := range map[int]bool{1: false, 64: true} {
+		r := three(t)
+		r.publish("eu-west", func(s *regions.Status) {
+			for i := range inUse {
+				s.Models = append(s.Models, regions.ModelStatus{Name: regions.ModelName(fmt.Sprintf("used-%02d", i)), Arrivals: 1})
+			}
+		})
+		r.loadAdapters("eu-west", 2, "eu")
+		r.after(0)
+		if uses := r.state.Load().usesOf("eu-1", time.Time{}, r.now); len(uses) > 0 != wantRefusal {
+			t.Errorf("with %d models in use: got %q", inUse, uses)
+		}
 	}
 }

@@ -40,7 +40,7 @@ func (n *Node) adminOverride(r *http.Request) (any, error) {
 			return err
 		}
 		if strains := n.predictOverloads(o); len(strains) > 0 {
-			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to apply it anyway", preflight.Text(strains))}
+			return &admin.Error{Status: http.StatusConflict, Err: fmt.Errorf("%s; use --force to apply it anyway", preflight.Text(n.loop.state.Load().withSharers(strains)))}
 		}
 		return nil
 	})

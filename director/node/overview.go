@@ -113,6 +113,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 	}
 	o.Members = n.gossip.Reports()
 	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, append(n.findings(w), overview.Members(o.Members)...))
+	w.noteSharers(o.Attention)
 	d.onsets.Stamp(o.Attention, o.Time)
 	return o
 }

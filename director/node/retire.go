@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -86,12 +87,15 @@ func (w *routingState) usesOf(m regions.ModelName, lastRequest, now time.Time) (
 			out = append(out, fmt.Sprintf("the zone's host %q serves it, so change that host first", h.Label))
 		}
 	}
-	running, served, uncounted := 0, false, false
+	running, served, uncounted, crowded := 0, false, false, false
 	for _, r := range w.inputs.Snapshot.Regions() {
 		if status := w.view.Index().Entry(r.ID, r.Models, m); status != nil && now.Sub(r.Heard) < idleBeforeRetiring {
 			running, served = running+int(status.InFlight)+int(status.Queued), true
 			// An alias or adapter has no counters, but shares the service time of a model that has served requests.
 			uncounted = uncounted || status.Arrivals == 0 && status.Completions == 0 && status.Residence > 0
+			if status.Follows != "" && roster.IsCrowded(r.Models) {
+				crowded = true
+			}
 		}
 	}
 	switch idle := now.Sub(lastRequest); {
@@ -99,6 +103,8 @@ func (w *routingState) usesOf(m regions.ModelName, lastRequest, now time.Time) (
 		out = append(out, fmt.Sprintf("%d requests are running or queued", running))
 	case uncounted:
 		out = append(out, "it is an alias or adapter of a model that has had requests, and its own are not counted")
+	case crowded:
+		out = append(out, "a region with it has too many models in use to report the requests of each")
 	case served && idle < idleBeforeRetiring:
 		out = append(out, fmt.Sprintf("its last request came %v ago, and it must be idle for %v", idle.Round(time.Second), idleBeforeRetiring))
 	}

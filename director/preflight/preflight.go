@@ -36,11 +36,17 @@ func (s Strain) String() string {
 	}
 }
 
+// maxTexts is the number of warnings that [Text] spells out.
+const maxTexts = 10
+
 // Text joins the warnings into one line.
 func Text(all []Strain) string {
-	out := make([]string, len(all))
-	for i, s := range all {
-		out[i] = s.String()
+	var out []string
+	for _, s := range all[:min(len(all), maxTexts)] {
+		out = append(out, s.String())
+	}
+	if more := len(all) - maxTexts; more > 0 {
+		out = append(out, fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(out, "; ")
 }

@@ -97,3 +97,14 @@ func compareBools(a, b bool) int {
 }
 
 func (b *busiest) has(name regions.ModelName) bool { return b.used[name].selected }
+
+// IsCrowded reports whether a region with these entries may have followers that are in use.
+func IsCrowded(entries []regions.ModelStatus) bool {
+	used := 0
+	for i := range entries {
+		if entries[i].Arrivals > 0 {
+			used++
+		}
+	}
+	return used >= fewModels
+}

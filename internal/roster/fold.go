@@ -23,8 +23,9 @@ const (
 type Names struct {
 	// Models are the entries of the models and aliases, sorted by name.
 	Models []regions.ModelStatus
-	// Adapters are the LoRA adapters that are as available as their base models.
-	Adapters []Group
+	// Adapters are the LoRA adapters. Their leaders are among Models or LeadingAdapters.
+	Adapters        []Group
+	LeadingAdapters []regions.ModelStatus
 	// ForEarlierReleases are further entries, of models or adapters, for members that cannot read rosters.
 	ForEarlierReleases []regions.ModelStatus
 }
@@ -65,7 +66,7 @@ func (f *Folder) Fold(now time.Time, n Names) Folded {
 			leaders = append(leaders, *m)
 		}
 	}
-	out := Folded{Entries: fit(leaders, own, n.ForEarlierReleases)}
+	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, n.ForEarlierReleases)}
 	out.Roster, out.Err = f.encode(groups)
 	out.LeftOut = leftOut(groups, &out)
 	return out

@@ -123,3 +123,13 @@ func (v *View) Equal(other *View) bool {
 	}
 	return v.index == other.index && maps.Equal(v.own, other.own) && maps.Equal(v.plans, other.plans)
 }
+
+// Sharers returns the other names that regions list, and that have the plan of a name.
+func (v *View) Sharers(name regions.ModelName) (out []regions.ModelName) {
+	for other := range v.Index().All() {
+		if other != name && v.Plan(other) == name {
+			out = append(out, other)
+		}
+	}
+	return out
+}

@@ -150,12 +150,22 @@ func (s *adapterStatuses) besides(models []regions.ModelStatus) (out []regions.M
 	return out
 }
 
-// followers returns the groups whose availability other members can tell from that of their base models.
-func (s *adapterStatuses) followers() (out []roster.Group) {
+// followers returns the groups for the roster. The adapters that have no pod while their base model does follow the first of
+// them, whose status it also returns.
+func (s *adapterStatuses) followers() (groups []roster.Group, leaders []regions.ModelStatus) {
+	var podless []roster.Follower
 	for i := range s.groups {
-		if s.groups[i].available {
-			out = append(out, s.groups[i].Group)
+		g := &s.groups[i]
+		if g.available {
+			groups = append(groups, g.Group)
+			continue
+		}
+		if podless = append(podless, g.Followers...); leaders == nil {
+			leaders = append(leaders, g.of(podless[0]))
 		}
 	}
-	return out
+	if leaders != nil {
+		groups = append(groups, roster.Group{Leader: podless[0].Name, Adapters: true, Followers: podless[1:]})
+	}
+	return groups, leaders
 }

@@ -257,3 +257,24 @@ func TestSynonyms(t *testing.T) {
 		}
 	}
 }
+
+// Adapters whose only pod is down must not look like their base model, which another pod serves.
+func TestAdaptersWithoutPodsStayListed(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	m.count = 0
+	o, _ := m.options("eu-west")
+	tuned := onePort(t, "tuned", withAdapter+`,{"id":"tax","parent":"org/base:8b"}`)
+	startWithEngines(t, &o, onePort(t, "plain", baseOnly), tuned)
+	podsOf := func(r *regions.Region, name regions.ModelName) int {
+		if entry := m.director.Followers().Entry(r.ID, r.Models, name); entry != nil {
+			return entry.Pods.Taking()
+		}
+		return -1
+	}
+	m.waitForRegion("eu-west", "the adapters have pods", func(r *regions.Region) bool { return podsOf(r, "tax") > 0 })
+	tuned.Close()
+	m.waitForRegion("eu-west", "only the base model has a pod", func(r *regions.Region) bool {
+		return podsOf(r, "org/base:8b") == 1 && podsOf(r, "sql") == 0 && podsOf(r, "tax") == 0
+	})
+}

@@ -26,7 +26,8 @@ const (
 // publishStatus gossips a status, whose entries are those of all models and routes. Adapters and most idle models go
 // into its roster.
 func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.Status, adapters *adapterStatuses) {
-	names := roster.Names{Models: s.Models, Adapters: adapters.followers()}
+	names := roster.Names{Models: s.Models}
+	names.Adapters, names.LeadingAdapters = adapters.followers()
 	if a.hasEarlierRelease(now) {
 		discovered := a.catalog.Load().Discovered
 		names.ForEarlierReleases = slices.Concat(

@@ -23,7 +23,7 @@ type spillover struct {
 
 // Spill implements place.Spiller.
 func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
-	if lease, ok := s.Spiller.Spill(now, withClientName(req), must); ok {
+	if lease, ok := s.Spiller.Spill(now, req, must); ok {
 		return lease, true
 	}
 	return nil, false

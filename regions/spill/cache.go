@@ -1,7 +1,6 @@
 package spill
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -53,9 +52,9 @@ func (s *Spiller) Sooner(now time.Time, req regions.Request, backlog time.Durati
 	if backlog < minBacklog || !s.Offered(now, now.Add(-lostPause), req) {
 		return "", false
 	}
-	row, _ := s.Row(now, req.Model)
+	row, _ := s.Row(now, nameOf(&req))
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		m := s.entryIn(t.Region, req.Model)
+		m := s.entryIn(t.Region, nameOf(&req))
 		if m != nil && t.Budget >= regions.Slots(1) && s.rtt(t.Region)+m.Wait.Duration()+m.TTFT.Duration() < backlog {
 			return t.Region, true
 		}
@@ -74,7 +73,7 @@ func (s *Spiller) outlooks(now time.Time, req *regions.Request) []outlook {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, req.Model)
+	row, _ := s.rowLocked(now, nameOf(req))
 	var out []outlook
 	for _, t := range scope.targets(&row) {
 		if s.failedLocked(t.Region, now) {
@@ -90,7 +89,7 @@ func (s *Spiller) outlooks(now time.Time, req *regions.Request) []outlook {
 // retentionLocked returns the estimate of how long a region keeps the prompts of the request's model or
 // adapter, creating it if needed.
 func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *kvcache.Retention {
-	key := target{region, cmp.Or(req.Adapter, req.Model)}
+	key := target{region, nameOf(req)}
 	if s.retention[key] == nil {
 		s.retention[key] = new(kvcache.Retention)
 	}

@@ -13,9 +13,9 @@ func (s *Spiller) Beyond(now time.Time, req regions.Request, wait time.Duration)
 	if !s.Offered(now, now.Add(-lostPause), req) {
 		return nil, false
 	}
-	row, _ := s.Row(now, req.Model)
+	row, _ := s.Row(now, nameOf(&req))
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		if s.detour(t.Region, req.Model) < wait {
+		if s.detour(t.Region, nameOf(&req)) < wait {
 			anyNearer = true
 		} else {
 			far = append(far, t.Region)

@@ -20,6 +20,9 @@ func (s *Spiller) followers() *roster.Index {
 	return s.opts.Followers()
 }
 
+// nameOf returns the name under which other regions serve a request: its adapter's, or else its model's.
+func nameOf(req *regions.Request) regions.ModelName { return cmp.Or(req.Adapter, req.Model) }
+
 // entryIn returns what a region reports about a model, or nil.
 func (s *Spiller) entryIn(id regions.ID, m regions.ModelName) *regions.ModelStatus {
 	r := s.opts.Snapshot().Region(id)

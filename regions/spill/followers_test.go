@@ -100,3 +100,22 @@ func TestAnyRowConfirmsTheOthers(t *testing.T) {
 		t.Error("offered after its lifetime")
 	}
 }
+
+func TestFollowersOutlastTheRowOfTheirLeader(t *testing.T) {
+	s := withAdapters(t, map[regions.ID][]regions.ModelName{"eu": {"sql"}})
+	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
+	s.Heard(at(1), regions.SpillRow{Source: "us", Model: "llama"})
+	if leader, follower := leases(s, 2, "llama"), leases(s, 2, "sql"); len(leader) != 0 || len(follower) != 1 {
+		t.Errorf("the leader got slots in %v, and its follower in %v", leader, follower)
+	}
+}
+
+func TestLocalAdapterHasOnlyItsOwnTargets(t *testing.T) {
+	s := withAdapters(t, map[regions.ID][]regions.ModelName{"us": {"law", "sql"}, "eu": {"sql"}})
+	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
+	for adapter, want := range map[regions.ModelName]bool{"law": false, "sql": true} {
+		if got := s.HasTarget(at(1), regions.Request{Model: "llama", Adapter: adapter}); got != want {
+			t.Errorf("%s has a target: %t, want %t", adapter, got, want)
+		}
+	}
+}

@@ -13,7 +13,7 @@ import (
 // the request may use can serve them. A plan that was made before this region's trouble began does not move them,
 // so regions that fail together do not count on each other.
 func (s *Spiller) Replaced(now time.Time, req regions.Request) bool {
-	row, _ := s.Row(now, req.Model)
+	row, _ := s.Row(now, nameOf(&req))
 	for range s.scopeOf(&req).targets(&row) {
 		return row.Leave == regions.Whole
 	}
@@ -22,10 +22,10 @@ func (s *Spiller) Replaced(now time.Time, req regions.Request) bool {
 
 // HasWorkingTarget reports whether the request's model has a target that is not known to be silent or failing.
 func (s *Spiller) HasWorkingTarget(now time.Time, req regions.Request) bool {
-	row, _ := s.Row(now, req.Model)
+	row, _ := s.Row(now, nameOf(&req))
 	same := s.sameAs(req)
 	for _, t := range s.scopeOf(&req).targets(&row) {
-		if same(t.Region) && s.HealthOf(t.Region, req.Model) == evict.Working {
+		if same(t.Region) && s.HealthOf(t.Region, nameOf(&req)) == evict.Working {
 			return true
 		}
 	}
@@ -43,7 +43,7 @@ func (s *Spiller) HealthOf(region regions.ID, model regions.ModelName) evict.Hea
 // Offered reports whether a director has named a target for the request, or confirmed it, after the given time.
 func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
 	s.mu.Lock()
-	row, directed := s.directedLocked(now, req.Model)
+	row, directed := s.directedLocked(now, nameOf(&req))
 	confirmed := s.heard.After(after)
 	s.mu.Unlock()
 	for range s.scopeOf(&req).targets(&row) {

@@ -16,7 +16,7 @@ func (s *Spiller) usageLocked(k target) *usage {
 }
 
 func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, req *regions.Request) *Lease {
-	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, req.Model), low: req.Class < regions.ClassNormal, sent: now}
+	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < regions.ClassNormal, sent: now}
 	l.countLocked(now, regions.Slots(1))
 	return l
 }

@@ -54,6 +54,9 @@ type receivedRow struct {
 	regions.SpillRow
 	received time.Time
 	failover failoverPeak
+	// withdrawn is set once the model has no plan of its own. The row still serves the followers of a former leader,
+	// until their new one is known.
+	withdrawn bool
 }
 
 type target struct {
@@ -70,15 +73,20 @@ func New(o Options) *Spiller {
 }
 
 // Heard stores a spillover row received from a director. Directors compute the same plan, so the
-// latest row wins regardless of its sender.
+// latest row wins regardless of its sender. One without a lifetime withdraws the model's row.
 func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 	if row.Source != s.opts.Region {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rows[row.Model] = receivedRow{row, now, s.rows[row.Model].failover.with(now, &row)}
-	s.heard = now
+	last := s.rows[row.Model]
+	if s.heard = now; row.Lifetime == 0 {
+		last.withdrawn = true
+		s.rows[row.Model] = last
+		return
+	}
+	s.rows[row.Model] = receivedRow{SpillRow: row, received: now, failover: last.failover.with(now, &row)}
 	s.countLocked(now, row)
 }
 
@@ -99,15 +107,15 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, req.Model)
+	row, _ := s.rowLocked(now, nameOf(&req))
 	var best, least regions.SpillTarget // Region is empty until one is found
 	cached := 0                         // prompt bytes that best probably has
 	var over regions.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
-		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, req.Model)).mayAsk(now, req.Class, must) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).mayAsk(now, req.Class, must) {
 			continue
 		}
-		would := s.usageLocked(s.budgetOf(t.Region, req.Model)).withOneMore()
+		would := s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
 			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), &req); best.Region == "" || n > cached {
@@ -139,7 +147,7 @@ func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
 	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, req.Model)
+	row, _ := s.rowLocked(now, nameOf(&req))
 	for _, t := range scope.targets(&row) {
 		if same(t.Region) && !s.failedLocked(t.Region, now) {
 			return true
@@ -160,7 +168,7 @@ func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
 			if r.Status.Region != id {
 				return false
 			}
-			m := followers.Entry(id, r.Status.Models, req.Model)
+			m := followers.Entry(id, r.Status.Models, nameOf(&req))
 			return m != nil && m.Fingerprint == req.Same
 		})
 	}
@@ -191,13 +199,16 @@ func (s *Spiller) directedLocked(now time.Time, m regions.ModelName) (regions.Sp
 	if row, ok := s.receivedLocked(now, m); ok {
 		return row, true
 	}
-	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) { return s.receivedLocked(now, leader) })
+	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) {
+		row := s.rows[leader]
+		return row.SpillRow, now.Sub(row.received) < row.Lifetime
+	})
 }
 
-// receivedLocked returns the row that a director has sent for a model, unless it has expired.
+// receivedLocked returns the row that a director has sent for a model, unless it has expired or been withdrawn.
 func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
-	row, ok := s.rows[m]
-	return row.SpillRow, ok && now.Sub(row.received) < row.Lifetime
+	row := s.rows[m]
+	return row.SpillRow, !row.withdrawn && now.Sub(row.received) < row.Lifetime
 }
 
 // Knows reports whether any region has the model, even if none can serve it now. Directors send
@@ -242,7 +253,7 @@ func (s *Spiller) Diverted(now time.Time) map[regions.ModelName]regions.MilliSlo
 	defer s.mu.Unlock()
 	out := map[regions.ModelName]regions.MilliSlots{}
 	for m, row := range s.rows {
-		if row.Diverted > 0 && now.Sub(row.received) < row.Lifetime {
+		if row.Diverted > 0 && !row.withdrawn && now.Sub(row.received) < row.Lifetime {
 			out[m] = row.Diverted / regions.MilliSlots(max(1, s.agents))
 		}
 	}

@@ -38,8 +38,10 @@ func (r *Recorder) recordUseLocked(s regions.Snapshot, added map[seriesKey]count
 			}
 			requests := added[seriesKey{region.ID, name}].requests
 			u.count = u.count*math.Exp(-max(0, now.Sub(u.listed)).Seconds()/useWindow.Seconds()) + requests
+			// A large region begins to list a model when it gets requests, so the first count is no increase.
+			appeared := u.listed.Before(r.sampled) && region.Models[i].Arrivals > 0
 			u.listed = now
-			if requests > 0 {
+			if requests > 0 || appeared {
 				u.requested = now
 			}
 			r.uses[name] = u
