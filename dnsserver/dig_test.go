@@ -3,6 +3,7 @@ package dnsserver
 import (
 	"context"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -45,6 +46,10 @@ func TestDig(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			args := append([]string{"-r", "@" + addr.Addr().String(), "-p", strconv.Itoa(int(addr.Port()))}, strings.Fields(test.args)...)
+			if runtime.GOOS == "linux" {
+				// dig may draw the server's port as its own. On the same address, it then receives its own query.
+				args = append(args, "-b", "127.0.0.2")
+			}
 			out, err := exec.CommandContext(ctx, dig, args...).CombinedOutput()
 			if err != nil {
 				t.Fatalf("dig %s: %v\n%s", test.args, err, out)

@@ -14,7 +14,7 @@ var pure = []string{
 	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
 	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",
 	"gossip/trust", "gossip/view", "gossip/wire",
-	"internal/budget", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry",
+	"internal/budget", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry", "internal/roster",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/verdict",
 	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/sender",
 	"regions/outlier", "regions/override",

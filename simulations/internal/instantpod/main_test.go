@@ -17,7 +17,7 @@ func TestStreamLength(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, path := range []string{"/v1/chat/completions", "/v2/models/llama/generate_stream"} {
 			w := httptest.NewRecorder()
-			serve(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(`{"stream":true}`)))
+			serve(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(`{"prompt":"Send 100 tokens, 25 ms apart","stream":true}`)))
 			if got := strings.Count(w.Body.String(), `" word"`); got != 100 {
 				t.Errorf("%s: %d tokens, want 100", path, got)
 			}
