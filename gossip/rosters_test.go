@@ -33,7 +33,9 @@ func (p *proc) follows(name regions.ModelName) bool { return len(p.Followers().H
 func TestRostersAreSentOnceAndOutliveTheirAgent(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d, eu, us := w.add("ns1", nil), w.agent("eu/a"), w.agent("us/a")
-		w.until(converge, "all have joined", func() bool { return d.alive() == 3 && eu.alive() == 3 && us.alive() == 3 })
+		w.until(converge, "all have verified each other", func() bool {
+			return d.fresh(time.Second, "eu/a", "us/a") && eu.report("us/a") != nil && us.report("eu/a") != nil && eu.alive() == 3 && us.alive() == 3
+		})
 		r := eu.loadAdapters(t, 5000)
 		w.until(time.Second, "the director has the roster", func() bool { return d.follows("tenant-5000") })
 		w.until(time.Second, "all members have it", func() bool { return us.follows("tenant-5000") && eu.follows("tenant-5000") })
