@@ -116,10 +116,11 @@ func TestShortRequestsLeaveAHungPod(t *testing.T) {
 					g.hung.Store(regions.PodID("b"), true)
 					time.AfterFunc(30*time.Second, func() { g.admit("c") })
 				}
-				for range c.workers {
+				for i := range c.workers {
 					clients.Go(func() {
 						for range 4 {
-							g.job(shortJob)
+							// If jobs ended in the same instant, the scheduler would decide who gets their slots.
+							g.job(shortJob + time.Duration(i+1)*time.Microsecond)
 						}
 					})
 				}
