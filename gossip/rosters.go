@@ -3,7 +3,6 @@ package gossip
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,12 +90,9 @@ func (n *Node) syncRosters(now time.Time) []roster.Want {
 	return wanted
 }
 
-// addRoster stores a roster if a status refers to it.
+// addRoster decodes a roster, and keeps it if a status refers to it.
 func (n *Node) addRoster(encoded []byte, now time.Time) error {
-	s, id := &n.rosters, roster.IDOf(encoded)
-	if !slices.ContainsFunc(n.syncRosters(now), func(w roster.Want) bool { return w.ID == id }) {
-		return nil
-	}
+	s := &n.rosters
 	r, err := roster.Decode(encoded)
 	if err != nil {
 		return err
@@ -138,6 +134,9 @@ func (i *receiver) announceRoster(k recordKey, before, r *record, now time.Time)
 
 // handleRoster processes the response to a roster request.
 func (i *receiver) handleRoster(encoded []byte, now time.Time) {
+	if _, requested := i.rosterRequests[roster.IDOf(encoded)]; !requested {
+		return
+	}
 	if err := i.addRoster(encoded, now); err != nil {
 		i.refuse(wire.Kind_STATUS, "", trust.Malformed, err)
 	}

@@ -96,7 +96,7 @@ func (w *routingState) noteSharers(all []adminapi.Finding) {
 	}
 }
 
-// withSharers returns the predicted overloads, naming with each model the others that have its plan.
+// withSharers returns the predicted overloads for display: each Model becomes a summary of the names that share its plan.
 func (w *routingState) withSharers(strains []preflight.Strain) []preflight.Strain {
 	for i := range strains {
 		s := &strains[i]

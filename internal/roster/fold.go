@@ -1,10 +1,10 @@
 package roster
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -12,9 +12,8 @@ const (
 	// fewModels is the number of models up to which all have an entry in the status. Of more, that many of the busiest do.
 	fewModels = 64
 
-	// maxEntries and maxEntryBytes keep a status within what every release accepts. An entry takes at most entryBytes
-	// besides its name and host.
-	maxEntries    = 256
+	// maxEntryBytes keeps a status within what every release accepts. An entry takes at most entryBytes besides its
+	// name and host.
 	maxEntryBytes = 56 << 10
 	entryBytes    = 150
 )
@@ -28,6 +27,9 @@ type Names struct {
 	LeadingAdapters []regions.ModelStatus
 	// ForEarlierReleases are further entries, of models or adapters, for members that cannot read rosters.
 	ForEarlierReleases []regions.ModelStatus
+	// Withdrawn are the retired models. Each gets an entry without pods if there is room, so that directors can tell
+	// where it would return.
+	Withdrawn []regions.ModelName
 }
 
 // Folded is how an agent publishes its names.
@@ -62,11 +64,15 @@ func (f *Folder) Fold(now time.Time, n Names) Folded {
 	}
 	var leaders []regions.ModelStatus
 	for _, g := range groups {
-		if m := findEntry(n.Models, g.Leader); m != nil {
+		if m := FindEntry(n.Models, g.Leader); m != nil {
 			leaders = append(leaders, *m)
 		}
 	}
-	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, n.ForEarlierReleases)}
+	var withdrawn []regions.ModelStatus
+	for _, name := range n.Withdrawn {
+		withdrawn = append(withdrawn, regions.ModelStatus{Name: name, SlotsSource: regions.SlotsConfigured})
+	}
+	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, n.ForEarlierReleases, withdrawn)}
 	out.Roster, out.Err = f.encode(groups)
 	out.LeftOut = leftOut(groups, &out)
 	return out
@@ -110,24 +116,13 @@ func fit(lists ...[]regions.ModelStatus) (out []regions.ModelStatus) {
 		for i := range list {
 			m := &list[i]
 			more := entryBytes + len(m.Name) + len(m.Host)
-			if !taken[m.Name] && len(out) < maxEntries && size+more <= maxEntryBytes {
+			if !taken[m.Name] && len(out) < wire.MaxModels && size+more <= maxEntryBytes {
 				out, taken[m.Name], size = append(out, *m), true, size+more
 			}
 		}
 	}
-	slices.SortFunc(out, compareEntries)
+	SortEntries(out)
 	return out
-}
-
-func compareEntries(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) }
-
-// findEntry returns the entry for a name in a sorted list, or nil.
-func findEntry(entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
-	at, ok := slices.BinarySearchFunc(entries, name, func(m regions.ModelStatus, name regions.ModelName) int { return cmp.Compare(m.Name, name) })
-	if !ok {
-		return nil
-	}
-	return &entries[at]
 }
 
 // encode returns the roster of groups, reusing the last one if it is the same.
@@ -147,7 +142,7 @@ func (f *Folder) encode(groups []Group) (*Roster, error) {
 // leftOut returns the names that have neither an entry nor a leader with one.
 func leftOut(groups []Group, folded *Folded) (names []regions.ModelName) {
 	for _, g := range groups {
-		led := findEntry(folded.Entries, g.Leader) != nil
+		led := FindEntry(folded.Entries, g.Leader) != nil
 		if led && folded.Err == nil {
 			continue
 		}
@@ -155,7 +150,7 @@ func leftOut(groups []Group, folded *Folded) (names []regions.ModelName) {
 			names = append(names, g.Leader)
 		}
 		for _, f := range g.Followers {
-			if findEntry(folded.Entries, f.Name) == nil {
+			if FindEntry(folded.Entries, f.Name) == nil {
 				names = append(names, f.Name)
 			}
 		}

@@ -148,8 +148,28 @@ func TestEarlierReleasesGetEntries(t *testing.T) {
 	}
 }
 
+func TestWithdrawnModelsGetTheRoomThatIsLeft(t *testing.T) {
+	got := new(Folder).Fold(start, Names{Models: models(1), Withdrawn: []regions.ModelName{"a", "m00000"}}).Entries
+	if names(got) != "a m00000" || got[0].Pods.Taking() > 0 || got[1].Pods.Taking() == 0 {
+		t.Errorf("got the entries %+v", got)
+	}
+
+	n := Names{Models: models(fewModels)}
+	for i := range wire.MaxModels {
+		n.Withdrawn = append(n.Withdrawn, numbered(strings.Repeat("a", 240), i))
+	}
+	got = new(Folder).Fold(start, n).Entries
+	size := 0
+	for _, m := range got {
+		size += entryBytes + len(m.Name)
+	}
+	if size > maxEntryBytes || !strings.HasSuffix(names(got), " "+names(n.Models)) {
+		t.Errorf("%d bytes in the entries %s", size, names(got))
+	}
+}
+
 func TestNamesThatDoNotFitAreReported(t *testing.T) {
-	n := Names{Models: models(maxEntries + 1)}
+	n := Names{Models: models(wire.MaxModels + 1)}
 	for _, m := range n.Models {
 		n.Adapters = append(n.Adapters, adapters(m.Name, string(m.Name)+"-a", 1))
 	}

@@ -201,7 +201,7 @@ func (x *Index) LeftOut() []regions.ModelName {
 // Entry returns the entry for a name among those of a region or one of its agents. For a follower, it derives one from
 // the leader's. It returns nil if there is neither.
 func (x *Index) Entry(region regions.ID, entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
-	if own := findEntry(entries, name); own != nil {
+	if own := FindEntry(entries, name); own != nil {
 		return own
 	}
 	if h, ok := x.HolderIn(region, name); ok {
@@ -212,7 +212,7 @@ func (x *Index) Entry(region regions.ID, entries []regions.ModelStatus, name reg
 
 // derive returns a follower's entry, or nil if its leader has none. It reports no requests, so that none count twice.
 func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
-	leader := findEntry(entries, h.Leader)
+	leader := FindEntry(entries, h.Leader)
 	if leader == nil {
 		return nil
 	}
@@ -231,10 +231,10 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 func (x *Index) Expand(r *regions.Region) []regions.ModelStatus {
 	out := slices.Clone(r.Models)
 	for name := range x.All() {
-		if m := x.Entry(r.ID, r.Models, name); m != nil && findEntry(r.Models, name) == nil {
+		if m := x.Entry(r.ID, r.Models, name); m != nil && FindEntry(r.Models, name) == nil {
 			out = append(out, *m)
 		}
 	}
-	slices.SortFunc(out, compareEntries)
+	SortEntries(out)
 	return out
 }

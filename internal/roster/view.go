@@ -64,7 +64,7 @@ func Project(s regions.Snapshot, x *Index, apart, known []regions.ModelName) (re
 func (c *class) isEverywhere(s regions.Snapshot, listers int) bool {
 	return len(c.holders) == listers && !slices.ContainsFunc(c.holders, func(h Holder) bool {
 		r := s.Region(h.Region)
-		return !h.Adapter || h.Leader != c.holders[0].Leader || r == nil || findEntry(r.Models, h.Leader) == nil
+		return !h.Adapter || h.Leader != c.holders[0].Leader || r == nil || FindEntry(r.Models, h.Leader) == nil
 	})
 }
 
@@ -80,14 +80,14 @@ func (x *Index) withEntries(s regions.Snapshot, names []regions.ModelName) regio
 		listed := s.Region(status.Region).Models
 		for _, name := range names {
 			h, holds := x.members[name].class.holder(status.Region)
-			if !holds || findEntry(listed, name) != nil || findEntry(r.Status.Models, name) != nil {
+			if !holds || FindEntry(listed, name) != nil || FindEntry(r.Status.Models, name) != nil {
 				continue
 			}
 			if m := x.derive(h, r.Status.Models, name); m != nil {
 				status.Models = append(status.Models, *m)
 			}
 		}
-		slices.SortFunc(status.Models, compareEntries)
+		SortEntries(status.Models)
 		reports[i].Status = &status
 	}
 	return regions.NewSnapshot(reports)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -153,7 +154,7 @@ func withRoutes(routes []modelroute.Route, models []regions.ModelStatus, adapter
 	}
 	find := func(name regions.ModelName) *regions.ModelStatus {
 		adapter, _ := adapters.find(name)
-		return cmp.Or(findModel(models, name), adapter)
+		return cmp.Or(roster.FindEntry(models, name), adapter)
 	}
 	out := slices.Clone(models)
 	for _, r := range routes {
@@ -170,13 +171,13 @@ func withRoutes(routes []modelroute.Route, models []regions.ModelStatus, adapter
 		if namesake != nil {
 			status.Host = namesake.Host
 		}
-		if replaced := findModel(out[:len(models)], r.Name); replaced != nil {
+		if replaced := roster.FindEntry(out[:len(models)], r.Name); replaced != nil {
 			*replaced = status
 		} else {
 			out = append(out, status)
 		}
 	}
-	slices.SortFunc(out, compareModels)
+	roster.SortEntries(out)
 	return out
 }
 

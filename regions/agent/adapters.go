@@ -42,13 +42,6 @@ func (p forwarder) BaseOf(name regions.ModelName) regions.ModelName {
 	return p.agent.catalog.Load().Adapters[name].Base
 }
 
-// withClientName returns req with the model name that the client used. Other regions need that
-// name, not the base model's, to route a request for a LoRA adapter.
-func withClientName(req regions.Request) regions.Request {
-	req.Model = cmp.Or(req.Adapter, req.Model)
-	return req
-}
-
 // adapterGroup holds the LoRA adapters of one base model that the same pods have.
 type adapterGroup struct {
 	roster.Group
@@ -102,7 +95,7 @@ type adapterStatus struct {
 func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelStatus) *adapterStatuses {
 	out := &adapterStatuses{}
 	for _, g := range groups {
-		base := findModel(models, g.Leader)
+		base := roster.FindEntry(models, g.Leader)
 		if base == nil {
 			continue
 		}
@@ -142,7 +135,7 @@ func (s *adapterStatuses) find(name regions.ModelName) (_ *regions.ModelStatus, 
 func (s *adapterStatuses) besides(models []regions.ModelStatus) (out []regions.ModelStatus) {
 	for i := range s.groups {
 		for _, f := range s.groups[i].Followers {
-			if findModel(models, f.Name) == nil {
+			if roster.FindEntry(models, f.Name) == nil {
 				out = append(out, s.groups[i].of(f))
 			}
 		}

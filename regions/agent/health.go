@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/spill"
 )
@@ -72,7 +73,7 @@ func (h *regionHealth) next(now time.Time, models []regions.ModelStatus, adapter
 
 // only returns the state of one model, which has no pods if the region does not list it.
 func (h *regionHealth) only(name regions.ModelName) (_ *regionHealth, listed bool) {
-	m, since := findModel(h.models, name), h.failingSince[name]
+	m, since := roster.FindEntry(h.models, name), h.failingSince[name]
 	if adapter, base := h.adapters.find(name); m == nil && adapter != nil {
 		m, since = adapter, h.failingSince[base]
 	}

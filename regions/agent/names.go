@@ -26,13 +26,13 @@ const (
 // publishStatus gossips a status, whose entries are those of all models and routes. Adapters and most idle models go
 // into its roster.
 func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.Status, adapters *adapterStatuses) {
-	names := roster.Names{Models: s.Models}
+	current := a.catalog.Load()
+	names := roster.Names{Models: s.Models, Withdrawn: current.withdrawn}
 	names.Adapters, names.LeadingAdapters = adapters.followers()
 	if a.hasEarlierRelease(now) {
-		discovered := a.catalog.Load().Discovered
 		names.ForEarlierReleases = slices.Concat(
-			firstDiscovered(s.Models, discovered, earlierReleaseModels),
-			firstDiscovered(adapters.besides(s.Models), discovered, earlierReleaseAdapters),
+			firstDiscovered(s.Models, current.Discovered, earlierReleaseModels),
+			firstDiscovered(adapters.besides(s.Models), current.Discovered, earlierReleaseAdapters),
 		)
 	}
 	folded := folder.Fold(now, names)
@@ -41,7 +41,7 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 	if folded.Roster != nil {
 		s.Roster, err = folded.Roster.ID, a.gossip.PublishRoster(folded.Roster.Encoded)
 	}
-	if err = errors.Join(err, a.gossip.PublishStatus(a.withWithdrawn(s))); err != nil {
+	if err = errors.Join(err, a.gossip.PublishStatus(s)); err != nil {
 		a.log.Error("failed to publish status", "error", err)
 	}
 	var leftOut error

@@ -1,11 +1,9 @@
 package agent
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -57,17 +55,6 @@ func (c *catalog) withdraw(retired []regions.ModelName) {
 			c.withdrawn = append(c.withdrawn, name)
 		}
 	}
-}
-
-// withWithdrawn adds an entry without pods for each withdrawn model, so that directors can tell where it would return.
-func (a *Agent) withWithdrawn(s regions.Status) regions.Status {
-	for _, name := range a.catalog.Load().withdrawn {
-		at, listed := slices.BinarySearchFunc(s.Models, name, func(m regions.ModelStatus, name regions.ModelName) int { return cmp.Compare(m.Name, name) })
-		if !listed && len(s.Models) < wire.MaxModels {
-			s.Models = slices.Insert(slices.Clip(s.Models), at, regions.ModelStatus{Name: name, SlotsSource: regions.SlotsConfigured})
-		}
-	}
-	return s
 }
 
 // Knows implements place.Spiller. It knows no retired model, so that requests for one fail at once and do not queue.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"net/http"
@@ -32,7 +33,8 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 // issueVoucher signs a single-use token for a request that spills over to
 // another region.
 func (a *Agent) issueVoucher(to regions.ID, req regions.Request) string {
-	return voucher.Issue(a.gossip.Identity(), to, withClientName(req), a.opts.Now())
+	req.Model = cmp.Or(req.Adapter, req.Model) // the other region routes by the adapter's name
+	return voucher.Issue(a.gossip.Identity(), to, req, a.opts.Now())
 }
 
 // spillTLS returns the TLS config for spillover, which presents the region's

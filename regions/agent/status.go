@@ -1,9 +1,7 @@
 package agent
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
@@ -16,7 +14,7 @@ import (
 func (a *Agent) Status() regions.Status {
 	s, adapters := a.status(a.modelStatuses(a.opts.Now()))
 	s.Models = append(s.Models, adapters.besides(s.Models)...)
-	slices.SortFunc(s.Models, compareModels)
+	roster.SortEntries(s.Models)
 	return s
 }
 
@@ -37,24 +35,13 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	return models
 }
 
-func compareModels(a, b regions.ModelStatus) int { return cmp.Compare(a.Name, b.Name) }
-
-// findModel returns the status of a model in a sorted list, or nil.
-func findModel(models []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
-	at, ok := slices.BinarySearchFunc(models, name, func(m regions.ModelStatus, name regions.ModelName) int { return cmp.Compare(m.Name, name) })
-	if !ok {
-		return nil
-	}
-	return &models[at]
-}
-
 // status builds the region's current status, with entries for the models and routes, and describes the adapters apart.
 // Gossip fills in Agent, Epoch and Version.
 func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterStatuses) {
 	current := a.catalog.Load()
 	a.addIndicators(models)
 	for _, configured := range current.configured {
-		if m := findModel(models, configured.Name); m != nil {
+		if m := roster.FindEntry(models, configured.Name); m != nil {
 			m.Host = configured.Host
 		}
 	}

@@ -27,7 +27,7 @@ func (s *backend) sharedEngine() regions.ModelName {
 	return s.facts.Engine
 }
 
-// linkEngines groups all of the pod's backends anew, and wakes them.
+// linkEngines rebuilds the pod's engine groups, and ends the rest of all its backends.
 func (p *pod) linkEngines() {
 	p.engines = map[regions.ModelName]*engineGroup{}
 	for _, s := range p.backends {

@@ -3,6 +3,7 @@ package probe_test
 import (
 	"context"
 	"net/netip"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -241,6 +242,39 @@ func TestRequestsSpareTheCanary(t *testing.T) {
 			t.Errorf("%d canaries on an idle pod, %d more while it served", before, now-before)
 		}
 	})
+}
+
+// Up to 16 models each get a canary every 30 s. More share those 320 canaries in ten minutes, and none is left out.
+func TestManyModelsShareTheCanaries(t *testing.T) {
+	for models, want := range map[int]int{1: 20, 16: 320, 160: 320} {
+		synctest.Test(t, func(t *testing.T) {
+			var asked sync.Map
+			var count atomic.Int64
+			o := probe.DefaultOptions()
+			o.Policy = withCanary()
+			o.Canary = proberFunc(func(_ context.Context, _ regions.Pod, model regions.ModelName) regions.Observation {
+				asked.Store(model, true)
+				count.Add(1)
+				return regions.Observation{Sight: regions.SawReady}
+			})
+			w, pod := newFakePods(), pods("a")[0]
+			w.set("a", regions.SawReady)
+			for i := 1; i < models; i++ {
+				pod.Models = append(pod.Models, regions.PodModel{Name: regions.ModelName(strconv.Itoa(i)), Slots: 8})
+			}
+			run(t, w, o).SetPods([]regions.Pod{pod})
+			wait(10 * time.Minute)
+			for _, m := range pod.Models {
+				if _, ok := asked.Load(m.Name); !ok {
+					t.Errorf("%s of %d models got no canary", m.Name, models)
+				}
+			}
+			// Jitter and the ends of the ten minutes change a model's count by at most half.
+			if got := int(count.Load()); got < want/2 || got > want*3/2 {
+				t.Errorf("%d models got %d canaries, want about %d", models, got, want)
+			}
+		})
+	}
 }
 
 // TestHealthIsPerModel: one model of a pod that is not ready is out within

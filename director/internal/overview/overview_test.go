@@ -249,6 +249,31 @@ func TestRatesSurviveRestartsAndSilence(t *testing.T) {
 	check("after a partition", s, 62, 30, 1, 1)
 }
 
+// A region with many models lists one only while it has requests, so its first count already shows a request.
+func TestModelThatAppearsWithRequestsIsInUse(t *testing.T) {
+	for name, c := range map[string]struct {
+		before map[regions.ID]int
+		now    int
+		inUse  bool
+	}{
+		"appears with a request": {nil, 1, true},
+		"appears idle":           {nil, 0, false},
+		"listed, and idle":       {map[regions.ID]int{"eu": 0}, 0, false},
+	} {
+		var r Recorder
+		sample(&r, 0, 1, c.before)
+		sample(&r, 1, 1, map[regions.ID]int{"eu": c.now})
+		sample(&r, 2, 1, map[regions.ID]int{"eu": c.now})
+		var want time.Time
+		if c.inUse {
+			want = noon.Add(time.Second)
+		}
+		if got := r.LastRequest("llama"); !got.Equal(want) {
+			t.Errorf("%s: the last request was at %v, want %v", name, got, want)
+		}
+	}
+}
+
 func TestHistoryIsBounded(t *testing.T) {
 	var r Recorder
 	const end = 2 * 3600

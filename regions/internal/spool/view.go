@@ -8,7 +8,7 @@ import (
 )
 
 // view reads content in memory until its buffer is closed. Reads then fail, as those of a file do, so the memory
-// can be reused although nobody knows when the readers are done.
+// can be reused without waiting for the readers to finish.
 type view struct {
 	mu    sync.Mutex // guards the following
 	block *block     // nil after close
