@@ -92,7 +92,7 @@ func (w *backgroundWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-var firstID = regexp.MustCompile(`"id"\s*:\s*"([\w.:=-]{1,255})"`)
+var firstID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`"id"\s*:\s*"([\w.:=-]{1,255})"`) })
 
 // expectBackground prepares to follow a request's response if that will run in the background.
 func (g *Gateway) expectBackground(v *requestState) error {
@@ -110,7 +110,7 @@ func (g *Gateway) expectBackground(v *requestState) error {
 // detach prepares to count the tokens of a background request later, unless the engine has reported them already.
 // It returns the function that does so, or nil.
 func (g *Gateway) detach(v *requestState) func() {
-	id := firstID.FindSubmatch(v.background.head)
+	id := firstID().FindSubmatch(v.background.head)
 	if id == nil || v.status != http.StatusOK || v.rec.Total() > 0 && !v.rec.Estimated {
 		g.background.add(keyLabel(v.key), -1)
 		return nil

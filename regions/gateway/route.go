@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
@@ -75,7 +76,9 @@ var openAI = map[string]string{
 // storedResponse matches the paths of one stored response, and responseMethods
 // gives the methods for each suffix.
 var (
-	storedResponse  = regexp.MustCompile(`^/v1/responses/([\w.:=-]{1,255})(|/cancel|/input_items)$`)
+	storedResponse = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^/v1/responses/([\w.:=-]{1,255})(|/cancel|/input_items)$`)
+	})
 	responseMethods = map[string]string{"": "GET, DELETE", "/cancel": http.MethodPost, "/input_items": http.MethodGet}
 )
 
@@ -210,7 +213,7 @@ func find(path string) (r route, allow string, ok bool) {
 		return r, allow, true
 	}
 	if strings.HasPrefix(path, "/v1/responses/") {
-		if m := storedResponse.FindStringSubmatch(path); m != nil {
+		if m := storedResponse().FindStringSubmatch(path); m != nil {
 			return route{name: routeStoredResponse, frontend: regions.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
 		}
 	}

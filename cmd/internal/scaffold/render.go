@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"text/template"
 
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -25,13 +26,15 @@ const (
 //go:embed templates
 var templateFiles embed.FS
 
-var templates = template.Must(template.New("").Funcs(template.FuncMap{
-	"quote": quote,
-	"indent": func(n int, text string) string {
-		pad := strings.Repeat(" ", n)
-		return pad + strings.ReplaceAll(strings.TrimRight(text, "\n"), "\n", "\n"+pad)
-	},
-}).ParseFS(templateFiles, "templates/*"))
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(template.FuncMap{
+		"quote": quote,
+		"indent": func(n int, text string) string {
+			pad := strings.Repeat(" ", n)
+			return pad + strings.ReplaceAll(strings.TrimRight(text, "\n"), "\n", "\n"+pad)
+		},
+	}).ParseFS(templateFiles, "templates/*"))
+})
 
 // quote formats a value as JSON, which is also valid in YAML. Without quotes, Helm would read names such as
 // "no" and "on" as booleans.
@@ -42,7 +45,7 @@ func quote(v any) (string, error) {
 
 func execute(name string, data any) ([]byte, error) {
 	var out bytes.Buffer
-	err := templates.ExecuteTemplate(&out, name+".tmpl", data)
+	err := templates().ExecuteTemplate(&out, name+".tmpl", data)
 	return out.Bytes(), err
 }
 

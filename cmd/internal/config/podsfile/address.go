@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
@@ -80,7 +81,7 @@ func (a address) String() string {
 
 // hostName allows underscores, which names of containers may have. The last label is not a number, so that a mistyped IP
 // address is an error.
-var hostName = regexp.MustCompile(`^([\w-]{1,63}\.)*[\w-]*[a-z][\w-]*\.?$`)
+var hostName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^([\w-]{1,63}\.)*[\w-]*[a-z][\w-]*\.?$`) })
 
 // apiPath is the path with which the base URL of an API may end.
 const apiPath = "/v1"
@@ -110,5 +111,5 @@ func parseAddress(text, path string) (a address, ok bool) {
 		return a, !addr.IsUnspecified()
 	}
 	a.name = strings.ToLower(host)
-	return a, len(host) <= 254 && hostName.MatchString(a.name)
+	return a, len(host) <= 254 && hostName().MatchString(a.name)
 }

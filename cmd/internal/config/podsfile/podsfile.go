@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -83,7 +84,7 @@ func (c *entryChecker) fail(key, what, remedy string) {
 }
 
 func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
-	if !nameShape.MatchString(e.Name) {
+	if !nameShape().MatchString(e.Name) {
 		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
 	p := regions.Pod{ID: regions.PodID(e.Name), Terminating: e.Terminating}
@@ -106,4 +107,4 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 }
 
 // nameShape matches a pod name. It allows a slash, as in namespace/name.
-var nameShape = regexp.MustCompile(`^[\w./-]{1,253}$`)
+var nameShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w./-]{1,253}$`) })
