@@ -160,6 +160,12 @@ func (x *Index) Knows(name regions.ModelName) bool {
 	return ok
 }
 
+// IsAdapterOf reports whether a name is an adapter of one of the models in every region that lists it, or last did.
+func (x *Index) IsAdapterOf(name regions.ModelName, bases []regions.ModelName) bool {
+	m, ok := x.member(name)
+	return ok && !slices.ContainsFunc(m.class.holders, func(h Holder) bool { return !h.Adapter || !slices.Contains(bases, h.Leader) })
+}
+
 // Holders returns the regions that list a name as a follower, in order. The result must not be modified.
 func (x *Index) Holders(name regions.ModelName) []Holder {
 	if m, ok := x.member(name); ok && m.departed.IsZero() {

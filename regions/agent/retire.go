@@ -57,7 +57,9 @@ func (c *catalog) withdraw(retired []regions.ModelName) {
 	}
 }
 
-// Knows implements place.Spiller. It knows no retired model, so that requests for one fail at once and do not queue.
+// Knows implements place.Spiller. It knows no retired model and none of its adapters, so that requests for them fail at
+// once and do not queue.
 func (s spillover) Knows(m regions.ModelName) bool {
-	return !slices.Contains(s.agent.catalog.Load().retired, m) && s.Spiller.Knows(m)
+	retired := s.agent.catalog.Load().retired
+	return !slices.Contains(retired, m) && !s.agent.gossip.Followers().IsAdapterOf(m, retired) && s.Spiller.Knows(m)
 }

@@ -11,7 +11,44 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
+
+// retire has an operator retire models for a time.
+func retire(t *testing.T, m *members, lasting time.Duration, names ...regions.ModelName) {
+	t.Helper()
+	now := time.Now()
+	operator, err := m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		record, err := trust.SignOverride(operator, override.Override{
+			Do: override.Pin, Model: name, Region: override.Retired, Owner: "operator", Reason: "retired", At: override.Next(now, 0), Expires: now.Add(lasting),
+		})
+		if err == nil {
+			_, err = m.director.Submit(operator.Cert.DER, record, func(*override.Override) error { return nil })
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAdapterIsRetiredWithItsBase(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	m.count = 0
+	o, _ := m.options("eu-west")
+	s := startWithEngines(t, &o, onePort(t, "tuned", withAdapter))
+	regionstest.Eventually(t, testTimeout, func() bool { return s.gossip.Followers().Knows("sql") }, "the adapter is in the roster")
+	retire(t, m, time.Hour, "org/base:8b")
+	regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 0 }, "the base model is withdrawn")
+	res, body, err := s.do(http.MethodPost, s.url("/v1/completions"), `{"model":"sql","prompt":"hi"}`)
+	if err != nil || res.StatusCode != http.StatusNotFound {
+		t.Errorf("got %v %s, want status 404", err, body)
+	}
+}
 
 func TestRetiredModelIsWithdrawnUntilTheRetirementEnds(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
@@ -19,22 +56,7 @@ func TestRetiredModelIsWithdrawnUntilTheRetirementEnds(t *testing.T) {
 		o.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "aliased", Weight: 1}}}}
 		s := m.start(o, pods)
 		m.waitForRegion("eu-west", "it reports", func(*regions.Region) bool { return true })
-		now := time.Now()
-		operator, err := m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}, now)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range []regions.ModelName{"old", "aliased"} {
-			record, err := trust.SignOverride(operator, override.Override{
-				Do: override.Pin, Model: name, Region: override.Retired, Owner: "operator", Reason: "retired", At: override.Next(now, 0), Expires: now.Add(10 * time.Second),
-			})
-			if err == nil {
-				_, err = m.director.Submit(operator.Cert.DER, record, func(*override.Override) error { return nil })
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
+		retire(t, m, 10*time.Second, "old", "aliased")
 		check := func(when string, want map[string]int) {
 			t.Helper()
 			for model, status := range want {
