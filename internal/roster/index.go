@@ -161,7 +161,7 @@ func (x *Index) Knows(name regions.ModelName) bool {
 }
 
 // IsAdapterOf reports whether a name is an adapter of one of the models in every region that lists it, or last did.
-func (x *Index) IsAdapterOf(name regions.ModelName, bases []regions.ModelName) bool {
+func IsAdapterOf(x *Index, name regions.ModelName, bases []regions.ModelName) bool {
 	m, ok := x.member(name)
 	return ok && !slices.ContainsFunc(m.class.holders, func(h Holder) bool { return !h.Adapter || !slices.Contains(bases, h.Leader) })
 }

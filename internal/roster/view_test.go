@@ -126,7 +126,7 @@ func TestIsAdapterOf(t *testing.T) {
 	us, usRoster := report(t, "us", adapters("mistral", "a", 1))
 	index := indexOf(snapshotOf(eu, us), euRoster, usRoster)
 	for name, want := range map[regions.ModelName]bool{"a00001": true, "a00000": false, "idle": false, "unknown": false} {
-		if got := index.IsAdapterOf(name, []regions.ModelName{"llama"}); got != want {
+		if got := IsAdapterOf(index, name, []regions.ModelName{"llama"}); got != want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

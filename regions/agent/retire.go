@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -61,5 +62,5 @@ func (c *catalog) withdraw(retired []regions.ModelName) {
 // once and do not queue.
 func (s spillover) Knows(m regions.ModelName) bool {
 	retired := s.agent.catalog.Load().retired
-	return !slices.Contains(retired, m) && !s.agent.gossip.Followers().IsAdapterOf(m, retired) && s.Spiller.Knows(m)
+	return !slices.Contains(retired, m) && !roster.IsAdapterOf(s.agent.gossip.Followers(), m, retired) && s.Spiller.Knows(m)
 }
