@@ -175,7 +175,10 @@ linters:
       analyze-types: true
       forbid:
         - pattern: ^time\.Sleep$
-          msg: wait for a condition (regionstest.Eventually), a timer beside ctx.Done, or use testing/synctest
+          msg: wait for a condition (regionstest.Eventually), a timer beside ctx.Done, or use virtualtime.Test
+        - pattern: ^synctest\.Test$
+          pkg: ^testing/synctest$
+          msg: it can crash the race detector; use virtualtime.Test
         - pattern: ^time\.(Now|Since|Until|After|AfterFunc|NewTimer|NewTicker|Tick)$
           msg: decision code takes the time as an argument
         - pattern: ^fmt\.Print

@@ -372,7 +372,7 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine,
 # or long runs of whole daemons whose code shorter tests run under it.
-CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|AfterFunc
+CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|virtualtime|AfterFunc
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
 NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
 	TestMeasurementsDoNotCauseFlapping TestAnswersMatchDecide TestLimitSurvivesFullTable TestMislocatedNetworkIsRelocated \

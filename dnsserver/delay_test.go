@@ -7,11 +7,11 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -29,7 +29,7 @@ func newDelayingAnswerer(delay time.Duration) *delayingAnswerer {
 }
 
 func TestReplyDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		opts := testOptions()
 		opts.Answerer = newDelayingAnswerer(time.Second)
 		s, err := New(opts)

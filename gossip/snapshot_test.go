@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -200,7 +201,7 @@ func TestMergeIsAtomic(t *testing.T) {
 
 // Changes is signaled when the node becomes synced.
 func TestChangesWhenSyncedByTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := testFleet(t)
 		one := newStatuses(t, a, "eu")
 		o := optionsFor(t, a, fleet.RoleDirector, "d1")

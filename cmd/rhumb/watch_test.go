@@ -7,13 +7,14 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestWatchOutlastsFailures(t *testing.T) {
 	for redraw, want := range map[bool]string{false: "1\n3\n", true: clearScreen + "1\n" + clearScreen + clearScreen + "3\n"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 			defer cancel()
 			var out, errs strings.Builder

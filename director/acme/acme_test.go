@@ -7,8 +7,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // fleet connects directors with delay and packet loss.
@@ -71,7 +72,7 @@ func token(i int) string { return fmt.Sprintf("%043d", i) }
 // TestChangeReachesAllDirectors checks that every director serves a change once it succeeds.
 func TestChangeReachesAllDirectors(t *testing.T) {
 	for _, lost := range []int{0, 1, 5} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			f := newFleet("ns1", "ns2", "ns3")
 			f.lost = lost
 			began := time.Now()
@@ -105,7 +106,7 @@ func TestChangeReachesAllDirectors(t *testing.T) {
 
 // TestChangeFailsWithoutPeerAck checks that a change fails while a live peer has not acknowledged it.
 func TestChangeFailsWithoutPeerAck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		f := newFleet("ns1", "ns2", "ns3")
 		f.deaf["ns3"] = true
 		change := []Change{{Name: Label, Value: token(1)}}

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -111,7 +112,7 @@ func TestWritingResumesWhenThePathIsUsable(t *testing.T) {
 }
 
 func TestHungDiskOnlyLosesEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		j, failures := newCounted(t, filepath.Join(t.TempDir(), "journal"))
 		recovered := make(chan struct{})
 		_ = j.disk.Do(func() error { <-recovered; return nil })

@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
@@ -259,7 +260,7 @@ func TestJournalRotation(t *testing.T) {
 
 // TestFlushInterval checks that entries are flushed within a second.
 func TestFlushInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "journal")
 		j := open(t, path, 1<<20)
 		ctx, cancel := context.WithCancel(t.Context())

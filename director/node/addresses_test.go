@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,6 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -131,7 +131,6 @@ func pipeTo(status int) net.Conn {
 // TestRegionWithoutWorkingAddress checks that a region whose status is fresh is out of service within 3 s of losing
 // its last address, unless the director has no route to it.
 func TestRegionWithoutWorkingAddress(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		dial func(context.Context) (net.Conn, error)
 		out  bool
@@ -142,7 +141,7 @@ func TestRegionWithoutWorkingAddress(t *testing.T) {
 		"no route":    {func(context.Context) (net.Conn, error) { return nil, syscall.ENETUNREACH }, false},
 	} {
 		for phase := time.Millisecond; phase < 1500*time.Millisecond; phase += 250 * time.Millisecond {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				var broken atomic.Bool
 				dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 					if broken.Load() && strings.HasPrefix(address, "[") {

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -188,7 +189,7 @@ func TestDemandMovesThePlan(t *testing.T) {
 func TestPlanLoopTriggers(t *testing.T) {
 	r := newRig(t)
 	begin(r)
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		probed, heard := make(chan struct{}), make(chan struct{})
 		started := time.Now()

@@ -26,6 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -206,9 +207,8 @@ func (g *distantGateway) within(limit time.Duration, want regions.Permille) bool
 
 // TestIdleProbesAreCheap counts what a minute of probes and address checks costs, from near and from far.
 func TestIdleProbesAreCheap(t *testing.T) {
-	t.Parallel()
 	for _, rtt := range []time.Duration{time.Millisecond, 70 * time.Millisecond, 220 * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g := &distantGateway{RTT: rtt}
 			g.start(t)
 			for _, counter := range []*atomic.Int64{&g.dials, &g.fullHandshakes, &g.signed, &g.live, &g.bytes} {
@@ -234,8 +234,7 @@ func TestIdleProbesAreCheap(t *testing.T) {
 
 // TestProbesFetchWhatGossipMisses checks that every probe asks for the statuses while one agent's do not arrive.
 func TestProbesFetchWhatGossipMisses(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := &distantGateway{}
 		g.start(t)
 		for _, step := range []struct {
@@ -253,7 +252,6 @@ func TestProbesFetchWhatGossipMisses(t *testing.T) {
 
 // TestGatewayWithoutNewConnections covers gateways that still serve their old connections.
 func TestGatewayWithoutNewConnections(t *testing.T) {
-	t.Parallel()
 	pipe := func(closed bool) probeclient.DialFunc {
 		return func(context.Context, string, string) (net.Conn, error) {
 			client, server := net.Pipe()
@@ -270,7 +268,7 @@ func TestGatewayWithoutNewConnections(t *testing.T) {
 		"accepted and reset": pipe(true),
 	} {
 		for phase := time.Duration(0); phase < 2*time.Second; phase += mind.ProbeEvery {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := &distantGateway{RTT: 150 * time.Millisecond}
 				g.start(t)
 				advanceTime(phase + g.RTT)
@@ -289,8 +287,7 @@ func TestGatewayWithoutNewConnections(t *testing.T) {
 }
 
 func TestCertificateTurnsBad(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := &distantGateway{}
 		g.start(t)
 		if g.issue("other.test", time.Hour); !g.within(35*time.Second, 0) {
@@ -309,7 +306,6 @@ func TestCertificateTurnsBad(t *testing.T) {
 
 // TestServersThatDislikeHeldConnections checks that none of them costs a region more than one failed probe.
 func TestServersThatDislikeHeldConnections(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		curves []tls.CurveID
 		act    func(*http.Server)
@@ -318,7 +314,7 @@ func TestServersThatDislikeHeldConnections(t *testing.T) {
 		"has no keep-alive":       {act: func(s *http.Server) { s.SetKeepAlivesEnabled(false) }},
 		"is post-quantum only":    {curves: []tls.CurveID{tls.X25519MLKEM768}, act: func(*http.Server) {}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g := &distantGateway{Curves: c.curves}
 			g.start(t)
 			before := g.prober.all()[0].Answered
@@ -334,8 +330,7 @@ func TestServersThatDislikeHeldConnections(t *testing.T) {
 }
 
 func TestPacketLossLosesNoRegion(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := &distantGateway{RTT: 100 * time.Millisecond, Loss: 0.1}
 		g.start(t)
 		if g.within(10*time.Minute, 0) {

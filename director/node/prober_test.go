@@ -17,7 +17,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,6 +30,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/adaptive"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -366,7 +366,7 @@ func TestProbeResultsWakePlanner(t *testing.T) {
 
 // Virtual time has no scheduling delay, so the adaptive timeout must expire exactly on time.
 func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := probeclient.New(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			if !adaptive.Expired(ctx) {

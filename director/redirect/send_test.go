@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestRedirectDoesNotWaitForBody(t *testing.T) {
@@ -70,7 +70,7 @@ func TestBodyThatNeverComesClosesTheConnection(t *testing.T) {
 		{"it is to name the model", "/v1/completions", `{"prompt":"`, http.StatusRequestTimeout, peekWait, peekWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				h, err := New(options(euWest()))
 				if err != nil {
 					t.Fatal(err)
@@ -218,7 +218,7 @@ func (u *endlessUpload) Read(p []byte) (int, error) {
 }
 
 func TestDrainIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		for pause, want := range map[time.Duration]time.Duration{0: 0, time.Second: lingerTime, time.Hour: lingerWait} {
 			u, start := &endlessUpload{pause: pause}, time.Now()
 			if drain(http.NewResponseController(u), u) || u.read > lingerBytes || time.Since(start) != want {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 var (
@@ -15,7 +16,7 @@ var (
 )
 
 func TestPackets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := gossiptest.NewNetwork(1)
 		from, to := n.Transport(a), n.Transport(b)
 		n.Delay(func(netip.AddrPort, netip.AddrPort) time.Duration { return 40 * time.Millisecond })
@@ -77,7 +78,7 @@ func TestPackets(t *testing.T) {
 }
 
 func TestStreams(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := gossiptest.NewNetwork(1)
 		from, to := n.Transport(a), n.Transport(b)
 		n.Delay(func(netip.AddrPort, netip.AddrPort) time.Duration { return 40 * time.Millisecond })

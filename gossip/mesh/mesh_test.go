@@ -16,10 +16,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -121,7 +121,7 @@ const jitter = 2 * time.Millisecond
 func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) map[regions.ID]*wire.Coord {
 	t.Helper()
 	said := map[regions.ID]*wire.Coord{}
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		rng := rand.New(rand.NewPCG(seed, 0))
 		ctx, stop := context.WithTimeout(context.Background(), time.Duration(rounds)*pingInterval)

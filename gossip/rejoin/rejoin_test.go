@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -22,7 +24,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // Seeds are joined periodically and failed members every round. Self and live members are
 // skipped.
 func TestRejoinTargets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		self, seed, there, away := addr("10.0.0.1:1"), addr("10.0.0.2:1"), addr("10.0.0.3:1"), addr("10.0.0.4:1")
 		var mu sync.Mutex
 		tried, back := map[netip.AddrPort]int{}, make(chan netip.AddrPort, 1)
@@ -79,7 +81,7 @@ func TestRejoinTargets(t *testing.T) {
 // Isolation is logged after a delay, periodically and on recovery, but not if no peers are
 // expected.
 func TestIsolationIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		expected, alone := false, true
 		l := New(Options{
@@ -124,7 +126,7 @@ func TestIsolationIsLogged(t *testing.T) {
 func addr(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
 
 func TestRemovedSeedIsNotWaitedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		removed, there := time.Now().Add(time.Minute), addr("10.0.0.2:1")
 		l := New(Options{
 			Seeds: func() []string {

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -104,7 +105,7 @@ func (w *cuttableConn) Write(b []byte) (int, error) {
 
 // Messages flow both ways and coalesce by key. A silent link is replaced.
 func TestStreamOverTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
 		var wg sync.WaitGroup
@@ -141,7 +142,7 @@ func TestStreamOverTime(t *testing.T) {
 
 // A linked agent dials back on every request. Unlinked agents and unsolicited dial-backs fail.
 func TestCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
 		var served error
@@ -179,7 +180,7 @@ func TestCall(t *testing.T) {
 }
 
 func TestSimultaneousCallsAreAllAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
 		eu.opts.Serve = func(c net.Conn) {
@@ -229,7 +230,7 @@ func TestLinkAuthentication(t *testing.T) {
 		"to another region":           {member{false, fleet.RoleRegion, "us", "us"}, eu, false},
 		"to another fleet's director": {member{true, fleet.RoleDirector, "ns1", "ns1"}, eu, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			a := authority(t)
 			made := func(m member) *end {
 				by := a
@@ -252,7 +253,7 @@ func TestLinkAuthentication(t *testing.T) {
 }
 
 func TestOnlyTheFleetsDirectorsCanQueryADirector(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		for caller, want := range map[*end]bool{
 			newEnd(t, a, a, fleet.RoleDirector, "ns2", "ns2"):            true,
@@ -279,7 +280,7 @@ func TestOnlyTheFleetsDirectorsCanQueryADirector(t *testing.T) {
 
 // TestDuplicateDirectorSharesStream opens no second stream.
 func TestDuplicateDirectorSharesStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -317,7 +318,7 @@ func FuzzFrame(f *testing.F) {
 
 // An agent links to a restarted director within half a second, and backs off if the director stays away.
 func TestLinkAfterRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a := authority(t)
 		d, eu := newEnd(t, a, a, fleet.RoleDirector, "ns1", "ns1"), newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")
 		var wg sync.WaitGroup
@@ -357,7 +358,7 @@ func TestLinkAfterRestart(t *testing.T) {
 
 // However long a partition lasts, the agent links soon enough to learn of a revoked key within 5 s.
 func TestLinkAfterLongPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		const dialTimeout, longestGap = 2 * time.Second, 3 * time.Second
 		a := authority(t)
 		eu := newEnd(t, a, a, fleet.RoleRegion, "eu", "eu/a")

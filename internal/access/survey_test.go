@@ -3,12 +3,12 @@ package access
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -25,7 +25,7 @@ func TestNothingChangesBesideAnOlderMember(t *testing.T) {
 		`{"members":[{"name":"ns1","version":"v1"},{"name":"ns2","down":true}]}`: "ns2; start or retire",
 		`unreadable`: "could not be checked",
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: overview}}
 			_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
 			_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})

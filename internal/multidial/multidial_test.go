@@ -6,8 +6,9 @@ import (
 	"net"
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 var (
@@ -45,7 +46,7 @@ func TestFirst(t *testing.T) {
 		{name: "all refuse", addrs: []netip.Addr{refuses, refuses}, err: errRefused},
 		{name: "all stay silent", addrs: []netip.Addr{silent, silent}, took: timeout, err: context.DeadlineExceeded},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			began := time.Now()

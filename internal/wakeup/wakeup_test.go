@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestNotifyDoesNotBlock(t *testing.T) {
@@ -18,7 +19,7 @@ func TestNotifyDoesNotBlock(t *testing.T) {
 }
 
 func TestSleepEndsWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -36,7 +37,7 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 
 func TestPollEndsWithSuccessOrItsLimit(t *testing.T) {
 	for failures, want := range map[int]time.Duration{0: 0, 2: 4 * time.Second, 3: 5 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
 			err := Poll(t.Context(), 2*time.Second, 5*time.Second, func() error {
 				if calls++; calls <= failures {

@@ -10,10 +10,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestWatchdog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var w Watchdog
 		registry := prometheus.NewRegistry()
 		w.Register(registry)

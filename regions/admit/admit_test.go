@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 )
@@ -108,7 +109,7 @@ func (d *desk) refusal(name string) *admit.RefusedError {
 func pass(d time.Duration) { <-time.After(d) }
 
 func TestFirstComeFirstServedByClass(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 1, nil)
 		d.come("a", regions.Request{})
 		d.come("b", regions.Request{})
@@ -132,7 +133,7 @@ func TestFirstComeFirstServedByClass(t *testing.T) {
 
 // TestNewRequestDoesNotSkipQueue checks that a new request does not take a free slot from queued ones.
 func TestNewRequestDoesNotSkipQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		d.come("a", regions.Request{})
 		d.mu.Lock()
@@ -151,7 +152,7 @@ func TestNewRequestDoesNotSkipQueue(t *testing.T) {
 // TestRetryKeepsQueuePosition checks that a retried request is ordered by its original
 // arrival.
 func TestRetryKeepsQueuePosition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		came := time.Now()
 		pass(time.Second)
@@ -169,7 +170,7 @@ func TestRetryKeepsQueuePosition(t *testing.T) {
 }
 
 func TestIneligibleWaiterIsSkipped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		picky := true
 		d.enter(t.Context(), "picky", regions.Request{Frontend: regions.GRPC}, func(now time.Time, line admit.Line) admit.Verdict {
@@ -201,7 +202,7 @@ func TestNoHeadOfLineBlocking(t *testing.T) {
 		"retries": {Tried: []regions.PodID{"a"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				d := newDesk(t, 0, nil)
 				ctx, leave := context.WithCancel(t.Context())
 				tries := 0
@@ -240,7 +241,7 @@ func TestQueueWaitTimeouts(t *testing.T) {
 		"for long":                   {0, time.Hour, time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				d := newDesk(t, 0, func(o *admit.Options) {
 					if tt.own > 0 {
 						o.Waits = map[regions.ModelName]time.Duration{llama: tt.own}
@@ -263,7 +264,7 @@ func TestQueueWaitTimeouts(t *testing.T) {
 }
 
 func TestCanceledRequestLeavesQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		ctx, leave := context.WithCancel(t.Context())
 		d.enter(ctx, "a", regions.Request{}, d.try("a"))
@@ -280,7 +281,7 @@ func TestCanceledRequestLeavesQueue(t *testing.T) {
 }
 
 func TestQueueLengthIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 3 })
 		for _, name := range []string{"a", "b", "c"} {
 			pass(time.Millisecond)
@@ -306,7 +307,7 @@ func TestQueueLengthIsBounded(t *testing.T) {
 
 // TestRetryAfterIsByTheDrainRate checks that Retry-After is the time needed to drain the queue.
 func TestRetryAfterIsByTheDrainRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 20 })
 		for i := range 20 {
 			d.come(fmt.Sprint(i), regions.Request{MaxWait: time.Minute})
@@ -338,7 +339,7 @@ func TestRetryAfterIsByTheDrainRate(t *testing.T) {
 // TestLongWaitIsRejectedEarly checks early rejection when the expected wait exceeds
 // the timeout.
 func TestLongWaitIsRejectedEarly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		for i := range 20 {
 			d.come(fmt.Sprint(i), regions.Request{})
@@ -368,7 +369,7 @@ func TestStaleDrainRateIsIgnored(t *testing.T) {
 		calm    time.Duration
 		refused int
 	}{{20 * time.Second, 24}, {31 * time.Second, 0}} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			d := newDesk(t, 0, nil)
 			for i := range 5 {
 				d.come(fmt.Sprint("old", i), regions.Request{})
@@ -403,7 +404,7 @@ func TestStaleDrainRateIsIgnored(t *testing.T) {
 // TestOverflowHasTwoThresholds checks that overflow starts above 500 ms of wait and ends below
 // 100 ms.
 func TestOverflowHasTwoThresholds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, nil)
 		for i := range 40 {
 			d.come(fmt.Sprint(i), regions.Request{})
@@ -487,7 +488,7 @@ func TestHalfFullQueueOverflows(t *testing.T) {
 }
 
 func TestZeroLengthQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 1, func(o *admit.Options) { o.Bound = 0 })
 		d.come("a", regions.Request{})
 		d.come("b", regions.Request{Class: regions.ClassHigh})
@@ -501,7 +502,7 @@ func TestZeroLengthQueue(t *testing.T) {
 // TestRecentRejections checks that immediate rejections count for ten seconds, but timeouts and
 // spilled-in requests do not.
 func TestRecentRejections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		d := newDesk(t, 0, func(o *admit.Options) { o.Bound = 2 })
 		counts := func(want int) {
 			t.Helper()
@@ -564,7 +565,7 @@ func TestQueueThatStopsDrainingOverflows(t *testing.T) {
 
 func TestDeclinedSpilloverIsNoRefusal(t *testing.T) {
 	for from, want := range map[regions.ID]int{"": 1, "eu": 0} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			registry := prometheus.NewRegistry()
 			d := newDesk(t, 0, func(o *admit.Options) { o.Registry = registry })
 			err := d.a.Enter(t.Context(), regions.Request{Model: llama, From: from}, time.Now(), d.try("a"))

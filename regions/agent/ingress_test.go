@@ -6,15 +6,15 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 )
 
 func TestBackendsShareAnAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		handler := func(w http.ResponseWriter, r *http.Request) {
 			name, path := strings.TrimSuffix(r.Host, ".test:8000"), r.URL.Path
 			if name == "shared" {
@@ -54,7 +54,7 @@ func TestBackendsShareAnAddress(t *testing.T) {
 
 func TestCredentialInAuthorization(t *testing.T) {
 	for credential, want := range map[string]string{"Basic dTpw": "Basic dTpw", "key": "Bearer key"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			o := standaloneOptions()
 			o.Upstream = Upstream{Credential: credential, Header: "authorization"}
 			handler := func(w http.ResponseWriter, r *http.Request) {
@@ -81,7 +81,7 @@ func TestDistantBackends(t *testing.T) {
 	for name, paths := range pages {
 		for _, connectTime := range []time.Duration{rtt, 0} { // a tunnel accepts at once
 			t.Run(fmt.Sprint(name, connectTime), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					var hung atomic.Bool
 					handler := func(w http.ResponseWriter, r *http.Request) {
 						sleepUnlessDone(r.Context(), 4*rtt-connectTime) // as with TLS 1.2
@@ -128,7 +128,7 @@ func TestBackendWithoutModelList(t *testing.T) {
 		"unhealthy backend": {models: []Model{embed, chat}, static: true, status: map[string]int{"/health": 503}, leftOut: "503"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				var gone atomic.Bool
 				handler := func(w http.ResponseWriter, r *http.Request) {
 					switch {

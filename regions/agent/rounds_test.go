@@ -13,10 +13,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -108,7 +108,7 @@ func TestConnectionsToAnIdlePod(t *testing.T) {
 		{"vllm", 1, 0, 5}, {"vllm", 20, 0, 5}, {"sglang", 20, 0, 5}, {"llamacpp", 20, 0, 5}, {"other", 20, 0, 5},
 		{"vllm", 20, 2 * time.Second, 1.5},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			_, pod := watchPipePod(t, c.owner, c.models, Probe{Interval: c.interval})
 			before := pod.connections.Load()
 			<-time.After(time.Minute)
@@ -141,7 +141,7 @@ func TestDetectionTimes(t *testing.T) {
 		"hang with a 5 s timeout":   {Probe{Timeout: 5 * time.Second}, hang(true), hang(false), verdict.Paused, 10 * time.Second, 10500 * time.Millisecond, 5 * time.Second},
 		"sleep of a pod left alone": {Probe{}, sleep(0), sleep(1), verdict.Paused, 0, 5500 * time.Millisecond, 500 * time.Millisecond},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			a, pod := watchPipePod(t, "vllm", 20, c.checks)
 			c.fail(pod)
 			if took := timeUntil(a, c.want); took < c.least || took > c.most+poll {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -78,7 +78,7 @@ func (g *ingress) wantQuiet(after time.Duration) {
 func TestFirstClientsWakeASleepingBackend(t *testing.T) {
 	for _, status := range []int{0, http.StatusBadGateway, http.StatusServiceUnavailable} {
 		t.Run(cmp.Or(http.StatusText(status), "held"), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				backend := &serverless{whileStarting: status, lastUse: time.Now()}
 				pod := behindIngress(t, "http://gpu.test:8000")
 				g := startIngress(t, sleepOptions(), 0, backend.ServeHTTP, pod)
@@ -113,7 +113,7 @@ func TestFirstClientsWakeASleepingBackend(t *testing.T) {
 }
 
 func TestBrokenBackendIsLeftAsleep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		o := sleepOptions()
 		o.Probe.Interval = 5 * time.Second
 		refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }
@@ -131,7 +131,7 @@ func TestBrokenBackendIsLeftAsleep(t *testing.T) {
 
 // A distant pod's health check takes longer than a failed request usually waits for it.
 func TestFirstClientWakesADistantBackend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		backend := &serverless{whileStarting: http.StatusBadGateway, lastUse: time.Now().Add(time.Minute)}
 		distant := func(w http.ResponseWriter, r *http.Request) {
 			sleepUnlessDone(r.Context(), 1200*time.Millisecond)

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -75,7 +76,7 @@ func TestEmptySetIsValid(t *testing.T) {
 }
 
 func TestStaticEmitsOnceAndBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		given := []regions.Pod{pod("a", "10.0.0.1:8000")}
 		var source discovery.Source
 		static, err := discovery.NewStatic(given)

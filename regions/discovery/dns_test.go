@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
@@ -192,7 +193,7 @@ func TestDNSOverTime(t *testing.T) {
 		}},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := new(names)
 				r.set(c.steps[0].v4, c.steps[0].v6)
 				d, err := discovery.NewDNS(options(r))
@@ -224,7 +225,7 @@ func TestDNSOverTime(t *testing.T) {
 }
 
 func TestDNSPods(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := new(names)
 		r.set("10.0.0.1", "fd00::1")
 		o := options(r)
@@ -258,7 +259,7 @@ func TestDNSPods(t *testing.T) {
 
 // TestDNSFamily: of a name with both families only the chosen one is asked for.
 func TestDNSFamily(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := new(names)
 		r.set("hang", "fd00::1")
 		o := options(r)
@@ -280,7 +281,7 @@ func TestDNSFamily(t *testing.T) {
 
 // TestDNSHangs: a lookup that does not end is given up, and the next is made.
 func TestDNSHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := new(names)
 		r.set("hang", "hang")
 		d, err := discovery.NewDNS(options(r))
@@ -300,7 +301,7 @@ func TestDNSHangs(t *testing.T) {
 
 // TestDNSStopsAtOnce: a stop does not wait for a lookup that hangs.
 func TestDNSStopsAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := new(names)
 		r.set("hang", "hang")
 		d, err := discovery.NewDNS(options(r))
@@ -316,7 +317,7 @@ func TestDNSStopsAtOnce(t *testing.T) {
 }
 
 func TestDNSTooMany(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		many := func(from int) string {
 			var b strings.Builder
 			for i := from; i < from+1500; i++ {
@@ -353,7 +354,7 @@ func TestDNSTooMany(t *testing.T) {
 // TestDNSReports checks the logs and metrics for an outage and recovery, and
 // that a stopped source deletes its gauges.
 func TestDNSReports(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := new(names)
 		r.set("10.0.0.1", "none")
 		d, err := discovery.NewDNS(options(r))

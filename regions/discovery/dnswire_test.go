@@ -10,13 +10,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
@@ -186,7 +186,7 @@ func TestDNSRefreshInterval(t *testing.T) {
 		{24 * time.Hour, time.Hour, nil, 30 * time.Second},
 		{time.Minute, time.Minute, errors.New("away"), 2 * time.Second},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var asked []time.Time
 			d, err := discovery.NewDNS(options(lookups(func(_ string, typ resolver.Type) (resolver.Answer, error) {
 				if typ == resolver.A {
@@ -209,7 +209,7 @@ func TestDNSRefreshInterval(t *testing.T) {
 // TestSRVOverTime checks that a failed target lookup keeps its pod and does not
 // affect others, and that additional records avoid lookups.
 func TestSRVOverTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var step, asked atomic.Int32
 		d, err := discovery.NewDNS(func() discovery.DNSOptions {
 			o := options(lookups(func(name string, typ resolver.Type) (resolver.Answer, error) {
@@ -262,7 +262,7 @@ func TestSRVOverTime(t *testing.T) {
 // family.
 func TestSRVAdditionalRecords(t *testing.T) {
 	for family, want := range map[string]string{"": "10.0.0.97:9000", "ip4": "10.0.0.97:9000", "ip6": "[fd00::1]:9000"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			o := options(lookups(func(name string, typ resolver.Type) (resolver.Answer, error) {
 				if typ != resolver.SRV {
 					t.Errorf("asked for %s %v", name, typ)

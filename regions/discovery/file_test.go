@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -146,7 +146,7 @@ func TestFileOverTime(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				path := filepath.Join(dir, "pods")
 				if err := c.steps[0].do(path); err != nil {
 					t.Fatal(err)
@@ -212,7 +212,7 @@ func TestFileErrorsAreLoggedOnce(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		mistake := errors.New("htp is no key")
 		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]regions.Pod, error) { return nil, mistake }})
 		if err != nil {
@@ -242,7 +242,7 @@ func TestFileErrorsAreLoggedOnce(t *testing.T) {
 // is emitted.
 func TestFileSets(t *testing.T) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(dir, "pods")
 		var now regions.Pod
 		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]regions.Pod, error) {

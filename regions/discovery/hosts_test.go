@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -21,7 +22,7 @@ func namedPod(host string) regions.Pod {
 }
 
 func TestHostNamesAreFollowed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var zone, last sync.Map
 		lookup := func(ctx context.Context, _, host string) ([]netip.Addr, error) {
 			switch answer, _ := zone.Load(host); answer {

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
 func TestRejectedFileIsAProblemUntilCorrectedOrRemoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		path, log := filepath.Join(t.TempDir(), "pods.yaml"), trouble.Attach(nil, "")
 		source, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(_ string, text []byte) ([]regions.Pod, error) {
 			if string(text) == "valid" {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -60,7 +61,7 @@ func TestResetKeepsPodsUntilAllSourcesReport(t *testing.T) {
 }
 
 func TestUnresolvedNameIsLeftOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		source, _ := NewURL("http://pod.test")
 		s := source.(*Static)
 		var known atomic.Bool

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -41,7 +41,7 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 		"begun after the outage":            {back: 131, begins: 145, ends: 200, state: outage.Closed},
 		"directors have not been heard yet": {back: 111, begins: 1, ends: 2, state: outage.Closed},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			keys, tokens := ring(t, keyring.Key{ID: "team", Limits: quota.Limits{TokensPerDay: 1000}})
 			records := make(chan usage.Record, 2)
 			o := gateway.DefaultOptions(limitedPod(func(_ http.ResponseWriter, r *http.Request) {

@@ -18,6 +18,7 @@ import (
 
 	gossipwire "github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -31,7 +32,7 @@ import (
 func TestBudgetsOverTwoMonths(t *testing.T) {
 	for seed := range uint64(2) {
 		dir := t.TempDir()
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			t.Log("seed", seed)
 			<-time.After(31 * 24 * time.Hour)
 			f := newMonthsFleet(t, seed, filepath.Join(dir, "limits"))

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -93,7 +94,7 @@ type teamGateway struct {
 // withTeam runs a test in virtual time, from 1 January 2000.
 func withTeam(t *testing.T, team, alice quota.Limits, test func(*testing.T, *teamGateway)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		keys, tokens := ring(t, keyring.Key{ID: "alice", Team: "research", Limits: alice}, keyring.Key{ID: "bob", Team: "research"})
 		g := &teamGateway{t: t, alice: tokens[0], bob: tokens[1]}
 		g.options = gateway.Options{

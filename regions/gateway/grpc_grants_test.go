@@ -7,12 +7,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -55,7 +55,7 @@ func TestTokenBoundOnAnUntrackedStream(t *testing.T) {
 }
 
 func TestUnmarkedRequestsEndAfterSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		ledger, grants := &accounts.Ledgers{Days: quota.New("", 0, time.Now())}, streamGrants{now: time.Now}
 		defer grants.close()
 		admit := func(number int) bool {

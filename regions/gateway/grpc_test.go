@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -24,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -274,7 +274,7 @@ func TestGRPCRejections(t *testing.T) {
 // TestSilentCalls checks the timeouts for a first message: unary, streaming and the client's
 // own.
 func TestSilentCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		door := listenInMemory()
 		way := &http.Transport{DialContext: door.dial, Protocols: new(http.Protocols)}
 		way.Protocols.SetUnencryptedHTTP2(true)

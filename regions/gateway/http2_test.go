@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
@@ -82,7 +83,7 @@ func inBubble(t *testing.T, test func(*bubble)) {
 		"h2c": func(p *http.Protocols) { p.SetUnencryptedHTTP2(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				podAt, door := listenInMemory(), listenInMemory()
 				way := &http.Transport{DialContext: door.dial, Protocols: new(http.Protocols), ExpectContinueTimeout: time.Hour}
 				choose(way.Protocols)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -128,7 +128,7 @@ func TestNewGatewayWaitsForDailyCounts(t *testing.T) {
 	limits := quota.Limits{TokensPerDay: 100}
 	keys, tokens := ring(t, keyring.Key{ID: "team", Limits: limits})
 	for status, wait := range map[int]time.Duration{429: time.Second, 200: 5 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			start := time.Now()
 			o := gateway.DefaultOptions(&recordingForwarder{})
 			o.Policy.Keys, o.Ledger, o.LedgerWait = keys, quota.New("new", 1, start), 5*time.Second

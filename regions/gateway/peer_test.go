@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -63,7 +63,7 @@ func (l *link) Close() error {
 // TestBlackHoledRegionEndsStream checks that a stream from a black-holed region ends within five
 // seconds, while one from a slow region survives.
 func TestBlackHoledRegionEndsStream(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		door := listenInMemory()
 		protocols := new(http.Protocols)
 		protocols.SetUnencryptedHTTP2(true)

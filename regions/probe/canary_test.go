@@ -8,13 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"pgregory.net/rapid"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/probe"
 )
@@ -154,7 +154,7 @@ func (z *zombie) Probe(ctx context.Context, _ regions.Pod, _ regions.ModelName) 
 // readiness probes keep passing.
 func TestZombieIsFoundByItsCanary(t *testing.T) {
 	for _, sight := range []regions.Sight{regions.SawTimeout, regions.SawNotReady} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			w, z := newFakePods(), &zombie{}
 			w.set("a", regions.SawReady)
 			z.sees.Store(uint32(regions.SawReady))
@@ -224,7 +224,7 @@ func counter(t *testing.T, registry *prometheus.Registry, name, sight string) pr
 // TestRequestsSpareTheCanary checks that a pod that completes requests gets no
 // canaries.
 func TestRequestsSpareTheCanary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, z := newFakePods(), &zombie{}
 		w.set("a", regions.SawReady)
 		z.sees.Store(uint32(regions.SawReady))
@@ -247,7 +247,7 @@ func TestRequestsSpareTheCanary(t *testing.T) {
 // Up to 16 models each get a canary every 30 s. More share those 320 canaries in ten minutes, and none is left out.
 func TestManyModelsShareTheCanaries(t *testing.T) {
 	for models, want := range map[int]int{1: 20, 16: 320, 160: 320} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var asked sync.Map
 			var count atomic.Int64
 			o := probe.DefaultOptions()
@@ -280,7 +280,7 @@ func TestManyModelsShareTheCanaries(t *testing.T) {
 // TestHealthIsPerModel: one model of a pod that is not ready is out within
 // a second, and the other stays.
 func TestHealthIsPerModel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
 		models := proberFunc(func(_ context.Context, _ regions.Pod, model regions.ModelName) regions.Observation {
 			if model == "mistral" && broken.Load() {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/probe"
 )
@@ -47,7 +48,7 @@ func TestIntervalFollowsActivity(t *testing.T) {
 		"idle, short interval":         {100 * ms, 500, 0, neverDelivered, 800 * ms},
 		"with requests in a large one": {500 * ms, 500, 1, neverDelivered, 500 * ms},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			o := probe.DefaultOptions()
 			o.Policy.Every = c.every
 			_, w, pod := runActive(t, o, c.pods, func() (int, time.Duration) { return c.requests, c.silence })
@@ -66,7 +67,7 @@ func TestIntervalFollowsActivity(t *testing.T) {
 }
 
 func TestRoundFollowsTheLastOutputByOneInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		frozen := time.Now().Add(700 * time.Millisecond)
 		_, w, pod := runActive(t, probe.DefaultOptions(), 1, func() (int, time.Duration) { return 1, max(0, time.Since(frozen)) })
 		wait(1300 * time.Millisecond)
@@ -90,7 +91,7 @@ func TestOnlyRoutineRoundsArePostponed(t *testing.T) {
 			r.SetPods([]regions.Pod{p})
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			r, w, pod := runActive(t, probe.DefaultOptions(), 1, func() (int, time.Duration) { return 1, 0 })
 			wait(700 * time.Millisecond)
 			cause(r, pod)
@@ -103,7 +104,7 @@ func TestOnlyRoutineRoundsArePostponed(t *testing.T) {
 }
 
 func TestScrapesContinueWhileRoundsArePostponed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var calls atomic.Int32
 		o := probe.DefaultOptions()
 		o.After = append(o.After, func(context.Context, regions.PodID) { calls.Add(1) })

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/probe"
 )
@@ -131,7 +132,7 @@ func TestCrashIsOutWithinASecond(t *testing.T) {
 		{regions.SawTimeout, 1300 * ms},
 	} {
 		t.Run(c.dies.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				w := newFakePods()
 				w.set("a", regions.SawReady)
 				r := run(t, w, probe.DefaultOptions())
@@ -155,7 +156,7 @@ func TestCrashIsOutWithinASecond(t *testing.T) {
 // TestOnSuspectIsCalled checks that OnSuspect is called within a second of a hang
 // and again on recovery.
 func TestOnSuspectIsCalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		o := probe.DefaultOptions()
@@ -198,7 +199,7 @@ func TestOnSuspectIsCalled(t *testing.T) {
 }
 
 func TestLostRequestTriggersProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		r := run(t, w, probe.DefaultOptions())
@@ -230,7 +231,7 @@ func TestLostRequestTriggersProbe(t *testing.T) {
 }
 
 func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		w.took = 100 * ms // slow enough for both to come before an answer
@@ -252,7 +253,7 @@ func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 }
 
 func TestSlowPodDoesNotDelayProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("slow", regions.SawTimeout)
 		w.set("quick", regions.SawReady)
@@ -275,7 +276,7 @@ func TestSlowPodDoesNotDelayProbes(t *testing.T) {
 }
 
 func TestConcurrencyIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		var ids []regions.PodID
 		for i := range 40 {
@@ -299,7 +300,7 @@ func TestConcurrencyIsBounded(t *testing.T) {
 }
 
 func TestSetPods(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		w.set("b", regions.SawReady)
@@ -340,7 +341,7 @@ func TestSetPods(t *testing.T) {
 }
 
 func TestProbeThatCouldNotBeMade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		r := run(t, w, probe.DefaultOptions())
@@ -359,7 +360,7 @@ func TestProbeThatCouldNotBeMade(t *testing.T) {
 }
 
 func TestRunEndsWithItsProbes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawTimeout)
 		o := probe.DefaultOptions()
@@ -384,7 +385,7 @@ func TestRunEndsWithItsProbes(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		w.set("b", regions.SawRefused)
@@ -414,7 +415,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestCheckWaitsForANewRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		w.took = 50 * ms
@@ -438,7 +439,7 @@ func TestCheckWaitsForANewRound(t *testing.T) {
 }
 
 func TestSlowWorkAfterRoundsDelaysNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
 		w.set("a", regions.SawReady)
 		var calls atomic.Int32

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -37,7 +38,7 @@ func (g *virtualRig) fill(pod regions.PodID) (leases []*pool.Lease) {
 }
 
 func TestCopyKeepsItsGeography(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var bound, unbound atomic.Int32
 		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
 			o.Spill = fullPeers(func(req regions.Request) {
@@ -57,7 +58,7 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 }
 
 func TestCopyDoesNotContinueOnOtherWeights(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, time.Minute, false}, silence{})
 		other := loaded
 		other.ConfigHash++
@@ -70,7 +71,7 @@ func TestCopyDoesNotContinueOnOtherWeights(t *testing.T) {
 
 func TestCopyDoesNotWinWithAnError(t *testing.T) {
 	for _, status := range []int{http.StatusBadRequest, http.StatusInternalServerError} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var copies atomic.Int32
 			g := &silentRig{virtualRig: newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
 				if podOf(r) == "a" {
@@ -102,7 +103,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 		"behind a higher priority":    {1, "", 5 * s, 7 * s},
 		"even if a slot is just free": {1, "", s - time.Millisecond, 3 * s},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *proxy.Options) { o.Admit.Poll = time.Hour })
 			g.change = func(req *regions.Request) { req.From = c.from }
 			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
@@ -126,7 +127,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 }
 
 func TestPanicEndsOnlyTheCopy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var panicked atomic.Bool
 		g := newTunedSilentRig(t, []silence{{0, forever, false}, {}}, func(o *proxy.Options) {
 			o.Observe = func(seen regions.Observation) {
@@ -145,7 +146,7 @@ func TestPanicEndsOnlyTheCopy(t *testing.T) {
 }
 
 func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
 			if podOf(r) == "a" {
 				<-time.After(time.Second)

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -169,7 +170,7 @@ func TestSilentRequest(t *testing.T) {
 		"the request is lost meanwhile": {probesFail: true, pods: []silence{{0, 10 * time.Second, true}, {0, minute, false}}, starts: "ab", takes: minute + time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := newSilentRig(t, c.pods...)
 				if g.engine = c.engine; c.probesFail {
 					g.failProbes("a")
@@ -207,7 +208,7 @@ func TestTimeoutEndsARequestThatCannotGainByMoving(t *testing.T) {
 		"it has moved once":        {[]silence{never, never, never}, false, "a[bc]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := newSilentRig(t, c.pods...)
 				if c.servesOthers {
 					var tokens int64
@@ -228,7 +229,7 @@ func TestTimeoutEndsARequestThatCannotGainByMoving(t *testing.T) {
 
 func TestPromptThatStopsOtherStreamsIsNotCopiedAtOnce(t *testing.T) {
 	for sentAfter, want := range map[time.Duration]time.Duration{time.Second / 2: 30 * time.Second, 2 * time.Second: 3 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g := newSilentRig(t, silence{1, forever, false}, silence{})
 			stream, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Streams: true})
 			stream.Began(time.Now(), time.Millisecond, 10)
@@ -243,7 +244,7 @@ func TestPromptThatStopsOtherStreamsIsNotCopiedAtOnce(t *testing.T) {
 }
 
 func TestCopyUsesOnlyAFreeSlot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, forever, false}, silence{})
 		time.AfterFunc(time.Second, func() {
 			var leases []*pool.Lease
@@ -264,7 +265,7 @@ func TestCopyUsesOnlyAFreeSlot(t *testing.T) {
 }
 
 func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, 10 * time.Second, true}, silence{0, time.Second, true}, silence{0, time.Second, true})
 		g.failProbes("a")
 		if text, _, _ := g.run(streamChat); len(g.starts) != 2 || !strings.Contains(text, "pod_lost") {
@@ -274,7 +275,7 @@ func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
 }
 
 func TestRequestNeverReturnsToAPodThatItLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, forever, false}, silence{midStream, time.Second, true})
 		g.run(streamChat)
 		if strings.Count(g.starts, "a") != 1 || !strings.HasPrefix(g.starts, "abb") {
@@ -296,7 +297,7 @@ func TestOnlyAStillCounterEndsAStreamThatCannotResume(t *testing.T) {
 		"there is no counter":      {2, nil, 600 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := newSilentRig(t, []silence{{midStream, forever, false}, {}}[:c.pods]...)
 				g.counter = c.counter
 				text, took, _ := g.run(`{"seed":1,` + streamChat[1:])
@@ -309,7 +310,7 @@ func TestOnlyAStillCounterEndsAStreamThatCannotResume(t *testing.T) {
 }
 
 func TestPausedPodIsALastResort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, time.Minute, false})
 		g.failProbes("a")
 		<-time.After(2 * time.Second)
@@ -320,7 +321,7 @@ func TestPausedPodIsALastResort(t *testing.T) {
 }
 
 func TestTimeoutMovesARequestOffAStalledPodWhoseChecksFlap(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, forever, false}, silence{})
 		time.AfterFunc(10*time.Minute-3*time.Second, func() {
 			g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // so that no copy starts

@@ -15,10 +15,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"text/tabwriter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -271,7 +271,7 @@ func TestRetryDecisions(t *testing.T) {
 			}
 			fmt.Fprint(table, "\n", kind, "\t", f.name)
 			for _, s := range situations {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					c := &trial{fault: f, situation: s, failed: map[regions.ID]time.Time{}}
 					fmt.Fprint(table, "\t", c.run(t, kind))
 				})

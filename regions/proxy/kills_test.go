@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -28,7 +28,7 @@ func (g *virtualRig) postAs(req regions.Request, body string, fields ...string) 
 
 func TestKillElsewhereLeavesOnePodToLose(t *testing.T) {
 	for _, claimed := range []string{"1", "2", "junk"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g, killed := crashingRig(t, dropConnection)
 			w, _ := g.stream(streamChat, killsHeader, claimed)
 			if killed.Load() != 1 || w.Header().Get(killsHeader) != "2" || w.Header().Get("X-Should-Retry") != "false" {
@@ -54,7 +54,7 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 		"same size":    {"one", strings.Replace(streamChat, "user", "tool", 1), time.Second, false},
 		"much later":   {"one", streamChat, time.Hour, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g, killed := crashingRig(t, dropConnection)
 			if w := g.postAs(regions.Request{Key: "one"}, streamChat); w.Header().Get("X-Should-Retry") != "" {
 				t.Errorf("one death stops the client: %v", w.Header())
@@ -71,7 +71,7 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 // TestPodsThatDieTogetherCostNoRequest has the second pod accept a connection although it is dying, as when its machine
 // goes down.
 func TestPodsThatDieTogetherCostNoRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var reached []regions.PodID
 		g := newVirtualRig(t, 4, func(w http.ResponseWriter, r *http.Request) {
 			if reached = append(reached, podOf(r)); podOf(r) != "d" {
@@ -140,7 +140,7 @@ func TestRequestKillsTwoPodsAcrossRegions(t *testing.T) {
 		"status":     failWith(http.StatusInternalServerError, "{}"),
 		"after text": afterText,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			relay, killed := crashingRegions(t, death)
 			w := relay()
 			told := w.Header().Get("X-Should-Retry") == "false" || strings.Contains(w.Body.String(), "do not send it again")
@@ -166,7 +166,7 @@ func TestCountOfZeroComesWithAReason(t *testing.T) {
 		}, "0"},
 		"the pod's own error": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, ""},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			h := newVirtualRig(t, 1, c.pod).postAs(regions.Request{From: "there"}, streamChat).Header()
 			if hasReason := h.Get(proxy.ReasonHeader) != ""; h.Get(killsHeader) != c.count || hasReason != (c.count != "") {
 				t.Errorf("%s: got %v", name, h)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -51,7 +52,7 @@ func TestRequestThatCrashesEnginesReachesTwoPods(t *testing.T) {
 	for first := range deaths {
 		for second := range deaths {
 			t.Run(first+" then "+second, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					g, killed := crashingRig(t, deaths[first], deaths[second])
 					if w, _ := g.stream(streamChat); killed.Load() != 2 || w.Code < http.StatusInternalServerError {
 						t.Errorf("killed %d pods, want 2; got %d %s", killed.Load(), w.Code, w.Body)
@@ -64,7 +65,7 @@ func TestRequestThatCrashesEnginesReachesTwoPods(t *testing.T) {
 
 func TestOnlyALivePodIsSaidToRejectAPrompt(t *testing.T) {
 	for _, dies := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g, _ := crashingRig(t, dropConnection)
 			if !dies {
 				g.check = nil
@@ -78,7 +79,7 @@ func TestOnlyALivePodIsSaidToRejectAPrompt(t *testing.T) {
 }
 
 func TestOnlyADrainingPodLosesItsIdleConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newVirtualRig(t, 2, healthyChat(t))
 		g.admit("b")
 		for _, draining := range []int{0, 1} {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -112,7 +113,7 @@ func pause(t *testing.T, others int, body, head string, passed time.Duration, tu
 }
 
 func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		// Probes are answered at once. The stream itself pauses its pod for 20 s after each event.
 		var g *virtualRig
 		var runs atomic.Int32
@@ -145,7 +146,7 @@ func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
 }
 
 func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		refusal, healthy := recorded(t, "python-queue-limit-200-error-event"), healthyChat(t)
 		g := newVirtualRig(t, 1, func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Test-Refuse") != "" {
@@ -195,7 +196,7 @@ func TestRequestsOnAPausedPod(t *testing.T) {
 		"a huge request":                      {1, huge, "", time.Second, stays},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				text, took := pause(t, c.others, c.body, c.head, c.passed)
 				switch {
 				case c.movesAfter == stays && !strings.Contains(text, "the same pod"):
@@ -214,7 +215,7 @@ type fullPeer struct{ *fakeSpiller }
 func (fullPeer) HasTarget(time.Time, regions.Request) bool { return true }
 
 func TestLoneRequestLeavesAPausedPodIfAnotherRegionWouldRemain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		text, took := pause(t, 1, streamChat, "", -time.Second, func(o *proxy.Options) { o.Spill = fullPeer{new(fakeSpiller)} })
 		if !isWholeChat(text) || took != 5*time.Second {
 			t.Errorf("after %s, want 5s, got\n%s", took, text)

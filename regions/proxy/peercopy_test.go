@@ -5,9 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -46,7 +46,7 @@ func TestSpilledRequestHasOneCopy(t *testing.T) {
 		"its only pod reads a prompt": {[]silence{{1, minute, false}}, false, "a", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				peer, local := newSilentRig(t, c.pods...), new(atomic.Int32)
 				if c.probesFail {
 					peer.failProbes("a")

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -118,7 +118,7 @@ func TestClientsOwnWaitIsNotDoubled(t *testing.T) {
 		"own wait":     {"queue-timeout", []string{"Rhumb-Max-Wait", "5"}, 1},
 		"no wait yet":  {"queue-full", []string{"Rhumb-Max-Wait", "5"}, 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			asked := 0
 			client := newVirtualRig(t, 1, func(w http.ResponseWriter, r *http.Request) {
 				if r.Method == http.MethodPost {

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
@@ -25,7 +25,7 @@ func TestErrorsAreRetriedBeyondTheBudgetWhileThatHelps(t *testing.T) {
 		{http.StatusGatewayTimeout, true, 2},
 		{http.StatusInternalServerError, true, 2},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			g := newVirtualRig(t, 2, func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Invalid") != "" {
 					http.Error(w, "{}", c.status)

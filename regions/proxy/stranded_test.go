@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -99,7 +100,7 @@ func TestShortRequestsLeaveAHungPod(t *testing.T) {
 		"the first copy hangs": {copyHangs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := newJobRig(t, 3)
 				g.hung.Store(regions.PodID("a"), true)
 				var clients sync.WaitGroup
@@ -135,7 +136,7 @@ func TestShortRequestsLeaveAHungPod(t *testing.T) {
 }
 
 func TestRequestThatIsNotReplayableIsNeverCopied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newJobRig(t, 2)
 		g.unique = true
 		g.hung.Store(regions.PodID("a"), true)
@@ -147,7 +148,7 @@ func TestRequestThatIsNotReplayableIsNeverCopied(t *testing.T) {
 }
 
 func TestRequestStaysInsideAPodThatWorksForOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := newJobRig(t, 2)
 		g.admit("b")
 		g.work.Store(0)
@@ -163,7 +164,7 @@ func TestRequestStaysInsideAPodThatWorksForOthers(t *testing.T) {
 func TestHealthySlowPodsDoLittleMoreWork(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		t.Run(strconv.Itoa(workers), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := newJobRig(t, 4)
 				for _, pod := range g.pods {
 					g.admit(pod.ID)
@@ -204,7 +205,7 @@ func TestLateDeaths(t *testing.T) {
 		"pods are replaced":         {5 * s, 11 * s, false, false},
 		"pods restart at intervals": {20 * s, 20 * s, true, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var g *virtualRig
 			var victim regions.PodID
 			g, _ = crashingRig(t, func(w http.ResponseWriter, r *http.Request) {

@@ -3,9 +3,9 @@ package signals_test
 import (
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 )
@@ -20,7 +20,7 @@ func TestWantsReport(t *testing.T) {
 		"other backend": {`nv_inference_request_success{model="m"} 1` + "\n", 0},
 		"no metrics":    {"", 1},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.pages[at.String()] = tt.page
 			s := run(t, w, signals.DefaultOptions())

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 	"github.com/rhumb-lb/rhumb/regions/triton"
@@ -175,7 +176,7 @@ func TestPodsMetrics(t *testing.T) {
 	mended.Metrics = netip.MustParseAddrPort(movedAt)
 	other := moved
 	other.Models = moved.Models[1:]
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		says := func(at, page string) func(*signals.Signals) {
 			return func(*signals.Signals) { w.with(func() { w.pages[at] = page }) }
@@ -273,7 +274,7 @@ func TestFacts(t *testing.T) {
 		"rhumb_pod_slots", "rhumb_pod_waiting_requests", "rhumb_pod_active_requests", "rhumb_pod_kv_cache_utilization_ratio", "rhumb_pod_model_info",
 		"rhumb_pod_metrics_age_seconds", "rhumb_pod_gpu_memory_used_ratio", "rhumb_pod_load_report_failures_total",
 	}
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.pages[oneAt], w.marks["192.0.2.1:8000 llama"] = enginePage, regions.Fingerprint{Version: 1, ConfigHash: 0xabc}
 		s := run(t, w, signals.Options{Registry: registry})
@@ -344,7 +345,7 @@ func TestAmbiguousBackendMetrics(t *testing.T) {
 	second := `nv_trt_llm_request_metrics{model="other",request_type="max",version="1"} 16` + "\n"
 	own := `nv_trt_llm_request_metrics{model="llama",request_type="max",version="1"} 32` + "\n"
 	llama := regions.PodModel{Name: "llama", Slots: 128}
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		for i, c := range []struct {
 			page   string
 			models []regions.PodModel
@@ -374,7 +375,7 @@ func TestTritonsQueue(t *testing.T) {
 	page := func(pending, served, queued int) string {
 		return busyPage(0, pending) + fmt.Sprintf("nv_inference_request_success{model=\"llama\"} %d\nnv_inference_queue_duration_us{model=\"llama\"} %d\n", served, queued)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		s := run(t, w, signals.Options{})
 		w.pages[oneAt] = page(0, 10, 5_000_000)
@@ -400,7 +401,7 @@ func TestTritonsQueue(t *testing.T) {
 // TestScrapeIntervals checks that busy pods are scraped every second, idle and failing
 // ones every 5 s, and that a hung pod delays no other.
 func TestScrapeIntervals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const idlePage = "nv_gpu_utilization 0.5\n"
 		w.pages = map[string]string{oneAt: idlePage, twoAt: idlePage, movedAt: enginePage}
@@ -441,7 +442,7 @@ func TestScrapeIntervals(t *testing.T) {
 // TestFingerprintFetchSchedule checks that fingerprints are fetched on entering
 // rotation and every 30 s while in it.
 func TestFingerprintFetchSchedule(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama, mistral = "192.0.2.1:8000 llama", "192.0.2.1:8000 mistral"
 		w.pages[oneAt], w.marks[llama] = busyPage(0, 0), regions.Fingerprint{Version: 1, ConfigHash: 5}
@@ -475,7 +476,7 @@ func TestFingerprintFetchSchedule(t *testing.T) {
 // TestFailedFingerprintFetchIsRetried checks that a failed fetch is
 // retried soon, since stream resumption depends on it.
 func TestFailedFingerprintFetchIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		w.pages[oneAt] = busyPage(0, 0)
 		s := run(t, w, signals.Options{})
@@ -494,7 +495,7 @@ func TestFailedFingerprintFetchIsRetried(t *testing.T) {
 // TestLeavingRotationDropsFingerprint checks that leaving rotation discards the
 // fingerprint and any fetch in progress.
 func TestLeavingRotationDropsFingerprint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama = "192.0.2.1:8000 llama"
 		old, anew := regions.Fingerprint{Version: 1, ConfigHash: 5}, regions.Fingerprint{Version: 1, ConfigHash: 6}
@@ -538,7 +539,7 @@ func TestLeavingRotationDropsFingerprint(t *testing.T) {
 // TestLoadReportsAreCoalesced checks that a burst of load reports causes one
 // callback and that the latest is stored.
 func TestLoadReportsAreCoalesced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		s := run(t, w, signals.Options{})
 		p := pod("one", 1)
@@ -580,7 +581,7 @@ func TestLearn(t *testing.T) {
 		{true, said, 8, "configured", 8, 0},
 		{true, reported, 64, "reported", 64, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.pages = map[string]string{oneAt: busyPage(0, 0), twoAt: busyPage(0, 0), movedAt: enginePage}
 			s := run(t, w, signals.Options{Learn: !c.fixed})
@@ -612,7 +613,7 @@ func TestLearn(t *testing.T) {
 // TestScrapeOfOldAddressIsDiscarded checks that a scrape of a pod's previous
 // address is discarded.
 func TestScrapeOfOldAddressIsDiscarded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt], w.pages[movedAt] = true, busyPage(1, 7)
 		s := run(t, w, signals.Options{Registry: registry})
@@ -630,7 +631,7 @@ func TestScrapeOfOldAddressIsDiscarded(t *testing.T) {
 // TestCanceledScrapesAreNotFailures checks that scrapes interrupted by shutdown are
 // not counted as failures.
 func TestCanceledScrapesAreNotFailures(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt] = true
 		s := signals.New(signals.Options{Registry: registry}, w)
@@ -648,7 +649,7 @@ func TestCanceledScrapesAreNotFailures(t *testing.T) {
 }
 
 func TestCanceledFingerprintFetchStaysDue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, p, mark := newWorld(), pod("a", 1, regions.PodModel{Name: "llama"}), regions.Fingerprint{Version: 1}
 		w.slow, w.marks[p.Addr().String()+" llama"] = time.Second, mark
 		o := signals.DefaultOptions()

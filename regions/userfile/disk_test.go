@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestSlowOperationSucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		got, err := OnDisk(new(Disk), func() (int, error) {
 			<-time.After(diskTimeout - time.Millisecond)
 			return 7, io.EOF
@@ -25,7 +27,7 @@ func TestSlowOperationSucceeds(t *testing.T) {
 }
 
 func TestHungOperationDelaysOneCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var disk Disk
 		started := make(chan struct{}, 10)
 		recovered := make(chan struct{})

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +33,7 @@ func TestWaitForFailover(t *testing.T) {
 		{"to a third region", []regions.ID{Victim, "ap-northeast"}, nil, 0, "failed over to ap-northeast"},
 		{"no answer", []regions.ID{Victim, ""}, broken, 0, "SERVFAIL"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			left := tt.answers
 			after, err := waitForFailover(t.Context(), time.Now(), func(context.Context) (regions.ID, error) {
 				id := left[0]
@@ -51,7 +51,7 @@ func TestWaitForFailover(t *testing.T) {
 }
 
 func TestWaitForVictim(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		recovers := time.Now().Add(Patience + time.Second)
 		lookups := []lookup{
 			{"ns1", func(context.Context) (regions.ID, error) { return Victim, nil }},

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -101,7 +101,7 @@ func TestRun(t *testing.T) {
 		{"override has no effect", &fleet{ignores: true}, 0, []string{"10s weight eu 50%", "20s drain us", "26s end drain us", "26s end weight eu 50%"}, errNoEffect, 120},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				d, err := simulations.Parse("x", []byte(text))
 				if err != nil {
 					t.Fatal(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 const day = 24 * time.Hour
@@ -82,7 +83,7 @@ func (r *rig) order(_ context.Context, account string, names Names, _ *x509.Cert
 func withRig(t *testing.T, f func(r *rig)) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "acme.json")
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := &rig{t: t, accounts: map[string]bool{}, stop: func() {}}
 		r.opts = Options{
 			Directory: "https://acme.test/dir", StateFile: file, Names: GatewayNames("z.test", "eu"),

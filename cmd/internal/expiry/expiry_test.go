@@ -6,14 +6,15 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMonitor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var m Monitor
 		issue := func() time.Time {
 			c := &x509.Certificate{NotBefore: time.Now(), NotAfter: time.Now().Add(12 * time.Hour)}

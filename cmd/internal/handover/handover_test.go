@@ -4,12 +4,12 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/internal/overlap"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +33,7 @@ func TestAwaitQuiet(t *testing.T) {
 		"a connection stays idle": {time.Minute, time.Hour, time.Minute + quietTime},
 		"a stream never ends":     {time.Hour, time.Hour, limit},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			began := time.Now()
 			awaitQuiet(t.Context(), func() overlap.Activity {
 				a := overlap.Activity{Limit: limit}
@@ -86,7 +86,7 @@ func TestAwaitBackends(t *testing.T) {
 		warnings int
 		fails    bool
 	}{{backendsWait, 0, true}, {backendsWait, 1, false}, {delay, 0, false}} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			p, began := &Process{host: Host{Gateway: twoBackends{}}}, time.Now()
 			warnings, err := p.awaitBackends(t.Context(), linkTo(t, func(string, []byte) (any, error) {
 				if time.Since(began) < delay {
@@ -102,7 +102,7 @@ func TestAwaitBackends(t *testing.T) {
 }
 
 func TestOtherProcessIsStalled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := &Process{host: Host{Gateway: twoBackends{}}, previous: linkTo(t, nil), other: linkTo(t, nil)}
 		_, handOver := p.handOver(t.Context(), linkTo(t, nil))
 		_, again := p.Restart(t.Context(), true)

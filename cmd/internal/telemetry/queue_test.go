@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -46,7 +48,7 @@ func (r *logReader) take() []string {
 }
 
 func TestSlowLogIsNotDelayed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var out logReader
 		q := NewQueue(&out)
 		defer q.Flush()
@@ -62,7 +64,7 @@ func TestSlowLogIsNotDelayed(t *testing.T) {
 }
 
 func TestBurstIsJoinedInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var out logReader
 		var want strings.Builder
 		q := NewQueue(&out)
@@ -79,7 +81,7 @@ func TestBurstIsJoinedInOrder(t *testing.T) {
 }
 
 func TestBlockedReaderDelaysNoCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		out := logReader{resume: make(chan struct{})}
 		q := NewQueue(&out)
 		q.ReportTo(slog.New(slog.NewTextHandler(q, nil)))
@@ -109,7 +111,7 @@ func TestBlockedReaderDelaysNoCaller(t *testing.T) {
 }
 
 func TestFailedWritesAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		out := logReader{err: syscall.ENOSPC}
 		q := NewQueue(&out)
 		q.ReportTo(slog.New(slog.NewTextHandler(q, nil)))

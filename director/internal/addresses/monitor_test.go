@@ -20,6 +20,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
@@ -164,7 +165,7 @@ func (r *rig) expect(after time.Duration, want ...string) {
 func TestDeadAddressIsWithdrawn(t *testing.T) {
 	for _, failure := range []Result{refused, silent, noRoute, badGateway, notFound} {
 		for phase := time.Millisecond; phase < time.Second; phase += 125 * time.Millisecond {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1, a2, b1, b2)}).start(nil)
 				r.expect(3*time.Second+phase, a1, a2, b1, b2)
 				r.set(failure, a1, b2)
@@ -186,7 +187,7 @@ func TestDeadAddressIsWithdrawn(t *testing.T) {
 }
 
 func TestWithdrawalIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, []regions.Endpoint{endpoint(a1, a1, a2)})
 		r.set(refused, a1)
 		r.start(nil).expect(time.Minute, a2)
@@ -245,7 +246,7 @@ func TestFailOpen(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, c.eu, c.us...)
 				if c.fromStart {
 					r.set(c.failure, c.dead...)
@@ -266,7 +267,7 @@ func TestFailOpen(t *testing.T) {
 
 // TestLastWorkingAddressStays checks that an address that died earlier does not return when the last one fails.
 func TestLastWorkingAddressStays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1, a2)})
 		r.set(refused, a1)
 		r.start(nil).expect(3*time.Second, a2)
@@ -276,7 +277,7 @@ func TestLastWorkingAddressStays(t *testing.T) {
 }
 
 func TestNameIsFollowed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
 		r.setRecords(a2, a1, a1, b1, "0.0.0.0", "169.254.0.1", "224.0.0.1")
 		r.start(nil).expect(time.Millisecond, a1, a2, b1)
@@ -328,7 +329,7 @@ func TestNameIsLimitedToGrant(t *testing.T) {
 		"other name": {fleet.Grant{Endpoints: []regions.Endpoint{endpoint("other.test")}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
 				r.grant = c.grant
 				r.setRecords(a1, a2, a3)
@@ -351,7 +352,7 @@ func TestNameIsLimitedToGrant(t *testing.T) {
 
 // TestLargeName checks that a name's addresses fit a gossip record, and that live ones replace dead ones.
 func TestLargeName(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var v4, v6 []string
 		for i := 1; i <= 40; i++ {
 			v4, v6 = append(v4, fmt.Sprint("192.0.2.", i)), append(v6, fmt.Sprint("2001:db8::", i))

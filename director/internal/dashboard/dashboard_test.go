@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
@@ -122,7 +123,7 @@ func (p pipeResponse) Write(b []byte) (int, error)        { return p.conn.Write(
 func (p pipeResponse) SetWriteDeadline(t time.Time) error { return p.conn.SetWriteDeadline(t) }
 
 func TestClientThatStopsReadingIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		feed := NewFeed(func() any { return nil })
 		registry := prometheus.NewRegistry()
 		feed.Register(registry)

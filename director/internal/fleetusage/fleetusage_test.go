@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -89,7 +89,7 @@ func TestReportIsWholeOrNamesTheGap(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				w := newWorld(t, "ns1")
 				a := w.start("eu/a", t.TempDir())
 				w.serve(a, usage.Record{})
@@ -101,7 +101,7 @@ func TestReportIsWholeOrNamesTheGap(t *testing.T) {
 }
 
 func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, "ns1")
 		routes := http.NewServeMux()
 		old := &testAgent{Agent: Agent{Name: "eu/a", Region: "eu"}, dir: t.TempDir(), handler: routes}
@@ -142,7 +142,7 @@ func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
 }
 
 func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
 			c, _ := fakeFleet(nil, known...)
 			c.poll(t.Context())

@@ -5,15 +5,15 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func TestKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		read := func(agents map[string]any) keylist.List {
 			c, _ := fakeFleet(agents)
 			ctx, stop := context.WithCancel(t.Context())

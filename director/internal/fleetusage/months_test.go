@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -20,7 +20,7 @@ var seeds = flag.Uint64("seeds", 1, "number of seeds for TestTwoMonths")
 func TestTwoMonths(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				m := &months{world: newWorld(t, "ns1", "ns2"), random: rand.New(rand.NewPCG(seed, 0)), price: 20}
 				m.run()
 			})

@@ -14,11 +14,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -76,7 +76,7 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 }
 
 func TestRequestIsFoundDespiteMissingAgents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		record := func(r usage.Record) usage.Requests { return usage.Requests{Requests: []usage.Request{{Record: r}}} }
 		c, requests := fakeFleet(map[string]any{
 			"ap/a":     record(usage.Record{ID: "x", Region: "forged", SpilledFrom: "eu", Time: time.Now().Add(-time.Minute)}),
@@ -112,7 +112,7 @@ func TestRequestIsFoundDespiteMissingAgents(t *testing.T) {
 }
 
 func TestAgentsOfARegionAreSummed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		agent := func(micros, n int64, verdict, why string) any {
 			return map[string]any{
 				"models": []usage.ModelActivity{{Model: "m", Requests: n, TTFT: usage.Latency{Buckets: map[int64]int64{micros: n}}}},

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/klog/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -50,7 +51,7 @@ func inBubble(t *testing.T, prepare func(a *apiServer), f func(r *rig)) {
 
 func inBubbleWith(t *testing.T, tokenFile string, prepare func(a *apiServer), f func(r *rig)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := &rig{t: t, server: start(t), log: new(strings.Builder), registry: prometheus.NewRegistry()}
 		prepare(r.server)
 		o := DefaultOptions("triton-llama")

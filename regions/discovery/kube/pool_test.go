@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -55,7 +56,7 @@ func (s *poolServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestInferencePool(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		api := &poolServer{poolEvents: make(chan string, 1), podEvents: make(chan string, 1)}
 		api.pool.Store(`{"spec":{"selector":{"matchLabels":{"app":"old"}},"targetPorts":[{"number":8000}]}}`)
 		server := startWith(t, api)

@@ -16,7 +16,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unsafe"
 
@@ -24,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -163,7 +163,7 @@ func TestClosedConnectionsLeaveNoState(t *testing.T) {
 // TestLeaveDoesNotCompound checks that Leave selects only the model's connections, and that
 // repeated calls do not compound.
 func TestLeaveDoesNotCompound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
 		g := New(Options{Registry: reg})
 		const n = 2000
@@ -263,7 +263,7 @@ func TestLeaveFollowsTheNewestShare(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				g := New(Options{Limits: Limits{Age: tt.age}})
 				began := time.Now()
 				for i, s := range tt.steps {
@@ -317,7 +317,7 @@ func TestModelNameDoesNotRetainHeaders(t *testing.T) {
 }
 
 func TestMaxAgeJitter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		g := New(Options{Limits: Limits{Age: 5 * time.Minute}})
 		low, high := time.Hour, time.Duration(0)
 		for range 1000 {

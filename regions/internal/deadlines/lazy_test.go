@@ -5,8 +5,9 @@ import (
 	"net/http"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // server records the deadlines that reach it.
@@ -25,7 +26,7 @@ func (s *server) SetReadDeadline(t time.Time) error  { return s.record("read", t
 func (s *server) SetWriteDeadline(t time.Time) error { return s.record("write", t) }
 
 func TestLazy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		s := &server{began: time.Now(), calls: make(chan string, 20)}
 		l := NewLazy(s)
 		at := func(second int) time.Time { return s.began.Add(time.Duration(second) * time.Second) }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -141,7 +143,7 @@ func TestResponsesMatchNetHTTP(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			exchange := func(s func() server) (text string) {
-				synctest.Test(t, func(t *testing.T) {
+				virtualtime.Test(t, func(t *testing.T) {
 					conn := start(t, s()).dial(t)
 					for range 2 {
 						conn.send(c.request)
@@ -160,7 +162,7 @@ func TestResponsesMatchNetHTTP(t *testing.T) {
 }
 
 func TestPipelineContinuesInNetHTTP(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := start(t, newServer(func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			<-time.After(2 * watchAfter)
@@ -179,7 +181,7 @@ func TestPipelineContinuesInNetHTTP(t *testing.T) {
 // TestAmbiguousHeadsAreRejected sends heads that net/http alone would accept, after a plain request.
 func TestAmbiguousHeadsAreRejected(t *testing.T) {
 	for _, head := range []string{"A: b\n", "A: b\r\n c\r\n", "Content-Length: 0\r\nContent-Length: 0\r\n", "Content-Length: 0\r\nTransfer-Encoding: chunked\r\n"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			c := start(t, newServer(func(http.ResponseWriter, *http.Request) {})).dial(t)
 			c.send(small + post + head + "\r\n")
 			if first, second := c.receive(), c.receive(); !strings.HasPrefix(first, "200") || !strings.HasPrefix(second, "400") {
@@ -190,7 +192,7 @@ func TestAmbiguousHeadsAreRejected(t *testing.T) {
 }
 
 func TestDisconnectCancelsRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		canceled := make(chan time.Time)
 		c := start(t, newServer(func(_ http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -207,7 +209,7 @@ func TestDisconnectCancelsRequest(t *testing.T) {
 }
 
 func TestTimeouts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := start(t, newServer(func(http.ResponseWriter, *http.Request) {}))
 		for sent, want := range map[string]time.Duration{"": 5 * time.Second, post: 5 * time.Second, small: time.Minute} {
 			c, began := l.dial(t), time.Now()
@@ -222,7 +224,7 @@ func TestTimeouts(t *testing.T) {
 }
 
 func TestShutdownWaitsForRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		finish := make(chan struct{})
 		s := newServer(func(http.ResponseWriter, *http.Request) { <-finish })
 		l := start(t, s)

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // trace records whether the connection was reused, and the informational responses.
@@ -83,7 +85,7 @@ func TestSecondResponse(t *testing.T) {
 		strings.Repeat("HTTP/1.1 100 Continue\r\n\r\n", readSize) + ok:          "failed",
 	} {
 		for _, size := range []int{2, 40 * smallBody} {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				transport := newTransport(t, func(c net.Conn, r *http.Request) {
 					_, _ = io.Copy(io.Discard, r.Body)
 					<-time.After(time.Millisecond) // lets the goroutine that sent the body finish
@@ -112,7 +114,7 @@ func TestUnusableConnectionsAreNotReused(t *testing.T) {
 		"closed":             {idle: 2 * time.Second, after: func(c net.Conn) { c.Close() }},
 		"unasked response":   {idle: 2 * time.Second, after: func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 408 Timeout\r\n\r\n") }},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			transport := newTransport(t, func(conn net.Conn, r *http.Request) {
 				if replying(ok)(conn, r); c.after != nil {
 					time.AfterFunc(time.Second, func() { c.after(conn) })
@@ -128,7 +130,7 @@ func TestUnusableConnectionsAreNotReused(t *testing.T) {
 }
 
 func TestResponseBeforeTheBodyIsRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		transport := newTransport(t, func(c net.Conn, _ *http.Request) {
 			_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\nno")
 			<-t.Context().Done()
@@ -143,7 +145,7 @@ func TestResponseBeforeTheBodyIsRead(t *testing.T) {
 
 func TestCancelInterruptsTheResponse(t *testing.T) {
 	for reply, want := range map[string]string{"HTTP/1.1 200": "failed", ok[:len(ok)-1]: "[] 200 h io: read/write on closed pipe map[] reused=false"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			if got := do(ctx, newTransport(t, replying(reply)), 2, Options{}); got != want {

@@ -8,9 +8,9 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
@@ -171,7 +171,7 @@ func TestOllama(t *testing.T) {
 
 func TestCanaryMayWaitForAModelToLoad(t *testing.T) {
 	for owner, want := range map[string]regions.Sight{"library": 0, "vllm": regions.SawTimeout} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			n := network{openaiPort: {"/v1/models": listOf(owner)}}
 			f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
 			n[openaiPort], f.requests = nil, 1
@@ -196,7 +196,7 @@ func TestOverloadSaysNothingAboutHealth(t *testing.T) {
 }
 
 func TestLostHostTimesOutSoonerThanASlowServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		n := network{openaiPort: {"/v1/models": listOf("vllm")}}
 		f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
 		timesOutAfter := func(when string, want time.Duration) {

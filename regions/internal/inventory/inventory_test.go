@@ -15,12 +15,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
@@ -155,7 +155,7 @@ func TestRepositoryIsDiscovered(t *testing.T) {
 func TestSecondaryPorts(t *testing.T) {
 	pod := regions.Pod{HTTP: httpPort, GRPC: grpcPort, OpenAI: openaiPort}
 	for _, port := range []regions.Frontend{regions.GRPC, regions.OpenAI} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			n := network{httpPort: {"/v2/models/m/ready": "200"}, grpcPort: {}, openaiPort: {}}
 			n[pod.At(port)] = nil
 			f := inspected(t, n, pod)

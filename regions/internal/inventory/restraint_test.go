@@ -7,9 +7,9 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
@@ -72,7 +72,7 @@ func TestHealthPathIdentifiesOnlyByItsText(t *testing.T) {
 
 func TestHealthThatMayGenerateIsNeverRequested(t *testing.T) {
 	for name, liveliness := range map[string]string{engine.LiteLLM: `200 "I'm alive!"`, engine.Generic: "404"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			pages := routes{"/v1/models": listOf("openai"), "/health": "200", "/health/liveliness": liveliness}
 			f := inspected(t, network{openaiPort: pages}, regions.Pod{HTTP: openaiPort})
 			f.wantEngine(t, name)
@@ -92,7 +92,7 @@ func TestModelListDoesNotInterrupt(t *testing.T) {
 		{"acme", 0, 12}, {"acme", 1, 0}, {"acme", 2, 1},
 		{"vllm", 1, 120},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			f := inspected(t, network{openaiPort: {"/v1/models": listOf(c.owner)}}, regions.Pod{OpenAI: openaiPort})
 			f.requests = c.requests
 			if got := f.passMinute(t)[engine.ModelsPath]; got != c.lists {
@@ -104,7 +104,7 @@ func TestModelListDoesNotInterrupt(t *testing.T) {
 
 func TestSparedServerIsStillChecked(t *testing.T) {
 	for _, owner := range []string{"me", "acme"} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			pages := routes{"/v1/models": listOf(owner)}
 			n := network{openaiPort: pages}
 			f := inspected(t, n, regions.Pod{OpenAI: openaiPort})

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -146,7 +147,7 @@ const (
 )
 
 func TestManyModelsCostFewConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
 		if got := p.Catalog(nil, &Catalog{}).Versions[regions.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
 			t.Errorf("versions %v, want that of the index", got)
@@ -168,7 +169,7 @@ func TestManyModelsCostFewConnections(t *testing.T) {
 func TestManyModelsTakeTurns(t *testing.T) {
 	for name, p := range map[string]*crowdedPod{"index": {}, "no index": {forbidsIndex: true}, "no keep-alive": {closes: true}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				rounds := 1
 				if p.closes {
 					rounds = roundsPerTurn
@@ -186,7 +187,7 @@ func TestManyModelsTakeTurns(t *testing.T) {
 }
 
 func TestManyModelsFailTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
 		for want, fault := range map[regions.Sight]*bool{regions.SawRefused: &p.dead, regions.SawTimeout: &p.hung} {
 			*fault = true
@@ -207,7 +208,7 @@ func TestManyModelsFailTogether(t *testing.T) {
 }
 
 func TestSlowPodIsNotFlooded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := (&crowdedPod{readinessTakes: 2 * sharedWait}).start(t)
 		if p.dials > maxSeparateAfterShared+6 {
 			t.Errorf("the first round opened %d connections", p.dials)
@@ -217,7 +218,7 @@ func TestSlowPodIsNotFlooded(t *testing.T) {
 }
 
 func TestSlowIndexIsReadRarely(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		p := (&crowdedPod{indexReadingTakes: time.Second}).start(t)
 		if p.wantReady(120, "at rest", manyModels); p.indexReadings != 1 {
 			t.Errorf("the index was read %d times in a minute, want once", p.indexReadings)

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
@@ -111,7 +111,7 @@ func counting(n int64) []byte {
 }
 
 func TestPodWithoutAReportKeepsItsCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		pods := []Pod{{Address: address(1)}, {Address: address(2)}}
 		var first int64
 		second := func(context.Context) ([]byte, error) { return counting(100), nil }
@@ -144,7 +144,7 @@ func TestPodWithoutAReportKeepsItsCounts(t *testing.T) {
 }
 
 func TestCallersShareAFreshRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var rounds atomic.Int64
 		c := NewCollector(func() []Pod { return []Pod{{Address: address(1)}} }, func(context.Context, netip.AddrPort) ([]byte, error) {
 			body := counting(rounds.Add(1))

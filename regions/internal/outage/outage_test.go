@@ -5,17 +5,18 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestFreezeIsNoticedWithoutDirectors(t *testing.T) {
 	for _, frozen := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			var skipped atomic.Int64
 			now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 			w := NewWatch(now)
@@ -50,7 +51,7 @@ func TestShutdownDecidesFromWhatIsKnown(t *testing.T) {
 		{Silent, time.Second, false},
 		{Closed, time.Second, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			w := NewWatch(time.Now)
 			w.State = func(net.Conn, time.Duration) State { return c.state }
 			w.Heard()

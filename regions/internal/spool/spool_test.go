@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestBuffer(t *testing.T) {
@@ -73,7 +75,7 @@ func TestOneSenderCannotLockOutOthers(t *testing.T) {
 func TestWritesToFilesTakeTurns(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	defer func(was chan struct{}) { writers = was }(writers)
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		writers = make(chan struct{}, 1)
 		writers <- struct{}{}
 		small, large := &Buffer{Threshold: 4}, &Buffer{Threshold: 4}
@@ -93,7 +95,7 @@ func TestWritesToFilesTakeTurns(t *testing.T) {
 func TestBacklog(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	defer func(was chan struct{}) { writers = was }(writers)
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		writers = make(chan struct{}, 1)
 		writers <- struct{}{}
 		for n := range maxQueued + 2 {

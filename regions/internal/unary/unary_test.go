@@ -18,6 +18,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -98,7 +100,7 @@ func (r *rig) call(ctx context.Context, body string) (*http.Response, string, er
 
 // TestCalls sends more calls, and larger ones, than the limits of either side allow at once.
 func TestCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := serving(t, func(w http.ResponseWriter, req *http.Request) {
 			body, _ := io.ReadAll(req.Body)
 			w.Header().Set("Seen", fmt.Sprint(req.Host, req.URL, len(req.Header["X-Long"][0]), len(req.Header["X-Long"][1]), req.ContentLength))
@@ -130,7 +132,7 @@ func TestCalls(t *testing.T) {
 }
 
 func TestStreamLimitAndCancellation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		var running atomic.Int32
 		r := serving(t, func(_ http.ResponseWriter, req *http.Request) {
 			running.Add(1)
@@ -157,7 +159,7 @@ func TestStreamLimitAndCancellation(t *testing.T) {
 }
 
 func TestFirstBurstRespectsTheStreamLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := serving(t, func(http.ResponseWriter, *http.Request) { <-time.After(time.Second) })
 		dial := r.Dial
 		r.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -179,7 +181,7 @@ func TestFirstBurstRespectsTheStreamLimit(t *testing.T) {
 }
 
 func TestResponseBeforeTheBodyIsRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := serving(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "no") })
 		if _, text, err := r.call(t.Context(), strings.Repeat("x", 1<<20)); text != "no" || err != nil {
 			t.Errorf("got %q, %v", text, err)
@@ -202,7 +204,7 @@ func frames(script func(f *http2.Framer, head func(end bool, fields ...string)))
 
 // callScripted makes a call to a server that sends reply and then closes the connection.
 func callScripted(t *testing.T, reply []byte) (text string, err error) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c net.Conn) {
 			go func() { _, _ = io.Copy(io.Discard, c) }()
 			synctest.Wait()

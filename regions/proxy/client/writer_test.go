@@ -7,9 +7,9 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
@@ -58,7 +58,7 @@ func (w *steadyReader) Write(p []byte) (int, error) {
 }
 
 func TestSteadyReaderGetsALargePart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w, part := client.NewWriter(&steadyReader{}, 30*time.Second), make([]byte, 4<<20)
 		if n, err := w.Write(part); n != len(part) || err != nil {
 			t.Errorf("Write: %d bytes, %v", n, err)

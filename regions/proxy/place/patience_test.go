@@ -2,9 +2,9 @@ package place_test
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -34,7 +34,7 @@ func TestRequestWaitsWhilePodsWork(t *testing.T) {
 		"no pod that fits":  {req: regions.Request{Same: regions.Fingerprint{Version: 7}}, hangs: never, dies: never, want: 30 * s},
 		"a silent provider": {req: regions.Request{LastResort: silentResort{}}, hangs: never, dies: never, want: 30 * s},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			<-time.After(time.Until(epoch))
 			began, pods, o := time.Now(), podsOf(1, "a"), admit.DefaultOptions()
 			o.MaxWait, c.req.Model = c.queueWait, llama

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -34,7 +35,7 @@ func spend(k *Keeper, tokens int64) bool {
 }
 
 func TestCountsSurviveRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "counts")
 		k, _ := open(path)
 		ctx, stop := context.WithCancel(t.Context())

@@ -5,16 +5,17 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestStreamLength checks the number of tokens, by which the benchmark divides a stream's cost.
 func TestStreamLength(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		for _, path := range []string{"/v1/chat/completions", "/v2/models/llama/generate_stream"} {
 			w := httptest.NewRecorder()
 			serve(w, httptest.NewRequest(http.MethodPost, path, strings.NewReader(`{"prompt":"Send 100 tokens, 25 ms apart","stream":true}`)))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // geoDatabase returns a GeoIP database of one network, which loads much faster than the built-in one.
@@ -62,7 +63,7 @@ func TestReloadAppliesChangesOnce(t *testing.T) {
 		"the GeoIP database":             {mappedFile, func(r *rig) { r.Write("world.mmdb", string(withNewBuildTime(r.t, geoDatabase(r.t)))) }, "the content of director.geo.file"},
 	} {
 		t.Run(what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, c.file)
 				r.watch()
 				r.advance()
@@ -118,7 +119,7 @@ func TestRefused(t *testing.T) {
 		"the daemon refuses": {agentFile, func(r *rig) { r.applyErr = errApply; r.edit("linger: 25s", "linger: 5s") }, func(r *rig) { r.applyErr = nil; r.edit("linger: 25s", "linger: 6s") }, errApply.Error()},
 	} {
 		t.Run(what, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				r := newRig(t, c.file)
 				pair := map[string]string{}
 				for _, name := range []string{"eu-west.pem", "eu-west.key"} {
@@ -162,7 +163,7 @@ func TestRefused(t *testing.T) {
 
 // Logged changes are relative to the previous reload, not to startup.
 func TestReloadLogsIncrementalChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		for n, step := range []struct{ linger, changed string }{
@@ -183,7 +184,7 @@ func TestReloadLogsIncrementalChanges(t *testing.T) {
 // A half-written but valid file, here without its auth section, is not applied if it is completed
 // before the next poll.
 func TestHalfWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		half, _, found := strings.Cut(agentFile, "  auth:")
@@ -208,7 +209,7 @@ func TestHalfWritten(t *testing.T) {
 
 // A deferred reload is retried automatically, and an applied one can be rolled back.
 func TestDeferralAndRollback(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		r.applyErr = deferredError{30 * time.Second}
@@ -234,7 +235,7 @@ func TestDeferralAndRollback(t *testing.T) {
 
 // SIGHUP reloads even if nothing changed.
 func TestSighup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		for n := range 3 {
@@ -248,7 +249,7 @@ func TestSighup(t *testing.T) {
 
 // TestWatchDetectsReplacedFiles: a change is seen whichever way files are replaced.
 func TestWatchDetectsReplacedFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		must := func(err error) {
 			t.Helper()
@@ -297,7 +298,7 @@ func TestWatchDetectsReplacedFiles(t *testing.T) {
 
 // A change made while the daemon starts must not be missed.
 func TestChangedBeforeFirstPoll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch(func() { r.edit("linger: 25s", "linger: 5s") })
 		r.advance()
@@ -307,7 +308,7 @@ func TestChangedBeforeFirstPoll(t *testing.T) {
 
 // A newly referenced file is watched even while it is missing or invalid.
 func TestNewFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.watch()
 		r.edit("keys_file: keys.yaml", "keys_file: more.yaml")
@@ -330,7 +331,7 @@ func TestNewFile(t *testing.T) {
 
 // TestReloadKeepsPrecedence: a reload gives the same precedence as the start.
 func TestReloadKeepsPrecedence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		r := newRig(t, agentFile)
 		r.source.Environ = []string{"RHUMB_AGENT_LIMITS_BODY=2MiB", "RHUMB_AGENT_LINGER=3s", "HOME=x"}
 		r.source.Set = []string{"agent.linger=7s"}

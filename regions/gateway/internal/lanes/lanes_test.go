@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -85,7 +85,7 @@ func TestFailedLaneEndsAnOpenStream(t *testing.T) {
 		"aborted": {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, http.ErrAbortHandler},
 		"cut":     {func(w http.ResponseWriter) { _, _ = w.Write([]byte{0}) }, rpc.Unknown},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			defer func() {
 				if got := recover(); got != nil && got != tt.want {
 					t.Errorf("%s: panic: %v", name, got)

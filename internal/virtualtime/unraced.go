@@ -1,6 +1,6 @@
 //go:build !race
 
-package gossiptest
+package virtualtime
 
 // Raced reports whether the race detector is enabled.
 const Raced = false
