@@ -110,8 +110,7 @@ def measure_restarts(fleet: Fleet, row: Row, sites: Mapping[str, Site], binaries
 
 def measure(name: str, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
     row = ROWS[name]
-    logs = f"parity/{name}/{proxies[0]}" if row.proxy_bound else f"parity/{name}"
-    with open_fleet(next(iter(binaries.values())), logs) as fleet:
+    with open_fleet(next(iter(binaries.values())), f"parity/{name}") as fleet:
         sites = start_pods(fleet, row, proxies)
         if row.restarts:
             return measure_restarts(fleet, row, sites, binaries)
@@ -164,8 +163,7 @@ def main() -> None:
     with_goals = [name for name in names if ROWS[name].goals]
     try:
         for name in (name for name in names if name not in with_goals):
-            groups = [[proxy] for proxy in proxies] if ROWS[name].proxy_bound else [proxies]
-            results[name] = {proxy: run for group in groups for proxy, run in measure(name, group, binaries).items()}
+            results[name] = measure(name, proxies, binaries)
             print_progress(name, results[name])
             if CANDIDATE in proxies and not ROWS[name].proxy_bound:
                 problems += [f"FAIL: {name}, {shortfall}" for shortfall in shortfalls(results[name])]

@@ -19,7 +19,7 @@ class Row:
     pods: Sequence[Pod]
     load: Load
     profile: str = ""
-    # Where the proxy's own CPU time decides, the proxies run one after another and the result is only reported.
+    # Where the proxy's own CPU time decides, the result is only reported.
     proxy_bound: bool = False
     # Rows with goals need little CPU time, and all run at once.
     goals: Sequence[Goal] = ()
