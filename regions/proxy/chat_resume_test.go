@@ -140,7 +140,7 @@ func TestRepeatedFirstTokenIsNoEcho(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	pod.echoes = true
-	pod.cuts[1]++ // the echo of no output
+	pod.cuts = map[int32]int{1: 3} // one more event: the echo of no output
 	if got := pod.run(t, engine.VLLM, resume.OpenAI(), body); !strings.Contains(got, "stream_interrupted") {
 		t.Errorf("with an echo, got\n%s", got)
 	}
