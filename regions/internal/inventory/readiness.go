@@ -29,6 +29,9 @@ const (
 	// maxSeparateAfterShared bounds those connections. Hundreds at once would keep a slow pod from responding to any.
 	maxSeparateAfterShared = 2 * modelsPerRound
 
+	// batchTime is how long a round may begin further batches of those connections. It delays the round's results.
+	batchTime = 2 * sharedWait
+
 	// maxReadyBytes bounds the response for one model on a shared connection.
 	maxReadyBytes = 64 << 10
 
@@ -94,9 +97,12 @@ func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postpon
 		r.askSeparately(ctx, names)
 		return nil
 	}
-	if len(names) > 0 && r.down == 0 {
-		first := names[:min(len(names), maxSeparateAfterShared)]
-		r.down, names = r.askWithLiveness(ctx, first), names[len(first):]
+	for began := time.Now(); len(names) > 0 && r.down == 0 && time.Since(began) < batchTime; {
+		batch, failed := names[:min(len(names), maxSeparateAfterShared)], len(r.failed)
+		r.down, names = r.askWithLiveness(ctx, batch), names[len(batch):]
+		if mostPassed := 2*(len(r.failed)-failed) < len(batch); !mostPassed {
+			break // models that stay unready would take these connections in every round
+		}
 	}
 	if r.down == 0 {
 		return names

@@ -225,3 +225,29 @@ func TestSlowIndexIsReadRarely(t *testing.T) {
 		}
 	})
 }
+
+func TestDistantPodGetsReadyModelsInOneRound(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		p := (&crowdedPod{readinessTakes: 20 * time.Millisecond}).start(t)
+		if ready := len(p.entries[0].turns.ready); ready != manyModels {
+			t.Errorf("%d models are ready after the first round, want %d", ready, manyModels)
+		}
+		p.dead = true
+		p.wantReady(1, "the pod is dead", 0)
+		p.dead = false
+		p.wantReady(1, "the pod is back", manyModels)
+	})
+}
+
+func TestDistantPodIsNotFloodedForModelsThatStayUnready(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		p := &crowdedPod{readinessTakes: 20 * time.Millisecond, forbidsIndex: true}
+		for i := 20; i < manyModels; i++ {
+			p.models[i] = modelUnloaded
+		}
+		p.start(t).wantReady(1, "most are unloaded", 20)
+		if p.dials > maxSeparateAfterShared+4 {
+			t.Errorf("a round opened %d connections", p.dials)
+		}
+	})
+}
