@@ -17,28 +17,32 @@ import (
 )
 
 func TestThousandTritonModelsAreServed(t *testing.T) {
-	t.Parallel()
-	options := tritontest.DefaultOptions()
-	for i := range 1000 {
-		m := tritontest.DefaultModel(fmt.Sprintf("m%03d", i))
-		m.InterToken = 0
-		options.Models = append(options.Models, m)
-	}
-	pod := tritontest.New(options)
-	if err := pod.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(pod.Close)
-	o := standaloneOptions()
-	s := startOnServers(t, &o, &httptest.Server{URL: "http://" + pod.Addr()})
-	isOut := func(name regions.ModelName) bool { return !s.pool.Takes(name) }
-	regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
-	for i := 0; i < 1000; i += 111 {
-		res, body, err := s.do(http.MethodPost, s.url(fmt.Sprintf("/v2/models/m%03d/generate", i)), `{"text_input":"hi","max_tokens":1}`)
-		if err != nil || res.StatusCode != http.StatusOK {
-			t.Errorf("model %d: %s, %v", i, body, err)
+	inVirtualTime(t, func(m *members) {
+		t := m.t
+		options := tritontest.DefaultOptions()
+		options.Listen = m.memory.listen
+		for i := range 1000 {
+			model := tritontest.DefaultModel(fmt.Sprintf("m%03d", i))
+			model.InterToken = 0
+			options.Models = append(options.Models, model)
 		}
-	}
+		pod := tritontest.New(options)
+		if err := pod.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(pod.Close)
+		o := standaloneOptions()
+		o.ListenStream, o.Dial, o.Admin.Listen = m.memory.listen, m.memory.dial, ""
+		s := startOnServers(t, &o, &httptest.Server{URL: "http://" + pod.Addr()})
+		isOut := func(name regions.ModelName) bool { return !s.pool.Takes(name) }
+		regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
+		for i := 0; i < 1000; i += 111 {
+			res, body, err := s.do(http.MethodPost, s.url(fmt.Sprintf("/v2/models/m%03d/generate", i)), `{"text_input":"hi","max_tokens":1}`)
+			if err != nil || res.StatusCode != http.StatusOK {
+				t.Errorf("model %d: %s, %v", i, body, err)
+			}
+		}
+	})
 }
 
 func TestAdaptersBeyondTheLimitAreReported(t *testing.T) {
