@@ -382,7 +382,7 @@ NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestRepla
 	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
 	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall \
 	TestHealthyEnginesLoseNoRequest TestReserveOnUntunedPods TestOneSenderCannotEvictOtherConversations TestDrillFuzz \
-	TestRestartsUnderLoadLoseNothing TestInstallationTable TestManualExamplesKeepKeys TestBudgetsOverTwoMonths
+	TestRestartsUnderLoadLoseNothing TestInstallationTable TestManualExamplesKeepKeys TestBudgetsOverTwoMonths TestFailoverTimes
 # The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
 RACE_ORDER := ./simulations/world ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)' | \

@@ -53,8 +53,8 @@ func TestTour(t *testing.T) {
 	}
 }
 
-// TestFailover puts a generous bound on the times that "make failover" measures.
-func TestFailover(t *testing.T) {
+// TestFailoverTimes puts a generous bound on the times that "make failover" measures.
+func TestFailoverTimes(t *testing.T) {
 	t.Parallel()
 	const bound = 10 * time.Second
 	for _, x := range scenarios {
