@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/netip"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -26,6 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -256,6 +258,14 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 		}
 		return true
 	}, "all pods are ready")
+	// A fingerprint is read just after its pod is found ready. The streams of a pod that fails sooner cannot be resumed.
+	lacksFingerprint := func(p pool.PodInfo) bool {
+		reading, _ := a.signals.Reading(p.ID, p.Model)
+		return reading.Facts.Fingerprint == regions.Fingerprint{}
+	}
+	if pods != nil {
+		regionstest.Eventually(m.t, testTimeout, func() bool { return !slices.ContainsFunc(a.pool.Pods(), lacksFingerprint) }, "all pods have a fingerprint")
+	}
 	return s
 }
 
