@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // TestStopStrings checks that output ends before a stop string and that a possible prefix of one
@@ -155,22 +157,31 @@ func TestInvalidBackendSettings(t *testing.T) {
 	}
 }
 
-// TestQueueDurations checks that queue time covers only Triton's scheduler queue.
+// TestQueueDurations checks that queue time covers only Triton's scheduler queue. Two requests arrive at once for one
+// slot, and each holds it for two intervals between tokens.
 func TestQueueDurations(t *testing.T) {
-	m := fast("trt")
-	m.Flavour, m.Slots, m.QueueLimit, m.InterToken = TRTLLM, 1, 5, 10*time.Millisecond
-	p := newPod(t, nil, m)
-	done := make(chan struct{}, 2)
-	for range 2 {
-		go func() {
-			_, _ = post(t, "http://"+p.Addr()+"/v2/models/trt/generate", `{"text_input":"hi","max_tokens":3}`)
-			done <- struct{}{}
-		}()
-	}
-	<-done
-	<-done
-	g := p.proc.Load().core.Loaded()[0].Engine.Gauges()
-	if g.Success != 2 || g.Queue < 15*time.Millisecond || g.Request < g.Queue+g.Infer-time.Millisecond {
-		t.Errorf("%+v", g)
+	const interval = 10 * time.Millisecond
+	for name, c := range map[string]struct {
+		queueLimit   int
+		queue, infer time.Duration
+	}{
+		"in the scheduler": {queueLimit: 5, queue: 2 * interval, infer: 4 * interval},
+		"in the backend":   {infer: 6 * interval},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				m := fast("trt")
+				m.Flavour, m.Slots, m.QueueLimit, m.InterToken = TRTLLM, 1, c.queueLimit, interval
+				p, connect := newPodInMemory(t, m)
+				for range 2 {
+					send(t, connect(), "POST /v2/models/trt/generate", `{"text_input":"hi","max_tokens":3}`)
+				}
+				<-time.After(time.Second)
+				g := p.proc.Load().core.Loaded()[0].Engine.Gauges()
+				if g.Success != 2 || g.Queue != c.queue || g.Infer != c.infer || g.Request != c.queue+c.infer {
+					t.Errorf("got %+v, want %v in the queue and %v of inference", g, c.queue, c.infer)
+				}
+			})
+		})
 	}
 }

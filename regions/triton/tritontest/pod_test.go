@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/memnet"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -51,6 +52,24 @@ func newPod(t testing.TB, change func(*Options), models ...Model) *Pod {
 	}
 	t.Cleanup(p.Close)
 	return p
+}
+
+// newPodInMemory returns a pod for a test in virtual time, and a function that connects to its HTTP port.
+func newPodInMemory(t testing.TB, models ...Model) (*Pod, func() net.Conn) {
+	t.Helper()
+	ln := memnet.Listen(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 8000})
+	p := newPod(t, func(o *Options) {
+		o.GRPCAddr, o.OpenAIAddr, o.MetricsAddr = "", "", ""
+		o.Listen = func(context.Context, string, string) (net.Listener, error) { return ln, nil }
+	}, models...)
+	return p, func() net.Conn {
+		c, err := ln.Dial(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 40000})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
 }
 
 func dial(t testing.TB, addr string) net.Conn {
