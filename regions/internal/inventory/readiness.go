@@ -97,11 +97,13 @@ func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postpon
 		r.askSeparately(ctx, names)
 		return nil
 	}
-	for began := time.Now(); len(names) > 0 && r.down == 0 && time.Since(began) < batchTime; {
+	for began := time.Now(); len(names) > 0 && r.down == 0; {
 		batch, failed := names[:min(len(names), maxSeparateAfterShared)], len(r.failed)
 		r.down, names = r.askWithLiveness(ctx, batch), names[len(batch):]
-		if mostPassed := 2*(len(r.failed)-failed) < len(batch); !mostPassed {
-			break // models that stay unready would take these connections in every round
+		// Models that stay unready would take these connections in every round.
+		mostPassed := 2*(len(r.failed)-failed) < len(batch)
+		if !mostPassed || time.Since(began) >= batchTime {
+			break
 		}
 	}
 	if r.down == 0 {
