@@ -24,6 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -68,7 +69,7 @@ type proc struct {
 // exit.
 func withCluster(t *testing.T, f func(w *cluster)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		w := &cluster{
 			t: t, net: gossiptest.NewNetwork(1), ids: map[string]*fleet.Identity{},
 			procs: map[string]*proc{}, addrs: map[string]netip.AddrPort{},

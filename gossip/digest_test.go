@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // skipUnderRace skips a test with a fleet of 24 under the race detector.
 func skipUnderRace(t *testing.T) {
 	t.Helper()
-	if gossiptest.Raced {
+	if virtualtime.Raced {
 		t.Skip("24 members take a minute under the race detector, and do nothing that the smaller fleets of other tests don't")
 	}
 }

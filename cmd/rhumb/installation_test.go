@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 const (
@@ -66,7 +66,7 @@ func withInstallation(t *testing.T, name string, kind installationKind, test fun
 	defer signal.Reset(syscall.SIGPIPE)
 	t.Setenv("RHUMB_AGENT_LINGER", "0s")
 	t.Run(name, func(t *testing.T) {
-		gossiptest.InBubble(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			i := &testInstallation{lifecycle: newLifecycle(t, 1), kind: kind}
 			i.first().home = absolute("state")
 			i.serveHoldingEngine()

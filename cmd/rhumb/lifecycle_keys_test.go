@@ -17,9 +17,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/operatorport"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
@@ -168,7 +168,7 @@ func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
 	prepareLifecycles(t)
 	// Without a director, the command cannot know that the first machine's gateway is down too.
 	for director, wantCode := range map[string]int{"ns2": exitOK, "": exitFailed} {
-		gossiptest.InBubble(t, func(t *testing.T) {
+		virtualtime.Test(t, func(t *testing.T) {
 			l := newLifecycle(t, 1)
 			l.machines[1].director, l.machines[2].director = director, ""
 			l.start(l.first())

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 var (
@@ -49,7 +49,7 @@ var lifecycleSituations = []string{
 func TestKeyLifecycle(t *testing.T) {
 	prepareLifecycles(t)
 	seeds := defaultLifecycleSeeds
-	if gossiptest.Raced { // the detector makes a seed five times as slow
+	if virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = seeds[:1]
 	}
 	if *lifecycleSeeds > 0 {
@@ -61,7 +61,7 @@ func TestKeyLifecycle(t *testing.T) {
 	seen, completed := map[string]int{}, 0
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			gossiptest.InBubble(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				l := newLifecycle(t, seed)
 				l.live()
 				t.Log(l.seen)

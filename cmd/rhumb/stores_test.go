@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // storeSuite runs commands on one machine, and asks its real gateway for their effect.
@@ -20,7 +20,7 @@ func onBothStores(t *testing.T, test func(storeSuite)) {
 	prepareLifecycles(t)
 	for _, name := range []string{"files", "fleet"} {
 		t.Run(name, func(t *testing.T) {
-			gossiptest.InBubble(t, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
 				s := storeSuite{newLifecycle(t, 1)}
 				s.startMembers()
 				if name == "fleet" {

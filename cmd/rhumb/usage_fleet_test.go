@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -21,7 +21,7 @@ func TestBillOutlivesMachines(t *testing.T) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // as in TestKeyLifecycle
 	defer signal.Reset(syscall.SIGPIPE)
 	t.Setenv("RHUMB_AGENT_LINGER", "0s")
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := newLifecycle(t, 1)
 		us, eu, jp := l.machines[0], l.machines[1], l.machines[2]
 		eu.director, jp.director = "ns2", ""
@@ -89,7 +89,7 @@ func TestBillOutlivesMachines(t *testing.T) {
 func TestBillOfAStoppedMachine(t *testing.T) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // as in TestKeyLifecycle
 	defer signal.Reset(syscall.SIGPIPE)
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		l := newLifecycle(t, 1)
 		us := l.first()
 		token := regexp.MustCompile(`\S{40,}`).FindString(l.mustRun(us, "keys create alice").stdout)

@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -38,7 +39,7 @@ type halves struct {
 
 func inHalves(t *testing.T, f func(h *halves)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		a, err := fleet.NewAuthority("test", time.Now(), 365*24*time.Hour)
 		if err != nil {
 			t.Fatal(err)

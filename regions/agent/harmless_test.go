@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -89,7 +89,7 @@ func (f healthyFleet) mayStartTwice() bool {
 // also checks that bursts take at most 1.1 times as long as under plain least connections.
 func TestHealthyEnginesLoseNoRequest(t *testing.T) {
 	seeds := *harmlessSeeds
-	if gossiptest.Raced { // the detector makes a seed five times as slow
+	if virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = max(seeds/3, 1)
 	}
 	for seed := range seeds {

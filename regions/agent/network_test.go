@@ -10,11 +10,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
 // inVirtualTime runs f with a fleet on an in-memory network, where the load on the machine cannot make a
 // timeout expire. The agents have no admin listener. The test must not be parallel, because
-// [gossiptest.InBubble] may change GOMAXPROCS.
+// [virtualtime.Test] may change GOMAXPROCS.
 func inVirtualTime(t *testing.T, f func(m *members)) {
 	t.Helper()
 	inFleetOfAge(t, 0, f)
@@ -28,7 +29,7 @@ func inFleetOfAge(t *testing.T, age time.Duration, f func(m *members)) {
 // inFleetAt starts the fleet no earlier than the given virtual time.
 func inFleetAt(t *testing.T, start time.Time, age time.Duration, f func(m *members)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		<-time.After(time.Until(start))
 		// This cleanup runs last, and gives memberlist's goroutines time to exit.
 		t.Cleanup(func() { <-time.After(time.Minute) })

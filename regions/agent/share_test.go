@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -55,7 +56,7 @@ const crewModel = "llama"
 // inSimRegion runs f once all agents have joined, with every pod in state st.
 func inSimRegion(t *testing.T, agents, pods, slots int, st regions.PodState, f func(c *simRegion)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		c := &simRegion{
 			t: t, net: gossiptest.NewNetwork(1), rng: rand.New(rand.NewPCG(3, 4)),
 			on: map[regions.PodID]int{}, peak: map[regions.PodID]int{},

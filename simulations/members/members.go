@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
@@ -67,7 +68,7 @@ type Member struct {
 // Run starts a fleet in virtual time, calls f and stops the fleet.
 func Run(t *testing.T, o Options, f func(*Fleet)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		ca, err := fleet.NewAuthority("test", time.Now(), 365*24*time.Hour)
 		if err != nil {
 			t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
-	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
@@ -60,7 +60,7 @@ type site struct {
 
 func withRig(t *testing.T, f func(g *rig)) {
 	t.Helper()
-	gossiptest.InBubble(t, func(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Minute) }) // for connections to time out
 		g := &rig{T: t, network: &network{listeners: map[string]*listener{}}, keys: map[string]string{}}
 		pepper := make([]byte, keyring.HashSize)
