@@ -293,7 +293,7 @@ func (s *Sockets) DialAddressTimeout(a memberlist.Address, timeout time.Duration
 	return s.DialTimeout(a.Addr, timeout)
 }
 
-// Shutdown immediately closes the sockets and all streams. It is idempotent.
+// Shutdown immediately closes the sockets and all streams. It is idempotent, and the port is free when any call returns.
 func (s *Sockets) Shutdown() error {
 	s.mu.Lock()
 	if s.isShutDown() {
@@ -303,8 +303,8 @@ func (s *Sockets) Shutdown() error {
 	s.stop()
 	conns := s.conns
 	s.conns = nil
-	s.mu.Unlock()
 	err := errors.Join(s.tcp.Close(), s.udp.Close())
+	s.mu.Unlock()
 	for c := range conns {
 		_ = c.Conn.Close()
 	}

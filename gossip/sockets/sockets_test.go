@@ -118,3 +118,24 @@ func TestShutdownEndsStreams(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestPortIsFreeAfterEitherOfTwoShutdowns(t *testing.T) {
+	for range 200 {
+		// No other socket uses this address, so none takes the port in between.
+		s, err := Bind(Options{Bind: netip.MustParseAddrPort("127.71.0.1:0")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Start()
+		var first sync.WaitGroup
+		first.Go(func() { _ = s.Shutdown() })
+		<-s.running.Done()
+		_ = s.Shutdown()
+		again, err := Bind(Options{Bind: s.bound})
+		first.Wait()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = again.Shutdown()
+	}
+}
