@@ -129,20 +129,22 @@ func TestEventsOfKnownLength(t *testing.T) {
 
 // TestBufferedResponseStalls checks the status and reason when a buffered response stalls.
 func TestBufferedResponseStalls(t *testing.T) {
-	g := newRig(t, func(o *proxy.Options) {
-		withResume(t)(o)
-		o.Limits.Token = 200 * time.Millisecond
-	}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.Header().Set("Content-Type", "text/event-stream")
-		_, _ = io.WriteString(w, `data: {"text_output":" a","finish_reason":"None","num_output_tokens":1,"num_input_tokens":1}`+"\n\n")
-		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done()
-	}))
-	g.setFingerprints(1)
-	res, text, err := g.post("/v2/models/llama/generate", `{"text_input":"x","parameters":{"max_tokens":9}}`)
-	if err != nil || res.StatusCode != http.StatusGatewayTimeout || res.Header.Get(proxy.ReasonHeader) != "token-timeout" {
-		t.Errorf("%v, %s %q, %q", err, res.Status, res.Header.Get(proxy.ReasonHeader), text)
-	}
-	g.ended(regions.EndTimeout, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		g := newRig(t, func(o *proxy.Options) {
+			withResume(t)(o)
+			o.Limits.Token = 200 * time.Millisecond
+		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = io.WriteString(w, `data: {"text_output":" a","finish_reason":"None","num_output_tokens":1,"num_input_tokens":1}`+"\n\n")
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		}))
+		g.setFingerprints(1)
+		res, text, err := g.post("/v2/models/llama/generate", `{"text_input":"x","parameters":{"max_tokens":9}}`)
+		if err != nil || res.StatusCode != http.StatusGatewayTimeout || res.Header.Get(proxy.ReasonHeader) != "token-timeout" {
+			t.Errorf("%v, %s %q, %q", err, res.Status, res.Header.Get(proxy.ReasonHeader), text)
+		}
+		g.ended(regions.EndTimeout, 1)
+	})
 }

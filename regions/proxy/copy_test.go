@@ -326,7 +326,7 @@ func TestTimeoutMovesARequestOffAStalledPodWhoseChecksFlap(t *testing.T) {
 		time.AfterFunc(10*time.Minute-3*time.Second, func() {
 			g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // so that no copy starts
 			g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
-			<-time.After(2 * time.Second)
+			<-time.After(2*time.Second + pool.CanariesEvery/2) // between two reviews, or one could see only b return
 			g.admit("a")
 			g.admit("b")
 		})

@@ -191,8 +191,7 @@ func TestRequestOnAFrozenPodIsCopiedOnlyIfItCan(t *testing.T) {
 			return here, here
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runInVirtualTime(t, name, func(t *testing.T) {
 			arrived, repaired, answer := make(chan struct{}, 8), make(chan struct{}), make(chan string)
 			entry, stalled := c.start(t, stalling(arrived, repaired))
 			go func() {

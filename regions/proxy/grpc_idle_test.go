@@ -260,7 +260,7 @@ func TestIdleStreamTimeoutAndShutdown(t *testing.T) {
 		{"silent", 200 * time.Millisecond, codes.DeadlineExceeded, "the stream was idle for too long; open a new one"},
 		{"stopping", patience, codes.Unavailable, "the gateway is shutting down"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInVirtualTime(t, c.name, func(t *testing.T) {
 			g := newRig(t, func(o *proxy.Options) {
 				withResume(t)(o)
 				o.Limits.Idle = c.idle

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +47,8 @@ func (g *rig) grpcClient(t *testing.T) inferencepb.GRPCInferenceServiceClient {
 
 func (g *rig) conn(t *testing.T) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(g.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return dialer(g.tb)(ctx, "tcp", addr) }
+	conn, err := grpc.NewClient("passthrough:"+g.addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

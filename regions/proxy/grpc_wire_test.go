@@ -111,31 +111,36 @@ func TestMetadata(t *testing.T) {
 
 // TestDeadline checks that grpc-timeout is enforced and its remainder forwarded.
 func TestDeadline(t *testing.T) {
-	told := make(chan string, 1)
-	g := newRig(t, nil, startH2(t, func(_ http.ResponseWriter, r *http.Request) {
-		told <- r.Header.Get(rpc.TimeoutHeader)
-		<-r.Context().Done()
-	}))
-	way := &http.Transport{Protocols: new(http.Protocols)}
-	way.Protocols.SetUnencryptedHTTP2(true)
-	defer way.CloseIdleConnections()
-	req := newRequest(t, http.MethodPost, g.url+"/inference.GRPCInferenceService/ModelInfer", bytes.NewReader(make([]byte, 5)),
-		"Content-Type", "application/grpc", "Te", "trailers", rpc.TimeoutHeader, "500m")
-	res, err := way.RoundTrip(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = res.Body.Close()
-	if code, _ := rpc.Answered(res.Header); code != rpc.DeadlineExceeded {
-		t.Errorf("it ended with %v, want DEADLINE_EXCEEDED", code)
-	}
-	left, err := rpc.ParseTimeout(<-told)
-	if err != nil || left <= 0 || left >= 500*time.Millisecond {
-		t.Errorf("the pod's deadline = %v, %v", left, err)
-	}
-	if saw := g.observations(); len(saw) > 0 {
-		t.Errorf("the client's time counts against the pod: %v", saw)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		told := make(chan string, 1)
+		g := newRig(t, nil, startH2(t, func(_ http.ResponseWriter, r *http.Request) {
+			told <- r.Header.Get(rpc.TimeoutHeader)
+			<-r.Context().Done()
+		}))
+		const queued = 20 * time.Millisecond
+		g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+		time.AfterFunc(queued, func() { g.pool.SetState(time.Now(), "a", llama, regions.PodReady) })
+		way := &http.Transport{Protocols: new(http.Protocols), DialContext: dialer(t)}
+		way.Protocols.SetUnencryptedHTTP2(true)
+		defer way.CloseIdleConnections()
+		req := newRequest(t, http.MethodPost, g.url+"/inference.GRPCInferenceService/ModelInfer", bytes.NewReader(make([]byte, 5)),
+			"Content-Type", "application/grpc", "Te", "trailers", rpc.TimeoutHeader, "500m")
+		res, err := way.RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = res.Body.Close()
+		if code, _ := rpc.Answered(res.Header); code != rpc.DeadlineExceeded {
+			t.Errorf("it ended with %v, want DEADLINE_EXCEEDED", code)
+		}
+		left, err := rpc.ParseTimeout(<-told)
+		if err != nil || left != 500*time.Millisecond-queued {
+			t.Errorf("the pod's deadline = %v, %v", left, err)
+		}
+		if saw := g.observations(); len(saw) > 0 {
+			t.Errorf("the client's time counts against the pod: %v", saw)
+		}
+	})
 }
 
 // framesPod answers each stream by act, frame by frame, and counts the calls.
@@ -214,8 +219,7 @@ func TestSilentCalls(t *testing.T) {
 	} {
 		for _, profile := range []bool{false, true} {
 			for _, half := range []bool{false, true} {
-				t.Run(name+map[bool]string{true: ", text"}[profile]+map[bool]string{true: ", half-closed"}[half], func(t *testing.T) {
-					t.Parallel()
+				runInVirtualTime(t, name+map[bool]string{true: ", text"}[profile]+map[bool]string{true: ", half-closed"}[half], func(t *testing.T) {
 					g := newRig(t, func(o *proxy.Options) {
 						if profile {
 							withResume(t)(o)
@@ -290,7 +294,7 @@ func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 		<-r.Context().Done()
 	}
 	short := func(o *proxy.Options) { o.Limits.FirstByte = 200 * time.Millisecond }
-	t.Run("pod", func(t *testing.T) {
+	runInVirtualTime(t, "pod", func(t *testing.T) {
 		asked.Store(0)
 		g := newRig(t, short, startH2(t, silent), startH2(t, silent))
 		_, err := g.grpcClient(t).ModelInfer(t.Context(), generation("1", 1))
@@ -299,7 +303,7 @@ func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 		}
 		g.ended(regions.EndTimeout, 1)
 	})
-	t.Run("region", func(t *testing.T) {
+	runInVirtualTime(t, "region", func(t *testing.T) {
 		asked.Store(0)
 		to := &fakeSpiller{urls: []string{"http://" + startH2(t, silent), "http://" + startH2(t, silent)}}
 		g := newRig(t, func(o *proxy.Options) { short(o); withSpiller(to)(o) })

@@ -19,33 +19,36 @@ func limits(change func(*proxy.Limits)) func(*proxy.Options) {
 }
 
 func TestPodStallsBeforeResponse(t *testing.T) {
-	gone := make(chan struct{})
-	g := newRig(t, limits(func(l *proxy.Limits) { l.FirstByte = 30 * time.Millisecond }),
-		startPod(t, stepPod(nil, gone)), startPod(t, echo("b")))
-	res, text, err := g.post("/v2/models/llama/generate_stream", "{}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Not retried, because the pod may still be working on it.
-	if res.StatusCode != http.StatusGatewayTimeout {
-		t.Errorf("status %d %s, want 504", res.StatusCode, text)
-	}
-	<-gone
-	g.ended(regions.EndTimeout, 1)
-	if got := g.observations(); len(got) != 0 { // some requests are slow
-		t.Errorf("saw %v", got)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		gone := make(chan struct{})
+		g := newRig(t, limits(func(l *proxy.Limits) { l.FirstByte = 30 * time.Millisecond }),
+			startPod(t, stepPod(nil, gone)), startPod(t, echo("b")))
+		res, text, err := g.post("/v2/models/llama/generate_stream", "{}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Not retried, because the pod may still be working on it.
+		if res.StatusCode != http.StatusGatewayTimeout {
+			t.Errorf("status %d %s, want 504", res.StatusCode, text)
+		}
+		<-gone
+		g.ended(regions.EndTimeout, 1)
+		if got := g.observations(); len(got) != 0 { // some requests are slow
+			t.Errorf("saw %v", got)
+		}
+	})
 }
 
 func TestPodStallsMidResponse(t *testing.T) {
-	t.Parallel()
-	words, gone := make(chan string, 1), make(chan struct{})
-	words <- "one"
-	g := newRig(t, limits(func(l *proxy.Limits) { l.Token = time.Second }), startPod(t, stepPod(words, gone)))
-	_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
-	wantTerminal(t, text, err)
-	<-gone
-	g.ended(regions.EndTimeout, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		words, gone := make(chan string, 1), make(chan struct{})
+		words <- "one"
+		g := newRig(t, limits(func(l *proxy.Limits) { l.Token = time.Second }), startPod(t, stepPod(words, gone)))
+		_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
+		wantTerminal(t, text, err)
+		<-gone
+		g.ended(regions.EndTimeout, 1)
+	})
 }
 
 // TestTotalTimeoutAttribution checks that the total timeout blames a pod only if it was
@@ -81,14 +84,9 @@ func TestTotalTimeoutAttribution(t *testing.T) {
 		{"the client sends slowly", "{", hung, "504", regions.EndOverdue},
 		{"the pod writes", "{}", writes, "200", regions.EndOverdue},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runInVirtualTime(t, c.name, func(t *testing.T) {
 			g := newRig(t, limits(func(l *proxy.Limits) { l.Total = total }), c.pod(t))
-			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", strings.TrimPrefix(g.url, "http://"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
+			conn := g.dial()
 			_, _ = io.WriteString(conn, "POST /v2/models/llama/generate_stream HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 2\r\n\r\n"+c.sent)
 			answer, _ := io.ReadAll(conn)
 			if !strings.HasPrefix(string(answer), "HTTP/1.1 "+c.status) {
@@ -100,29 +98,30 @@ func TestTotalTimeoutAttribution(t *testing.T) {
 }
 
 func TestStreamMayTakeLongerThanAnyOneWait(t *testing.T) {
-	t.Parallel()
-	const events, limit = 30, 1500 * time.Millisecond
-	g := newRig(t, limits(func(l *proxy.Limits) { l.FirstByte, l.Token, l.ClientStall, l.BodyStall = limit, limit, limit, limit }),
-		startPod(t, func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body)
-			w.Header().Set("Content-Type", "text/event-stream")
-			tick := time.NewTicker(limit / 20)
-			defer tick.Stop()
-			for i := range events {
-				<-tick.C
-				fmt.Fprintf(w, "data: %d\n\n", i)
-				_ = http.NewResponseController(w).Flush()
-			}
-		}))
-	begun := time.Now()
-	_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
-	if err != nil || strings.Count(text, "data: ") != events {
-		t.Fatalf("%d events, %v", strings.Count(text, "data: "), err)
-	}
-	if took := time.Since(begun); took < limit {
-		t.Errorf("the stream took %v, too little to show anything", took)
-	}
-	g.ended(regions.EndServed, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		const events, limit = 30, 1500 * time.Millisecond
+		g := newRig(t, limits(func(l *proxy.Limits) { l.FirstByte, l.Token, l.ClientStall, l.BodyStall = limit, limit, limit, limit }),
+			startPod(t, func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				w.Header().Set("Content-Type", "text/event-stream")
+				tick := time.NewTicker(limit / 20)
+				defer tick.Stop()
+				for i := range events {
+					<-tick.C
+					fmt.Fprintf(w, "data: %d\n\n", i)
+					_ = http.NewResponseController(w).Flush()
+				}
+			}))
+		begun := time.Now()
+		_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
+		if err != nil || strings.Count(text, "data: ") != events {
+			t.Fatalf("%d events, %v", strings.Count(text, "data: "), err)
+		}
+		if took := time.Since(begun); took < limit {
+			t.Errorf("the stream took %v, too little to show anything", took)
+		}
+		g.ended(regions.EndServed, 1)
+	})
 }
 
 func TestClientThatDoesNotRead(t *testing.T) {
@@ -176,7 +175,7 @@ func TestInvalidBodiesAreClientErrors(t *testing.T) {
 		{"expects twice", head + "Expect: 100-continue\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n{}", 417},
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+		runInVirtualTime(t, tt.name, func(t *testing.T) {
 			g := newRig(t, small, startPod(t, echo("a")))
 			res, text, err := g.raw(tt.payload)
 			if err != nil {

@@ -30,7 +30,7 @@ type peer struct {
 func newPeer(t *testing.T, choose func(*http.Protocols), h http.HandlerFunc) *peer {
 	t.Helper()
 	p := &peer{versions: map[string]int{}}
-	p.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	p.Server = newUnstartedServer(t, func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()
 		p.versions[r.Proto]++
 		p.mu.Unlock()
@@ -39,7 +39,7 @@ func newPeer(t *testing.T, choose func(*http.Protocols), h http.HandlerFunc) *pe
 			return
 		}
 		h(w, r)
-	}))
+	})
 	p.Config.Protocols = new(http.Protocols)
 	choose(p.Config.Protocols)
 	p.Config.ConnState = func(_ net.Conn, s http.ConnState) {
@@ -186,20 +186,22 @@ func TestSpillToOldPeers(t *testing.T) {
 // TestSpillPassesOverAHungPeer checks that a peer that accepts but never responds is detected
 // before a request is sent.
 func TestSpillPassesOverAHungPeer(t *testing.T) {
-	done := make(chan struct{})
-	hung := rawPod(t, func(net.Conn) { <-done })
-	t.Cleanup(func() { close(done) }) // before the listener is waited for
-	there := newPeer(t, enableBothProtocols, echo("there"))
-	to := &fakeSpiller{urls: []string{"http://" + hung, there.URL}}
-	g := newRig(t, func(o *proxy.Options) {
-		o.Spill, o.Limits = to, proxy.DefaultLimits()
-		o.Limits.Dial = 200 * time.Millisecond
+	inVirtualTime(t, func(t *testing.T) {
+		done := make(chan struct{})
+		hung := rawPod(t, func(net.Conn) { <-done })
+		t.Cleanup(func() { close(done) }) // before the listener is waited for
+		there := newPeer(t, enableBothProtocols, echo("there"))
+		to := &fakeSpiller{urls: []string{"http://" + hung, there.URL}}
+		g := newRig(t, func(o *proxy.Options) {
+			o.Spill, o.Limits = to, proxy.DefaultLimits()
+			o.Limits.Dial = 200 * time.Millisecond
+		})
+		if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || text != "there:4" {
+			t.Fatalf("%v %q %v", res, text, err)
+		}
+		to.check(t, regions.EndPodLost, regions.EndServed)
+		if n := there.served("HTTP/2.0"); n != 1 {
+			t.Errorf("%d requests by HTTP/2, want 1", n)
+		}
 	})
-	if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || text != "there:4" {
-		t.Fatalf("%v %q %v", res, text, err)
-	}
-	to.check(t, regions.EndPodLost, regions.EndServed)
-	if n := there.served("HTTP/2.0"); n != 1 {
-		t.Errorf("%d requests by HTTP/2, want 1", n)
-	}
 }

@@ -160,7 +160,7 @@ func TestTheNextRegionIsTriedOnce(t *testing.T) {
 // spilling here.
 func TestOverflowingQueueSpills(t *testing.T) {
 	for _, hosts := range []bool{false, true} {
-		t.Run(fmt.Sprintf("hosts %v", hosts), func(t *testing.T) {
+		runInVirtualTime(t, fmt.Sprintf("hosts %v", hosts), func(t *testing.T) {
 			there := newPeer(t, enableBothProtocols, echo("there"))
 			to := &fakeSpiller{knows: true}
 			pod, letGo := holdingPod(t)
@@ -213,7 +213,7 @@ func TestEachLimitHasItsReason(t *testing.T) {
 			func(t *testing.T) string { return closesAfterOneByte(t) }, func(*proxy.Limits) {}, http.StatusBadGateway, "pod-lost",
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInVirtualTime(t, name, func(t *testing.T) {
 			g := newRig(t, limits(tt.limit), tt.pod(t))
 			res, text, err := g.post("/v2/models/llama/infer", "{}")
 			if err != nil || res.StatusCode != tt.status || res.Header.Get(proxy.ReasonHeader) != tt.reason {
@@ -225,15 +225,17 @@ func TestEachLimitHasItsReason(t *testing.T) {
 
 // TestTotalEndsAStream checks that the total timeout produces an error event.
 func TestTotalEndsAStream(t *testing.T) {
-	words := make(chan string, 1)
-	words <- "one"
-	g := newRig(t, limits(func(l *proxy.Limits) { l.Total = 300 * time.Millisecond }), startPod(t, stepPod(words, nil)))
-	_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
-	wantTerminal(t, text, err)
-	if !strings.Contains(text, "took too long") {
-		t.Errorf("final event = %q", text)
-	}
-	g.ended(regions.EndOverdue, 1)
+	inVirtualTime(t, func(t *testing.T) {
+		words := make(chan string, 1)
+		words <- "one"
+		g := newRig(t, limits(func(l *proxy.Limits) { l.Total = 300 * time.Millisecond }), startPod(t, stepPod(words, nil)))
+		_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
+		wantTerminal(t, text, err)
+		if !strings.Contains(text, "took too long") {
+			t.Errorf("final event = %q", text)
+		}
+		g.ended(regions.EndOverdue, 1)
+	})
 }
 
 // TestPodQueueRejectionIsRetried checks that a rejection by a pod's queue is retried
@@ -261,12 +263,11 @@ func TestPodQueueRejectionIsRetried(t *testing.T) {
 // TestASlowConnectIsTriedElsewhere checks that a connect timeout is retried within the error
 // budget.
 func TestASlowConnectIsTriedElsewhere(t *testing.T) {
-	g := newRig(t, limits(func(l *proxy.Limits) { l.Dial = 50 * time.Millisecond }), "192.0.2.1:1", startPod(t, echo("b")))
-	res, text, err := g.post("/v2/models/llama/infer", "{}")
-	if err != nil || res.StatusCode == http.StatusOK && text != "b:2" {
-		t.Fatalf("%v %q %v", res, text, err)
-	}
-	if res.StatusCode != http.StatusOK {
-		t.Skipf("this machine refuses what it can't reach: %d %s", res.StatusCode, text)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		g := newRig(t, limits(func(l *proxy.Limits) { l.Dial = 50 * time.Millisecond }), "192.0.2.1:1", startPod(t, echo("b")))
+		res, text, err := g.post("/v2/models/llama/infer", "{}")
+		if err != nil || text != "b:2" {
+			t.Fatalf("%v %q %v", res, text, err)
+		}
+	})
 }

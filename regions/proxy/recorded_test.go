@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -104,9 +103,10 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 // open sends an OpenAI request, and returns the response as soon as it has headers.
 func (g *rig) open(path, body string) *http.Response {
 	g.tb.Helper()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := newUnstartedServer(g.tb, func(w http.ResponseWriter, r *http.Request) {
 		g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)})
-	}))
+	})
+	server.Start()
 	g.tb.Cleanup(server.Close)
 	res, err := g.client.Do(newRequest(g.tb, http.MethodPost, server.URL+path, strings.NewReader(body)))
 	if err != nil {
@@ -346,18 +346,19 @@ func TestKeepAlivesLeaveRetriesPossible(t *testing.T) {
 }
 
 func TestKeepAlivesAreNoTokens(t *testing.T) {
-	t.Parallel()
-	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.Token = 50 * time.Millisecond }, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		for event := `data: {"choices":[{"delta":{"content":"a"}}]}`; r.Context().Err() == nil; event = ": keep-alive" {
-			fmt.Fprint(w, event, "\n\n")
-			_ = http.NewResponseController(w).Flush()
-			<-time.After(time.Millisecond)
+	inVirtualTime(t, func(t *testing.T) {
+		g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.Token = 50 * time.Millisecond }, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "text/event-stream")
+			for event := `data: {"choices":[{"delta":{"content":"a"}}]}`; r.Context().Err() == nil; event = ": keep-alive" {
+				fmt.Fprint(w, event, "\n\n")
+				_ = http.NewResponseController(w).Flush()
+				<-time.After(time.Millisecond)
+			}
+		})
+		if _, text := g.chat(chatURL, `{"seed":1,`+streamChat[1:]); !strings.Contains(text, "no token from the pod") {
+			t.Errorf("the stream ends with %s", text[max(0, len(text)-200):])
 		}
 	})
-	if _, text := g.chat(chatURL, `{"seed":1,`+streamChat[1:]); !strings.Contains(text, "no token from the pod") {
-		t.Errorf("the stream ends with %s", text[max(0, len(text)-200):])
-	}
 }
 
 func TestQueuedStreamGetsNoKeepAlive(t *testing.T) {

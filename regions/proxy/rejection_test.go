@@ -189,15 +189,17 @@ func TestClosedKeepAliveIsNotPodFailure(t *testing.T) {
 }
 
 func TestFirstByteLimitLastsUntilTheFirstToken(t *testing.T) {
-	g := newRig(t, func(o *proxy.Options) { o.Limits.FirstByte = 50 * time.Millisecond }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
-		sendChunks(w, r, emptyChunk)
-		<-r.Context().Done()
-	}))
-	_, _, _ = g.post("/v1/completions", streamedPrompt)
-	g.ended(regions.EndTimeout, 1)
-	if saw := g.observations(); len(saw) > 0 {
-		t.Errorf("observed %v without a token", saw)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		g := newRig(t, func(o *proxy.Options) { o.Limits.FirstByte = 50 * time.Millisecond }, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+			sendChunks(w, r, emptyChunk)
+			<-r.Context().Done()
+		}))
+		_, _, _ = g.post("/v1/completions", streamedPrompt)
+		g.ended(regions.EndTimeout, 1)
+		if saw := g.observations(); len(saw) > 0 {
+			t.Errorf("observed %v without a token", saw)
+		}
+	})
 }
 
 func TestTTFTMeasuresOutput(t *testing.T) {
@@ -263,7 +265,7 @@ func TestSlotAfterDisconnect(t *testing.T) {
 	}{
 		{"finishes", "triton", true}, {"finishes", "triton", false}, {"shutdown", "triton", true}, {"never ends", "triton", true}, {"cancelled", "vllm", true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInVirtualTime(t, c.name, func(t *testing.T) {
 			started, finish := make(chan struct{}), make(chan struct{})
 			g := newRig(t, func(o *proxy.Options) {
 				o.Engine = func(regions.PodID) string { return c.engine }

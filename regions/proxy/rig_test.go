@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"strings"
@@ -80,6 +79,9 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	}
 	o := proxy.DefaultOptions("here", g.pool)
 	o.Registry = g.reg
+	if n := memoryOf(tb); n != nil {
+		o.Dial = n.dial
+	}
 	o.Admit.MaxWait = 100 * time.Millisecond // fail quickly if no slot is free
 	o.Observe = func(seen regions.Observation) {
 		g.mu.Lock()
@@ -122,7 +124,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	l := listen(tb)
 	stop := gatewaytest.Serve(tb, server, l)
 	g.url, g.addr = "http://"+l.Addr().String(), l.Addr().String()
-	g.client = &http.Client{Transport: &http.Transport{DisableCompression: true}}
+	g.client = &http.Client{Transport: &http.Transport{DisableCompression: true, DialContext: dialer(tb)}}
 	tb.Cleanup(func() {
 		g.client.CloseIdleConnections()
 		stop()
@@ -226,7 +228,8 @@ func newRequest(tb testing.TB, method, url string, body io.Reader, fields ...str
 // startPod serves a handler as a pod and gives its address.
 func startPod(tb testing.TB, h http.HandlerFunc) string {
 	tb.Helper()
-	server := httptest.NewServer(h)
+	server := newUnstartedServer(tb, h)
+	server.Start()
 	tb.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()
@@ -267,15 +270,6 @@ func rawPod(tb testing.TB, serve func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-func listen(tb testing.TB) net.Listener {
-	tb.Helper()
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return l
-}
-
 // refusingAddr returns an address that refuses connections.
 func refusingAddr(tb testing.TB) string {
 	tb.Helper()
@@ -305,7 +299,7 @@ func readRequest(c net.Conn) error {
 // dial opens a raw connection to the proxy.
 func (g *rig) dial() net.Conn {
 	g.tb.Helper()
-	c, err := new(net.Dialer).DialContext(context.Background(), "tcp", g.addr)
+	c, err := dialer(g.tb)(context.Background(), "tcp", g.addr)
 	if err != nil {
 		g.tb.Fatal(err)
 	}
