@@ -20,6 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -215,13 +217,31 @@ func TestTCPSlowSender(t *testing.T) {
 	}, "the slow sender's end")
 }
 
+// TestTCPIdle checks that a connection is closed exactly TCPIdle after its last query.
 func TestTCPIdle(t *testing.T) {
-	s, addr := serve(t, func(o *Options) { o.Limits.TCPIdle = 50 * time.Millisecond })
-	conn := dial(t, addr)
-	send(t, conn, frame(raw{qtype: dns.TypeSOA}.wire()))
-	receive(t, conn)
-	wantClosed(t, conn)
-	regionstest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
+	virtualtime.Test(t, func(t *testing.T) {
+		s, err := New(testOptions())
+		if err != nil {
+			t.Fatal(err)
+		}
+		listener := memnet.Listen(&net.TCPAddr{})
+		go s.serveTCP(t.Context(), listener, overTCP)
+		t.Cleanup(func() { _ = listener.Close() })
+		conn, err := listener.Dial(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = conn.Close() }()
+		<-time.After(s.limits.TCPIdle - time.Millisecond)
+		send(t, conn, frame(raw{qtype: dns.TypeSOA}.wire()))
+		receive(t, conn)
+		answered := time.Now()
+		wantClosed(t, conn)
+		if idle := time.Since(answered); idle != s.limits.TCPIdle {
+			t.Errorf("closed after %v, want %v", idle, s.limits.TCPIdle)
+		}
+		regionstest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
+	})
 }
 
 // TestTCPClientNeverReads: a client that sends and never reads loses its connection
