@@ -46,6 +46,10 @@ type Options struct {
 	Every, Back, For time.Duration
 	// Drain is how long a pod waits for its streams after SIGTERM.
 	Drain time.Duration
+
+	// oneFaultPerRequest delays a fault until the requests that were open at the previous one have ended. The agent
+	// gives up a request whose pods die in quick succession, which on a slow machine any two faults can be.
+	oneFaultPerRequest bool
 }
 
 // DefaultOptions returns a one-minute run that kills one of nine pods every 5 s. The load is 300

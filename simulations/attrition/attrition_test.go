@@ -27,7 +27,7 @@ func options(t *testing.T) Options {
 	o.Fault, o.Frontend, o.Resume = *fault, *frontend, *resumes
 	if !*whole {
 		o.Pods, o.Slots, o.Streams, o.Tokens, o.InterToken = 4, 24, 30, 40, 50*time.Millisecond
-		o.Beside = 24
+		o.Beside, o.oneFaultPerRequest = 24, true
 		o.Every, o.Back, o.For = 2*time.Second, time.Second, 7*time.Second
 	}
 	return o

@@ -22,12 +22,37 @@ const grpcConns = 4
 // load is the test traffic: long streams and short unary requests.
 type load struct {
 	streams, short *clients
+	requests       *cohorts
+}
+
+// cohorts groups requests by the faults between which they began.
+type cohorts struct {
+	mu      sync.Mutex
+	current *sync.WaitGroup
+}
+
+// join adds a request to the current cohort, and returns the function to call when it has ended.
+func (c *cohorts) join() (ended func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.current.Add(1)
+	return c.current.Done
+}
+
+// next begins a new cohort, and returns the previous one.
+func (c *cohorts) next() *sync.WaitGroup {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous := c.current
+	c.current = new(sync.WaitGroup)
+	return previous
 }
 
 func newLoad(o Options, gateway netip.AddrPort) (load, error) {
 	dial := new(net.Dialer).DialContext
 	l := load{
-		streams: &clients{name: "client", n: o.Streams, tokens: o.Tokens, interToken: o.InterToken},
+		requests: &cohorts{current: new(sync.WaitGroup)},
+		streams:  &clients{name: "client", n: o.Streams, tokens: o.Tokens, interToken: o.InterToken},
 		short: &clients{
 			name: "short client", n: o.Beside, tokens: o.BesideTokens, interToken: o.InterToken,
 			// Without a pause between requests, a client would take the slot that it just freed,
@@ -63,7 +88,7 @@ type clients struct {
 }
 
 // run runs the group's clients until sending ends, waits for their last requests, and closes their connections.
-func (c *clients) run(ctx, sending context.Context) {
+func (c *clients) run(ctx, sending context.Context, requests *cohorts) {
 	defer c.requester.Close()
 	var all sync.WaitGroup
 	for i := range c.n {
@@ -73,7 +98,9 @@ func (c *clients) run(ctx, sending context.Context) {
 			wait := each * time.Duration(i) / time.Duration(c.n)
 			for n := 0; wakeup.Sleep(sending, wait); n++ {
 				q := requester.Request{Model: "llama", Prompt: fmt.Sprintf("%s %d asks for the %dth time", c.name, i, n), Tokens: c.tokens}
+				ended := requests.join()
 				a, err := c.requester.Generate(ctx, q)
+				ended()
 				c.record(q, a, err)
 				wait = c.pause
 			}

@@ -41,11 +41,11 @@ func (r *region) run(ctx context.Context) (Report, error) {
 	faults, stop := context.WithTimeout(ctx, r.opts.For)
 	defer stop()
 	g, loadCtx := errgroup.WithContext(ctx)
-	g.Go(func() error { c.streams.run(loadCtx, faults); return nil })
-	g.Go(func() error { c.short.run(loadCtx, faults); return nil })
+	g.Go(func() error { c.streams.run(loadCtx, faults, c.requests); return nil })
+	g.Go(func() error { c.short.run(loadCtx, faults, c.requests); return nil })
 	gone := 0
 	g.Go(func() (err error) {
-		gone, err = r.churnPods(faults)
+		gone, err = r.churnPods(faults, c.requests)
 		stop()
 		return err
 	})
@@ -58,7 +58,7 @@ func (r *region) run(ctx context.Context) (Report, error) {
 
 // churnPods takes pods down in turn, restoring each later, until the context ends. It
 // returns the number of faults.
-func (r *region) churnPods(faults context.Context) (int, error) {
+func (r *region) churnPods(faults context.Context, requests *cohorts) (int, error) {
 	var back errgroup.Group
 	tick := time.NewTicker(r.opts.Every)
 	defer tick.Stop()
@@ -75,6 +75,9 @@ func (r *region) churnPods(faults context.Context) (int, error) {
 			return n, err
 		}
 		back.Go(restore)
+		if r.opts.oneFaultPerRequest {
+			requests.next().Wait()
+		}
 	}
 }
 
