@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -353,8 +355,15 @@ func inode(t *testing.T, path string) uint64 {
 	return info.Sys().(*syscall.Stat_t).Ino
 }
 
-// namespaceHolders returns the /proc entries that refer to a namespace. A namespace with none no
-// longer exists.
+// isOurs reports whether an entry of /proc belongs to this process or a descendant, even an orphaned one.
+func isOurs(path string) bool {
+	self, pid := strconv.Itoa(os.Getpid()), strings.Split(path, "/")[2]
+	environment, _ := os.ReadFile("/proc/" + pid + "/environ")
+	return pid == self || slices.Contains(strings.Split(string(environment), "\x00"), lineage+"="+self)
+}
+
+// namespaceHolders returns our /proc entries that refer to a namespace. Those of other processes do not count,
+// because the kernel gives the inode of a deleted namespace to the next new one.
 func namespaceHolders(t *testing.T, inode uint64) []string {
 	t.Helper()
 	want := fmt.Sprintf("net:[%d]", inode)
@@ -365,7 +374,7 @@ func namespaceHolders(t *testing.T, inode uint64) []string {
 			t.Fatal(err)
 		}
 		for _, path := range paths {
-			if to, err := os.Readlink(path); err == nil && to == want {
+			if to, err := os.Readlink(path); err == nil && to == want && isOurs(path) {
 				all = append(all, path)
 			}
 		}
