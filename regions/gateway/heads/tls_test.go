@@ -113,10 +113,11 @@ func TestOverTLS(t *testing.T) {
 
 // TestNoTLS checks that plaintext HTTP gets an error and a silent client times out.
 func TestNoTLS(t *testing.T) {
-	addr, _ := secure(t, 50*time.Millisecond)
+	addr, _ := secure(t, time.Hour)
 	if text := sendRaw(t, dial(t, addr), "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); !strings.HasPrefix(text, "HTTP/1.0 400 ") || !strings.Contains(text, "HTTPS") {
 		t.Errorf("plain words got %q", text)
 	}
+	addr, _ = secure(t, 50*time.Millisecond)
 	for _, words := range []string{"", "\x16\x03\x01", "SSH-2.0-x\r\n"} {
 		if text := sendRaw(t, dial(t, addr), words); strings.Contains(text, "HTTP") {
 			t.Errorf("%q got %q", words, text)
