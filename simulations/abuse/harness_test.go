@@ -37,7 +37,8 @@ var heavy = flag.Bool("heavy", false, "run at full scale against an agent proces
 
 func TestMain(m *testing.M) {
 	regionstest.MinParallel(3) // the parallel tests wait for the gateway's timeouts
-	goleak.VerifyTestMain(m)
+	// net/http sleeps for 500 ms before it closes a connection with an unread body, which is longer than goleak waits.
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
 }
 
 // waitTimeout bounds waiting on a loaded machine.
