@@ -231,13 +231,15 @@ func TestMetricsOfASimulatedPod(t *testing.T) {
 	says("both models are idle", func(m triton.Metrics) bool {
 		return m.GPUs == 1 && m.Models["llama"] == triton.ModelMetrics{} && m.Models["mistral"] == triton.ModelMetrics{} && len(m.Models) == 2
 	})
+	pod.Zombie("llama", tritontest.Hanging) // so that the first request keeps its slot
 	answered := make(chan error, 3)
 	for range 3 {
 		go func() {
-			answered <- generate(t.Context(), pod.Addr(), `{"text_input":"hi","parameters":{"max_tokens":30}}`)
+			answered <- generate(t.Context(), pod.Addr(), `{"text_input":"hi","parameters":{"max_tokens":3}}`)
 		}()
 	}
 	says("two wait and the GPU is busy", func(m triton.Metrics) bool { return m.Models["llama"].Pending == 2 && m.Utilization > 0 })
+	pod.Heal()
 	for range 3 {
 		if err := <-answered; err != nil {
 			t.Error(err)
