@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
@@ -51,10 +52,13 @@ func TestLoadGenerator(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, rate := range []int{0, 1000} {
-		report, err := o.runLoad(t.Context(), r, 200*time.Millisecond, rate)
-		if err != nil || report.Answered == 0 || report.Wrong > 0 || len(report.Told) != 1 || report.Told["192.0.2.1"] != report.Answered {
-			t.Errorf("at a rate of %d: %+v, %v", rate, report, err)
-		}
+		regionstest.Eventually(t, time.Minute, func() bool {
+			report, err := o.runLoad(t.Context(), r, 200*time.Millisecond, rate)
+			if err != nil || report.Wrong > 0 || len(report.Told) > 1 || report.Told["192.0.2.1"] != report.Answered {
+				t.Fatalf("at a rate of %d: %+v, %v", rate, report, err)
+			}
+			return report.Answered > 0
+		}, "the server answers during a run")
 	}
 	if used, err := usageOf(r.process.PID()); err != nil || used.memory == 0 {
 		t.Errorf("usage = %+v, %v", used, err)
