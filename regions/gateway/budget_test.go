@@ -303,11 +303,14 @@ func TestWaivedRequestLeavesTheBudget(t *testing.T) {
 }
 
 func TestPricesCostAKeyWithoutLimitsNoAllocation(t *testing.T) {
+	if virtualtime.Raced {
+		t.Skip("pools lose items at random under the race detector")
+	}
 	keys, tokens := ring(t, keyring.Key{ID: "alice"})
 	allocations := func(book budget.Book) float64 {
 		g := gateway.New(gateway.Options{Forward: jobPods{}, Policy: gateway.Policy{Keys: keys, Book: book}})
 		least := math.Inf(1)
-		for range 100 { // pools lose items at random under the race detector
+		for range 100 { // the count varies by one between requests
 			least = min(least, testing.AllocsPerRun(1, func() { job{tokens: usage.Tokens{Output: 1}}.send(g, tokens[0]) }))
 		}
 		return least
