@@ -124,8 +124,9 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var chat sync.WaitGroup
+	var chatErr error
 	if p.chat != nil {
-		chat.Go(func() { _ = p.chat.Shutdown(ctx) }) // remaining connections are counted below
+		chat.Go(func() { chatErr = p.chat.Shutdown(ctx) })
 	}
 	api := p.listeners[apiPort]
 	if api != nil {
@@ -148,8 +149,8 @@ func (p *process) drain(ctx context.Context, timeout time.Duration) int {
 		p.rpc.Drain(ctx)
 		left += p.rpc.Streams()
 	}
-	if ln := p.listeners[openaiPort]; ln != nil {
-		left += len(ln.Conns())
+	if chatErr != nil { // after a complete shutdown, the listener may still list connections that have ended
+		left += len(p.listeners[openaiPort].Conns())
 	}
 	p.core.Exit()
 	select {
