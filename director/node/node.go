@@ -321,8 +321,8 @@ func (n *Node) OldestStatus() (id regions.ID, age time.Duration) {
 // Kill simulates a crash: it closes all sockets without notifying peers. [Node.Run] then returns.
 func (n *Node) Kill() {
 	n.kill.Do(func() {
+		n.gossip.Kill() // first, or Run would make it leave
 		close(n.killed)
-		n.gossip.Kill()
 		n.closeAll()
 	})
 }

@@ -192,10 +192,10 @@ func (a *Agent) Addrs() []netip.AddrPort {
 // [Agent.Run] then returns.
 func (a *Agent) Kill() {
 	a.kill.Do(func() {
-		close(a.killed)
 		if a.gossip != nil {
-			a.gossip.Kill()
+			a.gossip.Kill() // first, or Run would make it leave
 		}
+		close(a.killed)
 		_ = a.server.Close()
 		a.closeListeners()
 	})
