@@ -146,7 +146,7 @@ func senders(t *testing.T) map[string]bool {
 		}
 	}
 	// These functions pass wire-format messages to a socket or the handler.
-	sends := map[string]bool{"handle": true, "handleWith": true, "Exchange": true, "dial": true, "Ask": true, "CommandContext": true}
+	sends := map[string]bool{"handle": true, "handleWith": true, "Exchange": true, "dial": true, "Dial": true, "Ask": true, "CommandContext": true}
 	for grown := true; grown; {
 		grown = false
 		for name, called := range calls {
