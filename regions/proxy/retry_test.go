@@ -168,7 +168,7 @@ func TestKeptConnectionClosedInTheMeantime(t *testing.T) {
 		{"nor by a key of the client's", "/v2/models/llama/infer", []string{"Idempotency-Key", "1", "X-Idempotency-Key", "1"}, "", 502, 2},
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
+		runInVirtualTime(t, tt.name, func(t *testing.T) {
 			var requests atomic.Int32
 			g := newRig(t, nil, hangUpPod(t, &requests))
 			for _, want := range []int{200, tt.want} {
