@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -172,7 +173,9 @@ func TestLoopback(t *testing.T) {
 // Kill frees the port immediately, and New reports a port in use.
 func TestKillFreesThePort(t *testing.T) {
 	l := newLive(t)
-	n := l.start(l.options("d1"))
+	first := l.options("d1")
+	first.Bind = netip.MustParseAddrPort(loopback.AnyPort())
+	n := l.start(first)
 	o := l.options("d2")
 	o.Bind = n.Addrs()[0]
 	if _, err := gossip.New(o); err == nil || !strings.Contains(err.Error(), o.Bind.String()) {

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 )
 
 // TestCheckConfigFiles verifies that referenced files are checked unless --skip-files is set, and
@@ -91,7 +93,10 @@ func TestCheckRegionsWithoutPods(t *testing.T) {
 // closedAddr returns the address of a stopped local server, which keeps lookups off the network.
 func closedAddr(t *testing.T) string {
 	t.Helper()
-	s := httptest.NewServer(http.NotFoundHandler())
-	s.Close()
-	return s.Listener.Addr().String()
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", loopback.AnyPort())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = l.Close()
+	return l.Addr().String()
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -121,8 +123,7 @@ func TestShutdownEndsStreams(t *testing.T) {
 
 func TestPortIsFreeAfterEitherOfTwoShutdowns(t *testing.T) {
 	for range 200 {
-		// No other socket uses this address, so none takes the port in between.
-		s, err := Bind(Options{Bind: netip.MustParseAddrPort("127.71.0.1:0")})
+		s, err := Bind(Options{Bind: netip.MustParseAddrPort(loopback.AnyPort())})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 	"github.com/rhumb-lb/rhumb/internal/memnet"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
@@ -69,7 +70,7 @@ func listen(tb testing.TB) net.Listener {
 	if n := memoryOf(tb); n != nil {
 		return n.listen()
 	}
-	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
+	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", loopback.AnyPort())
 	if err != nil {
 		tb.Fatal(err)
 	}

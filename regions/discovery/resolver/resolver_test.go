@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
 
@@ -432,7 +433,7 @@ func listenPair(t *testing.T) (net.Listener, net.PacketConn) {
 	t.Helper()
 	var config net.ListenConfig
 	for attempt := 1; ; attempt++ {
-		l, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		l, err := config.Listen(t.Context(), "tcp", loopback.AnyPort())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/loopback"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -30,6 +31,11 @@ func startPort(t *testing.T) *port {
 		w.WriteHeader(int(p.status.Load()))
 		_, _ = io.WriteString(w, `{"data":[{"id":"m"}]}`)
 	}))
+	_ = p.Listener.Close()
+	var err error
+	if p.Listener, err = new(net.ListenConfig).Listen(t.Context(), "tcp", loopback.AnyPort()); err != nil {
+		t.Fatal(err)
+	}
 	p.Config.Protocols = new(http.Protocols)
 	p.Config.Protocols.SetHTTP1(true)
 	p.Config.Protocols.SetUnencryptedHTTP2(true)
