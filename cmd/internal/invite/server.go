@@ -70,6 +70,7 @@ func (s *Server) Invitations() []Invitation { return s.invitations }
 
 // Serve serves l until all invitations are used or expired, or ctx is canceled. It fails if any stay unused.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	expired := time.After(s.opts.Expires.Sub(s.opts.Now()))
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+path, s.handle)
 	server := &http.Server{
@@ -87,7 +88,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	select {
 	case <-s.done:
 	case <-ctx.Done():
-	case <-time.After(s.opts.Expires.Sub(s.opts.Now())):
+	case <-expired:
 	case err = <-failed:
 	}
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), exchangeTimeout)
