@@ -244,7 +244,8 @@ func (s *Signals) busy(id regions.PodID) bool {
 	return s.counts[id] > 0
 }
 
-// Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod must not overlap.
+// Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod take turns, so that
+// one does what a canceled one has left.
 func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
 	if w := s.find(pod); w != nil {
 		s.refresh(ctx, w)
@@ -252,6 +253,12 @@ func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
 }
 
 func (s *Signals) refresh(ctx context.Context, w *watch) {
+	select {
+	case <-ctx.Done():
+		return
+	case w.turn <- struct{}{}:
+	}
+	defer func() { <-w.turn }()
 	select {
 	case <-ctx.Done():
 		return

@@ -659,7 +659,8 @@ func TestCanceledFingerprintFetchStaysDue(t *testing.T) {
 		s.Changed("a", "llama", regions.PodReady)
 		ctx, cancel := context.WithTimeout(t.Context(), w.slow/2)
 		defer cancel()
-		s.Refresh(ctx, "a")
+		go s.Refresh(ctx, "a")
+		synctest.Wait() // the next refresh begins before this one has ended
 		s.Refresh(t.Context(), "a")
 		if got := w.knows("a").Fingerprint; got != mark {
 			t.Errorf("got the fingerprint %v, want %v", got, mark)

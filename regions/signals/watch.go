@@ -17,6 +17,7 @@ import (
 // watch holds the scrape state of one pod.
 type watch struct {
 	wake    chan struct{} // capacity 1: a fingerprint is due
+	turn    chan struct{} // capacity 1: a refresh is running
 	ended   chan struct{}
 	running bool // Run has started its loop; guarded by Signals.mu
 
@@ -58,7 +59,12 @@ type model struct {
 const maxReported = 1 << 16
 
 func newWatch(pod regions.Pod, assumed int) *watch {
-	w := &watch{wake: make(chan struct{}, 1), ended: make(chan struct{}), models: map[regions.ModelName]*model{}}
+	w := &watch{
+		wake:   make(chan struct{}, 1),
+		turn:   make(chan struct{}, 1),
+		ended:  make(chan struct{}),
+		models: map[regions.ModelName]*model{},
+	}
 	w.setPodLocked(pod, assumed)
 	return w
 }
