@@ -93,14 +93,15 @@ func TestCopyDoesNotWinWithAnError(t *testing.T) {
 
 func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 	const s = time.Second
+	const late = 5*s + pool.CanariesEvery/2 // between two reviews, at which a copy may join the queue again
 	for name, c := range map[string]struct {
 		rival       regions.Class
 		from        regions.ID
 		freed, want time.Duration
 	}{
-		"before later requests":       {0, "", 5 * s, 6 * s},
-		"also if it has spilled in":   {0, "there", 5 * s, 6 * s},
-		"behind a higher priority":    {1, "", 5 * s, 7 * s},
+		"before later requests":       {0, "", late, 6 * s},
+		"also if it has spilled in":   {0, "there", late, 6 * s},
+		"behind a higher priority":    {1, "", late, 7 * s},
 		"even if a slot is just free": {1, "", s - time.Millisecond, 3 * s},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
