@@ -154,7 +154,7 @@ func TestRequestThatIsAlwaysRefusedDelaysNoOther(t *testing.T) {
 			} else {
 				healthy(w, r)
 			}
-		})
+		}, func(o *proxy.Options) { o.Limits.KeepAlive = 0 }) // one that is due could commit the status before a refusal
 		var refused sync.WaitGroup
 		refused.Go(func() {
 			if w, took := g.stream(streamChat, "Test-Refuse", "1"); w.Code != http.StatusTooManyRequests || took < 30*time.Second {
