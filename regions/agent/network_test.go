@@ -3,8 +3,6 @@ package agent
 import (
 	"context"
 	"net"
-	"net/netip"
-	"sync"
 	"testing"
 	"time"
 
@@ -33,7 +31,7 @@ func inFleetAt(t *testing.T, start time.Time, age time.Duration, f func(m *membe
 		<-time.After(time.Until(start))
 		// This cleanup runs last, and gives memberlist's goroutines time to exit.
 		t.Cleanup(func() { <-time.After(time.Minute) })
-		f(newMembersOfAge(t, &memoryNetwork{packets: gossiptest.NewNetwork(1), listeners: map[string]*memnet.Listener{}}, age))
+		f(newMembersOfAge(t, &memoryNetwork{packets: gossiptest.NewNetwork(1)}, age))
 	})
 }
 
@@ -41,18 +39,7 @@ func inFleetAt(t *testing.T, start time.Time, age time.Duration, f func(m *membe
 // and dial use real sockets.
 type memoryNetwork struct {
 	packets *gossiptest.Network
-
-	mu        sync.Mutex // guards the fields below
-	lastPort  uint16
-	listeners map[string]*memnet.Listener
-}
-
-// newAddr returns an address that has not been used on this network.
-func (n *memoryNetwork) newAddr() *net.TCPAddr {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.lastPort++
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), n.lastPort))
+	streams memnet.Network
 }
 
 // listen opens a listener. In memory it ignores address and picks a free one.
@@ -60,22 +47,12 @@ func (n *memoryNetwork) listen(ctx context.Context, network, address string) (ne
 	if n == nil {
 		return new(net.ListenConfig).Listen(ctx, network, address)
 	}
-	l := memnet.Listen(n.newAddr())
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.listeners[l.Addr().String()] = l
-	return l, nil
+	return n.streams.Listen(), nil
 }
 
 func (n *memoryNetwork) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if n == nil {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	n.mu.Lock()
-	l := n.listeners[address]
-	n.mu.Unlock()
-	if l == nil {
-		return nil, memnet.ErrRefused
-	}
-	return l.Dial(ctx, n.newAddr())
+	return n.streams.Dial(ctx, network, address)
 }

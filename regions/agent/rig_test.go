@@ -115,7 +115,7 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	o.Name, o.Identity, o.Roots = name, id, fleet.NewRoots(m.fleet)
 	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}, "test"
 	if m.memory != nil {
-		o.Bind, o.Transport = netip.AddrPort{}, m.memory.packets.Transport(m.memory.newAddr().AddrPort())
+		o.Bind, o.Transport = netip.AddrPort{}, m.memory.packets.Transport(m.memory.streams.NewAddr().AddrPort())
 	}
 	if m.director != nil {
 		o.Seeds = gossip.StaticSeeds(m.director.Addrs()[0].String())

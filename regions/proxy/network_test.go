@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
-// memoryNetworks has the *memoryNetwork of each testing.TB that runs in virtual time. All others use sockets.
+// memoryNetworks has the *memnet.Network of each testing.TB that runs in virtual time. All others use sockets.
 var memoryNetworks sync.Map
 
 // inVirtualTime runs a test whose rigs, pods and clients are connected in memory. A test that lets a limit expire
@@ -21,7 +21,7 @@ var memoryNetworks sync.Map
 func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	virtualtime.Test(t, func(t *testing.T) {
-		memoryNetworks.Store(t, &memoryNetwork{listeners: map[string]*memnet.Listener{}})
+		memoryNetworks.Store(t, new(memnet.Network))
 		t.Cleanup(func() { memoryNetworks.Delete(t) })
 		test(t)
 	})
@@ -33,42 +33,17 @@ func runInVirtualTime(t *testing.T, name string, test func(*testing.T)) {
 	t.Run(name, func(t *testing.T) { inVirtualTime(t, test) })
 }
 
-type memoryNetwork struct {
-	mu        sync.Mutex
-	listeners map[string]*memnet.Listener
-}
-
-func (n *memoryNetwork) listen() net.Listener {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	l := memnet.Listen(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1 + len(n.listeners)})
-	n.listeners[l.Addr().String()] = l
-	return l
-}
-
-// dial connects to a listener. Any other address does not respond.
-func (n *memoryNetwork) dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	n.mu.Lock()
-	l := n.listeners[addr]
-	n.mu.Unlock()
-	if l == nil {
-		<-ctx.Done()
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ctx.Err()}
-	}
-	return l.Dial(ctx, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-}
-
 // memoryOf returns the test's network, or nil if it uses sockets.
-func memoryOf(tb testing.TB) *memoryNetwork {
+func memoryOf(tb testing.TB) *memnet.Network {
 	stored, _ := memoryNetworks.Load(tb)
-	n, _ := stored.(*memoryNetwork)
+	n, _ := stored.(*memnet.Network)
 	return n
 }
 
 func listen(tb testing.TB) net.Listener {
 	tb.Helper()
 	if n := memoryOf(tb); n != nil {
-		return n.listen()
+		return n.Listen()
 	}
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", loopback.AnyPort())
 	if err != nil {
@@ -80,7 +55,7 @@ func listen(tb testing.TB) net.Listener {
 // dialer returns the function with which a test's clients reach its listeners.
 func dialer(tb testing.TB) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if n := memoryOf(tb); n != nil {
-		return n.dial
+		return n.Dial
 	}
 	return new(net.Dialer).DialContext
 }

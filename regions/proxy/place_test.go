@@ -264,10 +264,16 @@ func TestPodQueueRejectionIsRetried(t *testing.T) {
 // budget.
 func TestASlowConnectIsTriedElsewhere(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := newRig(t, limits(func(l *proxy.Limits) { l.Dial = 50 * time.Millisecond }), "192.0.2.1:1", startPod(t, echo("b")))
+		const limit = 50 * time.Millisecond
+		neverAccepts := listen(t).Addr().String()
+		g := newRig(t, limits(func(l *proxy.Limits) { l.Dial = limit }), neverAccepts, startPod(t, echo("b")))
+		began := time.Now()
 		res, text, err := g.post("/v2/models/llama/infer", "{}")
 		if err != nil || text != "b:2" {
 			t.Fatalf("%v %q %v", res, text, err)
+		}
+		if took := time.Since(began); took != limit {
+			t.Errorf("the request took %v, want the connect timeout of %v", took, limit)
 		}
 	})
 }

@@ -80,7 +80,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	o := proxy.DefaultOptions("here", g.pool)
 	o.Registry = g.reg
 	if n := memoryOf(tb); n != nil {
-		o.Dial = n.dial
+		o.Dial = n.Dial
 	}
 	o.Admit.MaxWait = 100 * time.Millisecond // fail quickly if no slot is free
 	o.Observe = func(seen regions.Observation) {
