@@ -21,6 +21,8 @@ STREAMS = 20
 PODS = 2  # per region
 SLOTS = STREAMS // PODS
 OPENAI_PORT = 9000
+# llama-server's defaults. A resume sends its prompt several times, and another request can take its slot in between.
+PROMPT_CACHE = ("--cache-prompt", "--cache-ram", "8192")
 TLS = {"cert_file": "tls.crt", "key_file": "tls.key"}
 # All pods share this machine, so a region that seems slow or full has only met another process.
 BY_DISTANCE = {
@@ -82,8 +84,7 @@ def make_certificate(fleet: Fleet) -> None:
 def start_pod(site: Site, region: str, subnet: int, number: int, real: bool, token_gap: str) -> dict[str, Any]:
     fleet, name, host = site.fleet, f"{region}-pod-{number}", site.fleet.host(subnet, 10 + number)
     if real:
-        # The prompt cache is on, as by default, because a resume sends its prompt several times.
-        flags = ("--parallel", str(SLOTS), "--ctx-size", str(256 * SLOTS), "--threads-http", "64", "--cache-prompt")
+        flags = ("--parallel", str(SLOTS), "--ctx-size", str(256 * SLOTS), "--threads-http", "64", *PROMPT_CACHE)
         # The model's own template adds a system message, which would more than double the prefill on a small processor.
         pod = fleet.start_llama(name, host, MODEL, *flags, "--chat-template", "chatml")
         tap_host = fleet.host(subnet, 20 + number)
