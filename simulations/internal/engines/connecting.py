@@ -111,7 +111,9 @@ def wait_until(condition: Callable[[], bool]) -> None:
 
 def is_seamless(site: Site, prompt: str, text: str) -> bool:
     """Reports whether text is a start of what the first engine wrote, and then all that the next one added to it."""
-    first, second = ([g for tap in taps for g in tap.generations if g.prompt == prompt] for taps in site.taps.values())
+    home, away = ([g for tap in taps for g in tap.generations if g.prompt == prompt] for taps in site.taps.values())
+    first = [g for g in home + away if not g.prefill]  # the lost region may have let the request spill over
+    second = [g for g in away if g.prefill]
     return any(a.output.startswith(b.prefill) and text == b.prefill + b.output for a in first for b in second)
 
 
