@@ -38,7 +38,7 @@ func (l *Listener) Dial(ctx context.Context, from net.Addr) (net.Conn, error) {
 	case <-l.closed:
 		return nil, ErrRefused
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: l.addr, Err: ctx.Err()}
 	}
 	go relay(serverRelay, clientRelay)
 	go relay(clientRelay, serverRelay)

@@ -3,7 +3,6 @@ package connect
 import (
 	"context"
 	"net"
-	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,7 +13,7 @@ import (
 // network connects hosts in memory. A host can be killed or cut off.
 type network struct {
 	mu        sync.Mutex
-	lastPort  uint16
+	addresses memnet.Network
 	listeners map[string]*listener
 }
 
@@ -32,8 +31,7 @@ type listener struct {
 func (n *network) listen(_ context.Context, _, _ string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lastPort++
-	addr := net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), n.lastPort))
+	addr := n.addresses.NewAddr()
 	l := &listener{Listener: memnet.Listen(addr), addr: addr}
 	n.listeners[l.addr.String()] = l
 	return l, nil
