@@ -20,7 +20,8 @@ import (
 const stalledReason = "stalled"
 
 // MoveStalled looks after the requests whose destinations are silent. In doubt, a copy of a request runs
-// elsewhere; only proof of a stall ends it. Call it several times a second.
+// elsewhere; only proof of a stall ends it. It also frees the slots that unreachable regions hold. Call it several
+// times a second.
 func (p *Proxy) MoveStalled() {
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
@@ -32,6 +33,7 @@ func (p *Proxy) MoveStalled() {
 		if at.Kind == evict.Remote {
 			continue
 		}
+		p.disconnectLostOrigins(seat.Model, attempts)
 		p.copies.Earn(seat.Model, time.Duration(len(attempts))*passed)
 		if at.Kind == evict.Pod && at.Health == evict.Working {
 			continue

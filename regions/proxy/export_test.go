@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -19,4 +20,11 @@ func (p *Proxy) SpendBudgets(model regions.ModelName) {
 		p.budgets.Death(now, model)
 		p.budgets.End(model)
 	}
+}
+
+// SetUnacknowledged replaces what the kernel says about clients' connections.
+func (p *Proxy) SetUnacknowledged(f func(net.Conn) time.Duration) {
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	p.unacknowledged = f
 }

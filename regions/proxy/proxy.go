@@ -20,6 +20,7 @@ package proxy
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/suspect"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -88,7 +90,8 @@ type Proxy struct {
 	log       *slog.Logger
 	metrics   *metrics
 
-	idleStreams idleStreams
+	idleStreams    idleStreams
+	unacknowledged func(net.Conn) time.Duration // replaced in tests
 }
 
 // New returns a Proxy. It starts no goroutines; call [Proxy.CloseIdle] when done.
@@ -108,6 +111,7 @@ func New(o Options) *Proxy {
 	p.rejecters, _ = lru.New[regions.Seat, time.Time](maxRejecters) // fails only for a size below 1
 	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
 	p.notices = map[regions.Seat]time.Time{}
+	p.unacknowledged = outage.Unacknowledged
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
 	p.queueLimits.Store(&o.Admit)

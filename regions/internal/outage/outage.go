@@ -3,6 +3,8 @@
 //
 // The client's word is not taken for that. The agent needs two observations of its own: that it heard no director, which
 // a client cannot bring about, and that the client's connection failed.
+//
+// [Unacknowledged] shows the other side of an outage: that a region which sent requests here has been cut off.
 package outage
 
 import (

@@ -12,18 +12,46 @@ import (
 // established is the kernel's TCP_ESTABLISHED.
 const established = 1
 
-func stateOf(c net.Conn, age time.Duration) State {
+// tcpInfo returns the kernel's description of c, or that of an idle connection if there is none. It fails if c is closed.
+func tcpInfo(c net.Conn) (syscall.TCPInfo, error) {
+	info, size := syscall.TCPInfo{State: established}, uint32(syscall.SizeofTCPInfo)
 	socket, ok := c.(syscall.Conn)
 	if !ok {
-		return Alive
+		return info, nil
 	}
-	info, size := syscall.TCPInfo{State: established}, uint32(syscall.SizeofTCPInfo) // it stays so if the call fails
 	raw, err := socket.SyscallConn()
 	if err == nil {
 		err = raw.Control(func(fd uintptr) {
 			_, _, _ = syscall.Syscall6(syscall.SYS_GETSOCKOPT, fd, syscall.IPPROTO_TCP, syscall.TCP_INFO, uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
 		})
 	}
+	return info, err
+}
+
+// Unacknowledged returns for how long the kernel has been sending data on c without any reply. It is zero for a peer
+// that is idle or does not read, and for a connection that is closed or not TCP.
+func Unacknowledged(c net.Conn) time.Duration {
+	info, err := tcpInfo(c)
+	if err != nil {
+		return 0
+	}
+	return unacknowledged(&info)
+}
+
+func unacknowledged(info *syscall.TCPInfo) time.Duration {
+	if info.Retransmits == 0 {
+		return 0
+	}
+	// The last acknowledgment is also old if the connection was idle before. The timeout doubles with each
+	// retransmission, so it shows when the data was first sent.
+	timeout := time.Duration(info.Rto) * time.Microsecond
+	expired := timeout - timeout>>info.Retransmits
+	sinceFirstSent := expired + time.Duration(info.Last_data_sent)*time.Millisecond
+	return min(sinceFirstSent, time.Duration(info.Last_ack_recv)*time.Millisecond)
+}
+
+func stateOf(c net.Conn, age time.Duration) State {
+	info, err := tcpInfo(c)
 	// Other responses may share the connection, so this one is judged by when the client sent its last acknowledgment.
 	silence := time.Duration(info.Last_ack_recv)*time.Millisecond + time.Duration(info.Rtt/2)*time.Microsecond
 	switch {

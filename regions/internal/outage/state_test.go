@@ -5,23 +5,39 @@ package outage
 import (
 	"io"
 	"net"
+	"syscall"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-func TestStateOfASocket(t *testing.T) {
+func connectedPair(t *testing.T) (client, server net.Conn) {
+	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	client, err := new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
+	client, err = new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := l.Accept()
+	server, err = l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		_ = client.Close()
+		_ = server.Close()
+	})
+	return client, server
+}
+
+func TestStateOfASocket(t *testing.T) {
+	client, server := connectedPair(t)
 	want := func(what string, c net.Conn, state State) {
 		if got := stateOf(c, 0); got != state {
 			t.Errorf("%s: got state %d, want %d", what, got, state)
@@ -34,4 +50,43 @@ func TestStateOfASocket(t *testing.T) {
 	want("closed by the client", server, Closed)
 	_ = server.Close()
 	want("closed by both", server, Closed)
+}
+
+func TestUnacknowledged(t *testing.T) {
+	for name, c := range map[string]struct {
+		info syscall.TCPInfo
+		want time.Duration
+	}{
+		"idle, or not reading":   {syscall.TCPInfo{Rto: 200_000, Last_data_sent: 9000, Last_ack_recv: 9000}, 0},
+		"one loss after a pause": {syscall.TCPInfo{Retransmits: 1, Rto: 400_000, Last_data_sent: 50, Last_ack_recv: 9000}, 250 * time.Millisecond},
+		"lossy, but replying":    {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_ack_recv: 1000}, time.Second},
+		"cut off":                {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_ack_recv: 3200}, 3 * time.Second},
+	} {
+		if got := unacknowledged(&c.info); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestUnacknowledgedOnASocketThatDropsPackets(t *testing.T) {
+	client, server := connectedPair(t)
+	raw, err := client.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+	_ = raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+	})
+	if err != nil {
+		t.Skip("this kernel attaches no socket filter:", err)
+	}
+	if _, err := io.WriteString(server, "token"); err != nil {
+		t.Fatal(err)
+	}
+	regionstest.Eventually(t, time.Minute, func() bool { return Unacknowledged(server) > 0 }, "the silence is noticed")
+	_ = server.Close()
+	if got := Unacknowledged(server); got != 0 {
+		t.Errorf("got %s for a closed connection", got)
+	}
 }

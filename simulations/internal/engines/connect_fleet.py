@@ -113,7 +113,7 @@ def wait_for_route(url: str) -> None:
     raise Failure(f"{url} did not list {want}")
 
 
-def start_site(fleet: Fleet, real: bool, token_gap: str = "200ms") -> Site:
+def start_site(fleet: Fleet, real: bool, token_gap: str = "200ms", home_pods: int = PODS) -> Site:
     site = Site(fleet, f"{fleet.host(9, 1)}:{HTTP_PORT}")
     os.environ["GODEBUG"] = "multipathtcp=0"  # for drop_packets
     make_certificate(fleet)
@@ -122,7 +122,8 @@ def start_site(fleet: Fleet, real: bool, token_gap: str = "200ms") -> Site:
         host = fleet.host(subnet, 1)
         url = f"https://{host}:{HTTP_PORT}"
         fleet.keygen("region", region, f"--endpoint={url}={host}")
-        pods = [start_pod(site, region, subnet, number, real, token_gap) for number in range(PODS)]
+        count = home_pods if region == HOME else PODS
+        pods = [start_pod(site, region, subnet, number, real, token_gap) for number in range(count)]
         model = {"name": MODEL} | ({} if real else {"profile": "vllm", "slots": SLOTS})
         endpoints = [{"url": url, "addresses": [host]}]
         fleet.start_region(region, location, [host], pods, endpoints=endpoints, tls=TLS, models=[model])

@@ -16,7 +16,7 @@ from functools import partial
 from pathlib import Path
 
 import connect_cost
-from connect_fleet import HOME, MODEL, Site, start_site
+from connect_fleet import HOME, MODEL, PODS, Site, start_site
 from fleet import HERE, ROOT, TOOLS, TRITON, Failure, open_fleet
 
 Command = list[str | Path]
@@ -152,14 +152,13 @@ def check_engine(rhumb: Path, real: bool) -> bool:
     return all(in_time)
 
 
-def check_drain(rhumb: Path) -> bool:
-    print("\nrhumb drain --by on simulated pods", flush=True)
+def check_simulated(rhumb: Path, name: str, fault: Callable[[Site], None], home_pods: int = PODS) -> bool:
+    print("\ntritonclient on simulated pods", flush=True)
     with open_fleet(rhumb, "connect") as fleet:
         whole = run_streams(start_site(fleet, real=False), TRITONCLIENT, lambda: None)
     with open_fleet(rhumb, "connect") as fleet:
-        site = start_site(fleet, real=False)
-        streams = run_streams(site, TRITONCLIENT, site.drain_home)
-        return check_loss(site, f"{HOME} drained, then its pods killed", streams, whole)
+        site = start_site(fleet, real=False, home_pods=home_pods)
+        return check_loss(site, name, run_streams(site, TRITONCLIENT, partial(fault, site)), whole)
 
 
 def main() -> None:
@@ -167,7 +166,9 @@ def main() -> None:
     steps: dict[str, Callable[[Path], bool]] = {
         "sdks": partial(check_engine, real=True),
         "triton": partial(check_engine, real=False),
-        "drain": check_drain,
+        "drain": partial(check_simulated, name=f"{HOME} drained, then its pods killed", fault=Site.drain_home),
+        # Half of the streams spill over, and then hold slots that the moved streams need.
+        "spillover": partial(check_simulated, name=f"a full {HOME} drops packets", fault=Site.drop_home, home_pods=1),
         "cost": connect_cost.measure,
     }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)

@@ -1,0 +1,88 @@
+package proxy_test
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
+	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// occupy sends n jobs from a region or client over guarded connections, and returns how many were answered.
+func (g *jobRig) occupy(n int, from regions.ID, takes time.Duration) int {
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, From: from})
+	})}
+	var network memnet.Network
+	listener := network.Listen()
+	connections := guard.New(guard.Options{})
+	connections.Attach(server)
+	defer gatewaytest.Serve(g.t, server, connections.Listen(listener))()
+
+	client := &http.Client{Transport: &http.Transport{DialContext: network.Dial, DisableKeepAlives: true}}
+	url := "http://" + listener.Addr().String() + "/v1/chat/completions"
+	answered := make(chan struct{}, n)
+	var jobs sync.WaitGroup
+	for range n {
+		jobs.Go(func() {
+			res, err := client.Do(newRequest(g.t, http.MethodPost, url, strings.NewReader("{}"), "Test-Takes", takes.String()))
+			if err != nil {
+				return
+			}
+			defer res.Body.Close()
+			if body, _ := io.ReadAll(res.Body); string(body) == "{}" {
+				answered <- struct{}{}
+			}
+		})
+	}
+	jobs.Wait()
+	return len(answered)
+}
+
+func TestSlotsOfALostRegionGoToWaitingRequests(t *testing.T) {
+	const slots, longJob = 8, 10 * time.Second
+	afterLongJob := longJob + admit.DefaultOptions().Poll // the rig does not wake the queue
+	for name, c := range map[string]struct {
+		from               regions.ID
+		silentFor          time.Duration
+		jobs, wantAnswered int
+		wantSlotBy         time.Duration
+	}{
+		"a lost region":          {"eu", forever, slots, 0, 3*time.Second + pool.CanariesEvery},
+		"a short interruption":   {"eu", 2900 * time.Millisecond, slots, slots, afterLongJob},
+		"a slot is free":         {"eu", forever, slots - 1, slots - 1, time.Second},
+		"a client, not a region": {"", forever, slots, slots, afterLongJob},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtualtime.Test(t, func(t *testing.T) {
+				g := newJobRig(t, 1)
+				began := time.Now()
+				g.proxy.SetUnacknowledged(func(net.Conn) time.Duration {
+					if silence := time.Since(began); silence <= c.silentFor {
+						return silence
+					}
+					return 0
+				})
+				answered := make(chan int)
+				go func() { answered <- g.occupy(c.jobs, c.from, longJob) }()
+				<-time.After(time.Second)
+				if at := time.Second + g.job(0); at > c.wantSlotBy {
+					t.Errorf("a new request was answered at %s, want by %s", at, c.wantSlotBy)
+				}
+				if got := <-answered; got != c.wantAnswered {
+					t.Errorf("%d running requests were answered, want %d", got, c.wantAnswered)
+				}
+			})
+		})
+	}
+}
