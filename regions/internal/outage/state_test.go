@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -74,9 +72,9 @@ func TestUnacknowledgedOnASocketThatDropsPackets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+	dropAll := []syscall.SockFilter{{Code: syscall.BPF_RET}}
 	_ = raw.Control(func(fd uintptr) {
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
+		err = syscall.AttachLsf(int(fd), dropAll) //nolint:staticcheck // its successor would add a dependency for one call
 	})
 	if err != nil {
 		t.Skip("this kernel attaches no socket filter:", err)
