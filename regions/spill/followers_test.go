@@ -119,3 +119,43 @@ func TestLocalAdapterHasOnlyItsOwnTargets(t *testing.T) {
 		}
 	}
 }
+
+// Requests wait for a name that the spiller knows, and get 404 for any other.
+func TestUnloadedAdapterIsUnknown(t *testing.T) {
+	serving := regions.ModelStatus{Name: "llama", Pods: regions.PodCounts{Ready: 1}}
+	for name, c := range map[string]struct {
+		adapter   bool
+		remaining []regions.ModelStatus // nil if the region has gone
+		wantKnown bool
+	}{
+		"unloaded":             {true, []regions.ModelStatus{serving}, false},
+		"gone with its pods":   {true, []regions.ModelStatus{{Name: "llama"}}, true},
+		"gone with its base":   {true, []regions.ModelStatus{}, true},
+		"gone with its region": {true, nil, true},
+		"now has an entry":     {true, []regions.ModelStatus{serving, {Name: "sql"}}, true},
+		"a model":              {false, []regions.ModelStatus{serving}, true},
+	} {
+		list, err := roster.New([]roster.Group{{Leader: "llama", Adapters: c.adapter, Followers: []roster.Follower{{Name: "sql"}}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var library roster.Library
+		report := func(models []regions.ModelStatus, id regions.RosterID) {
+			var reports []regions.Report
+			if models != nil {
+				reports = []regions.Report{{Heard: epoch, Status: &regions.Status{Agent: "eu/a", Region: "eu", Models: models, Roster: id}}}
+			}
+			library.Add(list)
+			library.Sync(regions.NewSnapshot(reports), epoch)
+		}
+		s := New(Options{Region: "us", Agent: "us/a", Followers: library.Index})
+		report([]regions.ModelStatus{serving}, list.ID)
+		report(c.remaining, regions.RosterID{})
+		if got := s.Knows("sql"); got != c.wantKnown {
+			t.Errorf("%s: known is %t", name, got)
+		}
+		if report([]regions.ModelStatus{serving}, list.ID); !s.Knows("sql") {
+			t.Errorf("%s: unknown after its return", name)
+		}
+	}
+}

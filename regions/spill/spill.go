@@ -214,7 +214,7 @@ func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.Sp
 // Knows reports whether any region has the model, even if none can serve it now. Directors send
 // a row for every model that is not a follower, and an expired row still shows that the model exists.
 func (s *Spiller) Knows(m regions.ModelName) bool {
-	if s.followers().Knows(m) {
+	if followers := s.followers(); followers.Knows(m) && !roster.WasUnloaded(followers, m) {
 		return true
 	}
 	s.mu.Lock()
