@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/overview"
+	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -90,6 +92,37 @@ func TestUnloadedAdaptersKeepOnlyTheirNames(t *testing.T) {
 	r.wantAnswer("ap-0", atEU)
 	if planned := r.state.Load().table.Models(); len(planned) != 2 {
 		t.Errorf("there are still plans for %v", planned)
+	}
+}
+
+func TestHostOfAnAdapterIsNoMistake(t *testing.T) {
+	hosts := []Host{{Label: "law", Model: "us-7"}, {Label: "typo", Model: "us-77"}}
+	r := three(t, hosts...)
+	r.loadAdapters("us-east", 8, "us")
+	r.after(0)
+	w := r.state.Load()
+	if got := overview.Hosts(w.table, w.view, hosts); len(got) != 1 || got[0].Model != "us-77" {
+		t.Errorf("got %+v, want only the typo", got)
+	}
+}
+
+func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
+	own, other := Host{Label: "us-7", Model: "us-7"}, Host{Label: "law", Model: "us-7"}
+	for name, c := range map[string]struct {
+		before, after []Host
+		want          string
+	}{
+		"another name":      {nil, []Host{other}, "[us-7 would be removed]"},
+		"both names":        {nil, []Host{own, other}, "[]"},
+		"its entry removed": {[]Host{own}, nil, "[]"},
+	} {
+		r := three(t, c.before...)
+		r.loadAdapters("us-east", 8, "us")
+		r.after(0)
+		o := &Options{Hosts: c.after, Geo: r.set.geo, TTL: r.set.ttl, Hold: r.set.hold}
+		if got := fmt.Sprint(r.state.Load().predictMoves(o, mind.Measured{})); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
 	}
 }
 

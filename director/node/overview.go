@@ -122,7 +122,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 func (n *Node) findings(w *routingState) []adminapi.Finding {
 	out := slices.Concat(n.warnings(), directorFindings(n.gossip.Members(), w.settings.servers, w.contact.deadRedirectors))
 	if w.complete {
-		out = append(out, overview.Hosts(w.table, w.settings.hosts)...)
+		out = append(out, overview.Hosts(w.table, w.view, w.settings.hosts)...)
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/canary"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -155,11 +156,14 @@ func (n *Node) checkReloadable(o *Options) error {
 
 // predictMoves returns the clients that o would reroute under current load, most affected name first.
 func (n *Node) predictMoves(o *Options) []canary.Move {
-	w := n.loop.state.Load()
+	return n.loop.state.Load().predictMoves(o, n.measured())
+}
+
+func (w *routingState) predictMoves(o *Options, known mind.Measured) []canary.Move {
 	if !w.synced || len(w.table.Regions) == 0 || o.Moves >= 1 {
 		return nil
 	}
-	set, known, in := o.settings(), n.measured(), w.inputs
+	set, in := o.settings(), w.inputs
 	mine := set.controllerSettings()
 	in.Cells, in.Hosts, in.TTL, in.Hold = mine.Cells, mine.Hosts, mine.TTL, mine.Hold
 	snapshot, view := project(in.Snapshot, w.view.Index(), o.Hosts, w.table.Orders.Holds, in.Control.Known)
@@ -187,6 +191,16 @@ func (n *Node) predictMoves(o *Options) []canary.Move {
 	for label, x := range named.names(table, false) {
 		then.Names[label] = canary.Name{Host: x.host, Model: x.model}
 	}
+	// Those lists omit the learned labels of followers. There can be thousands, so only the removed ones are compared.
+	for label := range w.labels.byLabel {
+		m, kept := named.byLabel[label]
+		if kept {
+			x := named.targetFor(label, m)
+			then.Names[label] = canary.Name{Host: x.host, Model: x.model}
+		} else if x, _ := w.lookup(label); x.service != nil {
+			now.Names[label] = canary.Name{Host: x.host, Model: x.model}
+		}
+	}
 	return canary.Compare(now, then, places)
 }
 
@@ -195,5 +209,9 @@ func checkMoves(moves []canary.Move, most float64) error {
 	if len(moves) == 0 || moves[0].Part <= most {
 		return nil
 	}
-	return fmt.Errorf("%v; if this is intended, set director.moves to %.2f or more in the same configuration", moves[0], math.Ceil(moves[0].Part*100)/100)
+	remedy := fmt.Sprintf("if this is intended, set director.moves to %.2f or more in the same configuration", math.Ceil(moves[0].Part*100)/100)
+	if moves[0].Gone() {
+		remedy = "to keep it, list it in zone.names, or " + remedy
+	}
+	return fmt.Errorf("%v; %s", moves[0], remedy)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -229,10 +230,11 @@ func isReachable(t *director.Table, s *director.Service) bool {
 }
 
 // Hosts reports the configured names whose clients cannot be served, although no model's finding says so.
-func Hosts(t *director.Table, hosts []director.Host) []adminapi.Finding {
+func Hosts(t *director.Table, view *roster.View, hosts []director.Host) []adminapi.Finding {
 	var f findings
 	for _, h := range hosts {
-		of, own, fleet := scope{model: string(h.Model)}, t.At(h.Label).Services[h.Model], t.Services[h.Model]
+		planned := view.Plan(h.Model)
+		of, own, fleet := scope{model: string(h.Model)}, t.At(h.Label).Services[planned], t.Services[planned]
 		switch {
 		case fleet == nil && h.Model != regions.Apex:
 			f.add(ZoneMistake, adminapi.Warning, of, fmt.Sprintf("Host %s names the model %s, which no region has", h.Label, h.Model), "Its lookups fail.")

@@ -19,7 +19,7 @@ func titles(in *director.Inputs, r *Recorder, all ...adminapi.Region) (out []str
 	table := plan(in)
 	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: all, Models: Loads(table, in, all)}
 	r.MarkMissed(o.Models)
-	for _, f := range Attention(o, table, in.Cells, Hosts(table, in.Hosts)) {
+	for _, f := range Attention(o, table, in.Cells, Hosts(table, nil, in.Hosts)) {
 		out = append(out, fmt.Sprintf("%s: %s", f.Severity, f.Title))
 	}
 	return out
