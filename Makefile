@@ -320,8 +320,8 @@ bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HA
 bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; ARGS=--help
 	python3 $(ENGINES)/idle_fleet.py $(ARGS)
 
-# The commit of the previous release, 0.4.0. PREVIOUS names a binary to use instead.
-PREVIOUS_COMMIT := e9a2818f
+# The commit of the previous release, 0.5.0. PREVIOUS names a binary to use instead.
+PREVIOUS_COMMIT := d98a3350
 PREVIOUS ?=
 
 .PHONY: bench-parity
@@ -443,7 +443,7 @@ compat-api: $(APICHECK)
 .PHONY: compat
 compat: compat-api ## check compatibility with every release
 	go test -count=1 ./cmd/internal/compat
-	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/usagefile ./cmd/internal/autotls
+	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/usagefile ./regions/internal/accounts ./cmd/internal/autotls
 
 .PHONY: tidy
 tidy: ## format the code and tidy the modules

@@ -79,10 +79,14 @@ func readFleetBackup(t *testing.T, f *facts) {
 // addRestored records the copy in dir of each file in a backup's directory. A missing copy is a failure.
 func addRestored(f *facts, saved fs.FS, name, dir string) {
 	check(fs.WalkDir(must(fs.Sub(saved, name)), ".", func(path string, e fs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
-			f.add("restored."+path, readFile(filepath.Join(dir, path)))
+		if err != nil || e.IsDir() {
+			return err
 		}
-		return err
+		restored := readFile(filepath.Join(dir, path))
+		if e.Name() != "index.json" { // the index of the totals gets the time of the restore
+			f.add("restored."+path, restored)
+		}
+		return nil
 	}))
 }
 

@@ -29,7 +29,10 @@ func TestReleasedFilesOpen(t *testing.T) {
 			must(t, err)
 			defer in.Close()
 			var records []usage.Record
-			_, _, err = usage.ReadRecords(in, func(r *usage.Record) { records = append(records, *r) })
+			_, _, err = usage.ReadRecords(in, func(r *usage.Record) {
+				r.Run, r.Seq = "", 0 // assigned by the file; without them the totals would count a record twice
+				records = append(records, *r)
+			})
 			must(t, err)
 			if want := []usage.Record{releasedRecord, releasedSpill}; !slices.Equal(records, want) {
 				t.Errorf("records = %+v, want %+v", records, want)

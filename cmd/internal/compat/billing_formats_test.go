@@ -1,0 +1,174 @@
+//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f
+
+package compat
+
+import (
+	"encoding/json"
+	"log/slog"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// releasesSince050 returns 0.5.0 and the later releases.
+func releasesSince050() []release {
+	earlier := []release{"0cb4fc6", "f35dc631", "00985731", "e9a2818f"}
+	return slices.DeleteFunc(releases(), func(r release) bool { return slices.Contains(earlier, r) })
+}
+
+// TestBillingFormats checks durable totals, teams and prices. Package regions/internal/accounts checks monthly counts.
+func TestBillingFormats(t *testing.T) {
+	bin := must(filepath.Abs(build(t)))
+	for _, r := range releasesSince050() {
+		r.checkFormat(t, "totals", readTotals)
+		r.checkFormat(t, "fleet-book", readFleetBook)
+		r.checkFormat(t, "gateway-book", func(t *testing.T, f *facts) { readGatewayBook(t, f, bin) })
+	}
+}
+
+// TestWriteFixturesOfBillingFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
+func TestWriteFixturesOfBillingFormats(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run by the regenerate script")
+	}
+	bin := build(t)
+	t.Chdir(releases()[0].files())
+	writeTotals(t)
+	writeFleetBook(t)
+	writeGatewayBook(t, bin)
+}
+
+func recoverAgentTotals(dir string, now func() time.Time) *totals.Store {
+	s, _, err := totals.Recover(totals.Series(filepath.Join(dir, "usage.jsonl")), now, slog.New(slog.DiscardHandler))
+	check(err)
+	return s
+}
+
+func directorTotalsIn(dir string) string {
+	return filepath.Join(dir, "director.state"+totals.DirectorSuffix)
+}
+
+// copyTotals fills a director's store from the agent that get stands for.
+func copyTotals(to *totals.Store, get func(target string) ([]byte, error)) {
+	check(to.Copy(totals.Source{Agent: "eu/a", Region: "eu", Get: get}, new(totals.Cursor)))
+}
+
+// resourceOf returns the parts of a request for totals that select the response.
+func resourceOf(target string) string {
+	u := must(url.Parse(target))
+	return strings.TrimSpace(u.Path + " " + u.Query().Get("run") + " " + u.Query().Get("period"))
+}
+
+// writeTotals stores the totals of an agent, a director's copy, and the responses that made the copy. The agent's first
+// run is old enough to be kept by month. Its last has a gap, and has not finished. No records remain to rebuild from.
+func writeTotals(t *testing.T) {
+	dir, now := t.TempDir(), written.Add(-4*month)
+	beginRun := func() *totals.Store {
+		s := recoverAgentTotals(dir, func() time.Time { return now })
+		s.Begin("eu/a")
+		s.Add(&usage.Record{
+			Time: now, Key: "alice", Team: "research", Model: "llama", Region: "eu", Pod: "p", Outcome: usage.Served,
+			Tokens: usage.Tokens{Input: 100, Cached: 20, Output: 7}, Cost: 12345,
+		})
+		s.Add(&usage.Record{
+			Time: now, Key: "bob", Model: "tuned", Region: "eu", Provider: "hosted", Outcome: usage.Interrupted,
+			Tokens: usage.Tokens{Input: 30, Output: 4, Estimated: true}, Cost: 678,
+		})
+		return s
+	}
+	for ; now.Before(written); now = now.Add(2 * month) {
+		earlier := beginRun()
+		check(earlier.Finish())
+		check(earlier.Close())
+	}
+	last := beginRun()
+	last.NoteUncounted(now.Add(-time.Minute))
+	check(last.Maintain())
+
+	director, responses := totals.New(directorTotalsIn(dir), clock), map[string][]byte{}
+	copyTotals(director, func(target string) ([]byte, error) {
+		body, err := last.Get(target)
+		responses[resourceOf(target)] = body
+		return body, err
+	})
+	check(director.Close())
+	check(last.Close())
+	packTree(dir, "totals.tree")
+	writeFile("totals-responses.json", must(json.MarshalIndent(responses, "", "  ")))
+}
+
+func readTotals(t *testing.T, f *facts) {
+	dir := unpackTree(t, "totals.tree")
+	agent, director, copied := recoverAgentTotals(dir, clock), totals.New(directorTotalsIn(dir), clock), totals.New("", clock)
+	check(director.Save()) // loads the directory
+	var responses map[string][]byte
+	check(json.Unmarshal(readFile("totals-responses.json"), &responses))
+	copyTotals(copied, func(target string) ([]byte, error) { return responses[resourceOf(target)], nil })
+	f.add("agent.ledger", agent.Ledger)
+	for name, s := range map[string]*totals.Store{"agent": agent, "director": director, "copied": copied} {
+		for period, since := range map[string]string{"month": "2023-09-01", "day": "2024-01-01"} {
+			by := []string{period, "key", "team", "model", "region"}
+			report := must(s.Report(usage.Query{Since: since, Until: "2024-01-01", By: by}))
+			f.add(name+"."+period+".rows", report.Rows)
+			f.add(name+"."+period+".warnings", len(report.Warnings))
+		}
+		var offer struct{ Runs map[string]totals.Run }
+		check(json.Unmarshal(must(s.Get(totals.Prefix+"offer")), &offer))
+		f.add(name+".runs", offer.Runs)
+		check(s.Close())
+	}
+}
+
+func writeFleetBook(t *testing.T) {
+	changes := []gossip.Change{
+		{Kind: gossip.TeamChange, Name: "research"},
+		{Kind: gossip.PriceChange, Name: budget.Item{Model: "llama", Provider: "hosted"}.String()},
+		{Kind: gossip.TeamChange, Name: "removed", Remove: true},
+		{Kind: gossip.PriceChange, Name: "removed", Remove: true},
+	}
+	check(changes[0].SetRecord(*sample[budget.Team]()))
+	check(changes[1].SetRecord(*sample[budget.Price]()))
+	storeChanges(t, "book.json", "book.changes", changes)
+}
+
+func readFleetBook(t *testing.T, f *facts) {
+	loadChanges(t, f, "book.json", "book.changes", map[string]any{gossip.TeamChange: new(budget.Team), gossip.PriceChange: new(budget.Price)})
+}
+
+// writeGatewayBook stores a state directory with prices, a team, and a key of that team.
+func writeGatewayBook(t *testing.T, bin string) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	run(t, bin, "prices", "set", "llama", "--input", "0.20", "--cached", "0.02", "--output", "0.60")
+	run(t, bin, "prices", "set", "llama", "--provider", "hosted", "--input", "0.90", "--output", "1.10")
+	run(t, bin, "teams", "set", "research", "--budget", "500", "--tokens-per-month", "900M")
+	token := run(t, bin, "keys", "create", "alice", "--team", "research", "--budget", "50", "--tokens-per-month", "200M")
+	writeFile("book.token", []byte(strings.TrimSpace(token)))
+	packTree(dir, "book.tree")
+}
+
+func readGatewayBook(t *testing.T, f *facts, bin string) {
+	dir := unpackTree(t, "book.tree")
+	t.Setenv(home.Variable, dir)
+	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	for _, command := range []string{"teams", "prices"} {
+		var rows []map[string]any
+		check(json.Unmarshal([]byte(run(t, bin, command, "list", "-o", "json")), &rows))
+		for i, row := range rows {
+			for field, value := range row {
+				f.addf("%s[%d].%s = %v", command, i, field, value)
+			}
+		}
+	}
+	f.add("withoutKey", serveOnce(t, bin, "book.token")) // the key is refused unless its team and the price load
+}
