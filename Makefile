@@ -1,5 +1,5 @@
 # Needs Go, make, gcc (for the race detector), git and bash. For lint-scripts,
-# test-engines, test-vllm, demo-real and bench-routing, see simulations/internal/engines/README.md. Run make to list the targets.
+# test-engines, test-vllm, demo-real and bench-routing, see simulations/internal/harness/README.md. Run make to list the targets.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -76,8 +76,8 @@ drill-addresses: build ## move, kill and freeze a region's load balancers under 
 
 .PHONY: test-stacks
 test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of an earlier release
-	$(ENGINES)/setup demo
-	$(ENGINES)/setup stacks
+	.ci/tools/setup demo
+	.ci/tools/setup stacks
 	go test -count=1 -timeout 30m -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -llama $(CURDIR)/.tools/engines \
 		-engines $(CURDIR)/.tools/engines -previous "$(abspath $(PREVIOUS))"
 
@@ -228,97 +228,99 @@ test-alerts: ## test the Prometheus alerts with promtool, which is installed fro
 	promtool check rules deploy/alerts/*.yaml
 	promtool test rules deploy/alerts/tests/*.yaml
 
-# These install pinned engines, SDKs and a small model under .tools: simulations/internal/engines/README.md.
-ENGINES := simulations/internal/engines
+# These install pinned engines, SDKs and a small model under .tools: simulations/internal/harness/README.md.
+# $(call python,NAME) is the Python of the environment NAME.
+WITH_HARNESS := env PYTHONPATH="$(CURDIR)/simulations/internal"
+python = $(WITH_HARNESS) .tools/engines/$(1)/bin/python
 
 .PHONY: test-engines
 test-engines: build ## compare real SDKs on llama-server and Triton, direct and through Rhumb; ARGS="--client http"
-	$(ENGINES)/setup suite
-	.tools/engines/latest/bin/python $(ENGINES)/suite.py $(ARGS)
+	.ci/tools/setup suite
+	$(call python,latest) -m suites.differential.suite $(ARGS)
 
 .PHONY: test-clients
 test-clients: build ## test the SDK settings of docs/clients.md while regions fail (needs root); ARGS="--sdk openai-go"
-	$(ENGINES)/setup clients
-	.tools/engines/latest/bin/python $(ENGINES)/timeouts.py $(ARGS)
-	$(if $(ARGS),,.tools/engines/latest/bin/python $(ENGINES)/stock_sdks.py)
+	.ci/tools/setup clients
+	$(call python,latest) -m suites.sdk_settings.timeouts $(ARGS)
+	$(if $(ARGS),,$(call python,latest) -m suites.sdk_settings.stock_sdks)
 
 .PHONY: test-vllm
 test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM; ARGS="--step sleep"
-	$(ENGINES)/setup vllm
-	PYTHONPATH=$(ENGINES) .tools/engines/vllm/bin/python -m vllm_suite $(ARGS)
+	.ci/tools/setup vllm
+	$(call python,vllm) -m suites.vllm $(ARGS)
 
 .PHONY: test-backends
 test-backends: build ## compare slow Ollama, llama.cpp, SGLang and LiteLLM servers, direct and through Rhumb; ARGS="--engine ollama --step idle"
-	$(ENGINES)/setup backends
+	.ci/tools/setup backends
 	.ci/install nginx-light openssl
-	PYTHONPATH=$(ENGINES) .tools/engines/sglang/bin/python -m backends_suite $(ARGS)
+	$(call python,sglang) -m suites.backends $(ARGS)
 
 .PHONY: test-resume
 test-resume: build ## kill pods during reasoning, text and tool calls, in three APIs; ARGS="--engine vllm --every 1"
-	$(ENGINES)/setup resume
-	.tools/engines/vllm/bin/python $(ENGINES)/resuming.py $(ARGS)
+	.ci/tools/setup resume
+	$(call python,vllm) -m suites.resume $(ARGS)
 
 .PHONY: demo-real
 demo-real: build ## chat with a real model in three regions while one region fails, stalls and is killed
-	$(ENGINES)/setup demo
-	.tools/engines/latest/bin/python $(ENGINES)/demo.py $(ARGS)
+	.ci/tools/setup demo
+	$(call python,latest) -m suites.demo $(ARGS)
 
 PEBBLE := github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3
 
 # Each tutorial runs in network namespaces of its own, which needs root or user namespaces.
 .PHONY: test-tutorials
 test-tutorials: build ## run the tutorials on llama-server and Triton and the recipes on simulated pods, and read the dashboard in Chromium (needs root)
-	$(ENGINES)/setup demo
+	.ci/tools/setup demo
 	type -P "$${CHROMIUM:-chromium}" curl ip openssl prometheus unbound >/dev/null || .ci/install chromium curl iproute2 openssl prometheus unbound
-	source $(ENGINES)/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
-	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_one_machine.py
+	source .ci/tools/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
+	unshare --map-root-user --net $(call python,latest) -m tutorials.one_machine
 	regions/triton/conformance/setup $(TRITON)
-	unshare --map-root-user --net .tools/engines/latest/bin/python $(ENGINES)/tutorial_triton.py
-	.tools/engines/latest/bin/python $(ENGINES)/tutorial_fleet.py
-	.tools/engines/latest/bin/python $(ENGINES)/certificates.py
-	.tools/engines/latest/bin/python $(ENGINES)/tutorial_growth.py
-	.tools/engines/latest/bin/python $(ENGINES)/recipes.py
+	unshare --map-root-user --net $(call python,latest) -m tutorials.triton
+	$(call python,latest) -m tutorials.three_machines
+	$(call python,latest) -m tutorials.certificates
+	$(call python,latest) -m tutorials.growth
+	$(call python,latest) -m tutorials.recipes
 	.ci/install openssh-client libwrap0
-	source $(ENGINES)/install.sh && once sshd openssh-server unpack_deb openssh-server
-	.tools/engines/latest/bin/python $(ENGINES)/tunnel_recipe.py
+	source .ci/tools/install.sh && once sshd openssh-server unpack_deb openssh-server
+	$(call python,latest) -m tutorials.tunnel_recipe
 
 .PHONY: test-changes
 test-changes: build ## time key revocations and a rollout on live processes, and one change among 100,000 keys and 200 members
-	$(ENGINES)/setup demo
+	.ci/tools/setup demo
 	type -P ip >/dev/null || .ci/install iproute2
-	.tools/engines/latest/bin/python $(ENGINES)/changes.py --routed
-	.tools/engines/latest/bin/python $(ENGINES)/changes.py --many-keys
+	$(call python,latest) -m suites.changes --routed
+	$(call python,latest) -m suites.changes --many-keys
 	go test -count=1 -timeout 20m -v -run TestChangeInLargeFleet ./gossip -args -large-fleet
 
 .PHONY: test-connect
 test-connect: ## lose a region under real SDKs behind rhumb connect, and measure its cost; ARGS="--step triton"
-	$(ENGINES)/setup connect
+	.ci/tools/setup connect
 	CGO_ENABLED=0 go build -o bin/rhumb-linked ./cmd/rhumb # as in a release, since memory is measured
 	install bin/rhumb-linked bin/rhumb-static # the kernel maps 3 MiB more of a file that the linker has just written
-	.tools/engines/latest/bin/python $(ENGINES)/connecting.py --rhumb bin/rhumb-static $(ARGS)
+	$(call python,latest) -m suites.connect --rhumb bin/rhumb-static $(ARGS)
 
 .PHONY: test-usage
 test-usage: build ## compare bills with the token counts of llama-server and vLLM; ARGS="--requests 50"
-	$(ENGINES)/setup demo
-	.tools/engines/latest/bin/python $(ENGINES)/metering.py $(ARGS)
-	$(ENGINES)/setup vllm
-	.tools/engines/vllm/bin/python $(ENGINES)/billing.py
+	.ci/tools/setup demo
+	$(call python,latest) -m suites.usage.metering $(ARGS)
+	.ci/tools/setup vllm
+	$(call python,vllm) -m suites.usage.billing
 
 .PHONY: bench-routing
 bench-routing: build ## compare cache hits and TTFT with sglang-router, vllm-router and HAProxy; ARGS=--help
-	$(ENGINES)/setup routing
-	.tools/engines/routers/bin/python $(ENGINES)/routing.py $(ARGS)
+	.ci/tools/setup routing
+	$(call python,routers) -m benchmarks.routing $(ARGS)
 
 .PHONY: bench-gateway
 bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy, Caddy and sglang-router; ARGS=--help
-	$(ENGINES)/setup gateway
+	.ci/tools/setup gateway
 	go build -o bin/instantpod ./simulations/internal/instantpod
-	.tools/engines/routers/bin/python $(ENGINES)/gateway.py $(ARGS)
+	$(call python,routers) -m benchmarks.gateway $(ARGS)
 
 # Needs iproute2, nftables and user namespaces. A row takes three to four minutes.
 .PHONY: bench-fleet
 bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; ARGS=--help
-	python3 $(ENGINES)/idle_fleet.py $(ARGS)
+	$(WITH_HARNESS) python3 -m benchmarks.idle_fleet $(ARGS)
 
 # The commit of the previous release, 0.5.0. PREVIOUS names a binary to use instead.
 PREVIOUS_COMMIT := d98a3350
@@ -326,20 +328,20 @@ PREVIOUS ?=
 
 .PHONY: bench-parity
 bench-parity: build ## compare untuned throughput with NGINX and the previous release; ARGS="--row batching" PREVIOUS=binary
-	$(ENGINES)/setup parity
-	$(if $(PREVIOUS),,source $(ENGINES)/install.sh && install_release $(PREVIOUS_COMMIT))
-	PYTHONPATH=$(CURDIR)/$(ENGINES) .tools/engines/parity/bin/python -m unittest --quiet parity.test_report
-	PYTHONPATH=$(CURDIR)/$(ENGINES) .tools/engines/parity/bin/python -m parity $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
+	.ci/tools/setup parity
+	$(if $(PREVIOUS),,source .ci/tools/install.sh && install_release $(PREVIOUS_COMMIT))
+	$(call python,parity) -m unittest --quiet benchmarks.parity.test_report
+	$(call python,parity) -m benchmarks.parity $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
 
 CHART_TEST = RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off ./deploy -helm $(CURDIR)/.tools/engines/helm/bin/helm
 
 .PHONY: helm
 helm:
-	source $(ENGINES)/install.sh && install_program helm kubernetes-helm=4.2.0
+	source .ci/tools/install.sh && install_program helm kubernetes-helm=4.2.0
 
 .PHONY: test-chart
 test-chart: build helm ## check the Helm chart, the Compose file, the generated Terraform, and that the plain manifests are current
-	source $(ENGINES)/install.sh && install_program tofu opentofu=1.11.5 && install_program docker-compose docker-compose=5.5.1
+	source .ci/tools/install.sh && install_program tofu opentofu=1.11.5 && install_program docker-compose docker-compose=5.5.1
 	$(CHART_TEST) -tofu $(CURDIR)/.tools/engines/tofu/bin/tofu -compose $(CURDIR)/.tools/engines/docker-compose/bin/docker-compose
 
 .PHONY: manifests
@@ -417,12 +419,12 @@ lint: ## check format, modules, vet and style
 	@unformatted=$$(gofmt -l */ .tools/apicheck); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi
 	go mod tidy -diff
-	source $(ENGINES)/install.sh && install_linter 2.12.2
+	source .ci/tools/install.sh && install_linter 2.12.2
 	GOLANGCI_LINT_CACHE="$(CURDIR)/.tools/engines/golangci-lint/cache" .tools/engines/golangci-lint/bin/golangci-lint run ./...
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
-	$(ENGINES)/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD)
+	.ci/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD)
 	$(DASHBOARD) lint
 
 .PHONY: docs

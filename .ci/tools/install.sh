@@ -2,7 +2,7 @@
 # Installation functions shared by setup and lint.
 
 here=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
-root=$(cd "$here/../../.." && pwd)
+root=$(cd "$here/../.." && pwd)
 tools=$root/.tools/engines
 # Several checkouts can share one installation through a symbolic link.
 if [[ -L $tools ]]; then tools=$(realpath "$tools"); fi
@@ -47,7 +47,7 @@ create_node_modules() {
 
 # install_node NAME FOLDER installs the packages of FOLDER/package-lock.json.
 install_node() {
-  once "$1" "$(<"$here/$2/package-lock.json")" create_node_modules "$here/$2"
+  once "$1" "$(<"$2/package-lock.json")" create_node_modules "$2"
 }
 
 # unpack_deb PACKAGE FOLDER extracts a Debian package, without the service that installing it would enable.
@@ -62,7 +62,7 @@ create_go_programs() {
 
 # install_go NAME FOLDER builds the commands of the Go module in FOLDER.
 install_go() {
-  once "$1" "$(cat "$here/$2"/go.{mod,sum} "$here/$2"/*/*.go)" create_go_programs "$here/$2"
+  once "$1" "$(cat "$2"/go.{mod,sum} "$2"/*/*.go)" create_go_programs "$2"
 }
 
 create_release() {

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from fleet import Failure
+from harness.fleet import Failure
 
 MODEL = "smol"
 CHAT_PATH = "/v1/chat/completions"

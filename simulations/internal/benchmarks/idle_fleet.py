@@ -18,9 +18,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from fleet import ROOT, STARTUP_SECONDS, Failure, Fleet, cpu_seconds, open_fleet
-from machines import ZONE, build_network, isolate, shell
-from pages import Step, Terminal
+from harness.fleet import ROOT, STARTUP_SECONDS, Failure, Fleet, cpu_seconds, open_fleet
+from harness.machines import ZONE, build_network, isolate, shell
+from harness.pages import Step, Terminal
 
 POD = "127.0.0.1:9000"
 SECONDS_PER_DAY = 86_400

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from chats import OWN_PREFIX_SHARE
-from fleet import HTTP_PORT, TOOLS, Failure, Fleet, http_url
+from benchmarks.chats import OWN_PREFIX_SHARE
+from harness.fleet import HTTP_PORT, TOOLS, Failure, Fleet, http_url
 
 METRICS_PORT = 29000
 

@@ -8,10 +8,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-import chats
-import scores
-from fleet import ROOT, TOOLS, Failure, Fleet, http_url, open_fleet
-from routers import ROUTERS, Router, Site
+from benchmarks import chats, scores
+from benchmarks.routers import ROUTERS, Router, Site
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, http_url, open_fleet
 
 # A slot's context in tokens. It holds a conversation of MAX_TURNS.
 SLOT_TOKENS = 1024

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from chats import Sample
+from benchmarks.chats import Sample
 
 Rounds = Sequence[Sequence[Sample]]
 

@@ -5,7 +5,7 @@ import json
 import random
 from dataclasses import dataclass
 
-from proxies import MODEL
+from benchmarks.proxies import MODEL
 
 CHAT = "/v1/chat/completions"
 TOKENS = 100  # in a stream that is measured per token

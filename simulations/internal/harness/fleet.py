@@ -17,8 +17,9 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
-HERE = Path(__file__).resolve().parent
-ROOT = HERE.parents[2]
+HARNESS = Path(__file__).resolve().parent
+SUITES = HARNESS.parent / "suites"
+ROOT = HARNESS.parents[2]
 TOOLS = ROOT / ".tools/engines"
 TRITON = ROOT / ".tools/triton"
 
@@ -181,8 +182,8 @@ class Fleet:
         repository = self.folder / name
         for model in models:
             (repository / model / "1").mkdir(parents=True)
-            shutil.copy(HERE / f"models/{model}.pbtxt", repository / model / "config.pbtxt")
-            shutil.copy(HERE / "models/model.py", repository / model / "1")
+            shutil.copy(HARNESS / f"models/{model}.pbtxt", repository / model / "config.pbtxt")
+            shutil.copy(HARNESS / "models/model.py", repository / model / "1")
         self.launch_triton(name, host, repository, f"--allow-metrics={int(metrics)}")
         self.wait_for(http_url(host, POD_PORT) + "/v2/health/ready")
         return {"name": name, "http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "models": models}

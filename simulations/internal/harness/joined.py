@@ -7,10 +7,10 @@ import socket
 import ssl
 import subprocess
 
-from fleet import Failure, Fleet
-from machines import MACHINES, ZONE, build_network, shell
-from pages import Step, Terminal
-from tutorial_fleet import eventually
+from harness.fleet import Failure, Fleet
+from harness.machines import MACHINES, ZONE, build_network, shell
+from harness.pages import Step, Terminal
+from tutorials.three_machines import eventually
 
 LOCATIONS = {"us-east": "aws/us-east-1", "eu-west": "aws/eu-west-1", "tokyo": "aws/ap-northeast-1"}
 DIRECTORS = {"us-east": "ns1", "eu-west": "ns2"}

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from collections.abc import Mapping
 
-from fleet import Fleet
+from harness.fleet import Fleet
 
 ZONE = "inference.example.com"
 MACHINES = {"us-east": "192.0.2.10", "eu-west": "198.51.100.10", "tokyo": "203.0.113.10"}
@@ -20,7 +20,7 @@ def isolate() -> None:
     """Restarts this program in its own network and mount namespaces, unless it is in them."""
     if not os.environ.get("ISOLATED"):
         os.environ["ISOLATED"] = "1"
-        os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", sys.executable, *sys.argv])
+        os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", sys.executable, *sys.orig_argv[1:]])
     shell("ip link set lo up")
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from fleet import Failure, Process
+from harness.fleet import Failure, Process
 
 
 def wait_until(condition: Callable[[], Any], what: str, seconds: float = 60) -> None:

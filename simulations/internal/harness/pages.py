@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from fleet import STARTUP_SECONDS, Failure, Fleet, die_with_parent
+from harness.fleet import STARTUP_SECONDS, Failure, Fleet, die_with_parent
 
 
 @dataclass

@@ -11,7 +11,7 @@ import dns.message
 import dns.rcode
 import dns.resolver
 
-from fleet import DNS_PORT, ZONE
+from harness.fleet import DNS_PORT, ZONE
 
 
 def create(directors: list[str]) -> dns.resolver.Resolver:

@@ -4,7 +4,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from fleet import TOOLS, Failure
+from harness.fleet import TOOLS, Failure
 
 
 class Steps:

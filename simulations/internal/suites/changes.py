@@ -9,10 +9,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from fleet import ROOT, Failure, open_fleet
-from joined import Machines
-from machines import MACHINES, isolate
-from tutorial_fleet import eventually
+from harness.fleet import ROOT, Failure, open_fleet
+from harness.joined import Machines
+from harness.machines import MACHINES, isolate
+from tutorials.three_machines import eventually
 
 REVOCATION_SECONDS = 2
 HEALING_SECONDS = 5

@@ -11,9 +11,9 @@ from typing import Any
 import dns.resolver
 import openai
 
-import resolver
-from breakable import Fault, Relay
-from fleet import HTTP_PORT, POD_PORT, ROOT, TTL, ZONE, Failure, Fleet, get_json, http_url, open_fleet
+from harness import resolver
+from harness.breakable import Fault, Relay
+from harness.fleet import HTTP_PORT, POD_PORT, ROOT, TTL, ZONE, Failure, Fleet, get_json, http_url, open_fleet
 
 MODEL = "smol"
 REGIONS = {"eu-west": "aws/eu-west-1", "us-east": "aws/us-east-1", "ap-northeast": "aws/ap-northeast-1"}

@@ -1,6 +1,6 @@
 """Has a fleet obtain its certificates while no model is loaded and one of two directors is cut off from gossip.
 
-The network is that of tutorial_fleet.py. Pebble requires external account binding. It checks no CAA records and
+The network is that of three_machines.py. Pebble requires external account binding. It checks no CAA records and
 asks one resolver, so a validator stands in between and adds the rules of Boulder, Let's Encrypt's server.
 """
 
@@ -20,10 +20,10 @@ import dns.rcode
 import dns.rdatatype
 import dns.rrset
 
-from fleet import ROOT, Failure, Fleet, open_fleet
-from machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
-from pages import Step, Terminal
-from tutorial_fleet import eventually, serials, start_authority, start_resolver
+from harness.fleet import ROOT, Failure, Fleet, open_fleet
+from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
+from harness.pages import Step, Terminal
+from tutorials.three_machines import eventually, serials, start_authority, start_resolver
 
 VALIDATOR_PORT = 5300
 PERSPECTIVES = range(5301, 5305)  # each is the port of an unbound with its own cache

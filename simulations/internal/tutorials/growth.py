@@ -12,10 +12,10 @@ import sys
 import threading
 from pathlib import Path
 
-from fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
-from machines import MACHINES, ZONE, build_network, shell
-from pages import Step, Terminal
-from tutorial_fleet import eventually
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
+from harness.machines import MACHINES, ZONE, build_network, shell
+from harness.pages import Step, Terminal
+from tutorials.three_machines import eventually
 
 FIRST = "us-east"
 STATE = "/var/lib/rhumb"
@@ -141,7 +141,7 @@ def start_machines(fleet: Fleet) -> dict[str, Terminal]:
 
 def main() -> None:
     if sys.argv[1:] != ["isolated"]:
-        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, __file__, "isolated"])
+        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.orig_argv[1:], "isolated"])
     shell("ip link set lo up")
     with open_fleet(ROOT / "bin/rhumb", "tutorial-growth") as fleet:
         terminals = start_machines(fleet)

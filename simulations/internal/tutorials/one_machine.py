@@ -8,8 +8,8 @@ import re
 import subprocess
 from urllib.parse import urljoin
 
-from fleet import ROOT, TOOLS, Failure, Fleet, get_json, open_fleet
-from pages import Step, Terminal, read_steps
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, get_json, open_fleet
+from harness.pages import Step, Terminal, read_steps
 
 PAGE = ROOT / "docs/tutorial-one-machine.md"
 FIRST_SECTION = "Serve a request"

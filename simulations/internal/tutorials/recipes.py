@@ -7,11 +7,11 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
-from fleet import ROOT, Failure, open_fleet
-from joined import Machines
-from machines import ZONE, isolate
-from pages import Step, read_steps
-from tutorial_fleet import eventually, start_resolver
+from harness.fleet import ROOT, Failure, open_fleet
+from harness.joined import Machines
+from harness.machines import ZONE, isolate
+from harness.pages import Step, read_steps
+from tutorials.three_machines import eventually, start_resolver
 
 PAGES = [ROOT / "docs/models.md", ROOT / "docs/operating.md", ROOT / "docs/keys.md"]
 FIRST_REGIONS = ["us-east", "eu-west"]

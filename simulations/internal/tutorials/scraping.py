@@ -9,8 +9,8 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
-from fleet import ROOT, Failure, Fleet
-from pages import Step, Terminal, read_steps
+from harness.fleet import ROOT, Failure, Fleet
+from harness.pages import Step, Terminal, read_steps
 
 PAGE = ROOT / "docs/monitoring.md"
 ADDRESS = "127.0.0.1:9090"

@@ -19,10 +19,10 @@ from typing import TypeVar
 
 import openai
 
-from fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
-from machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
-from pages import Step, Terminal, read_steps
-from scraping import check_metrics, start_prometheus
+from harness.fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
+from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
+from harness.pages import Step, Terminal, read_steps
+from tutorials.scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
 MOST_COMMANDS = 9

@@ -6,9 +6,9 @@ Run it in a network namespace of its own, because it takes the page's addresses.
 import re
 import subprocess
 
-from fleet import ROOT, TRITON, open_fleet
-from pages import Step, Terminal, read_steps
-from tutorial_one_machine import find
+from harness.fleet import ROOT, TRITON, open_fleet
+from harness.pages import Step, Terminal, read_steps
+from tutorials.one_machine import find
 
 PAGE = ROOT / "docs/triton.md"
 PODS_URL = "http://127.0.0.1:8488/api/v1/pods"

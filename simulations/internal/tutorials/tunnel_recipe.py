@@ -8,10 +8,10 @@ import subprocess
 
 import openai
 
-from fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
-from machines import isolate, shell
-from pages import Step, Terminal, read_steps
-from tutorial_fleet import eventually
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
+from harness.machines import isolate, shell
+from harness.pages import Step, Terminal, read_steps
+from tutorials.three_machines import eventually
 
 PAGE = ROOT / "docs/engines.md"
 GATEWAY_NAME, GATEWAY, GPU = "gateway.example.com", "192.0.2.1", "192.0.2.2"

@@ -15,12 +15,12 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
-from parity import restarts
-from parity.loads import Target
-from parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
-from parity.rows import ROWS, Load, Row
-from proxies import H2_PORT, Site, start_nginx
+from benchmarks.parity import restarts
+from benchmarks.parity.loads import Target
+from benchmarks.parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
+from benchmarks.parity.rows import ROWS, Load, Row
+from benchmarks.proxies import H2_PORT, Site, start_nginx
+from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
 
 
 def start_pods(fleet: Fleet, row: Row, proxies: Sequence[str]) -> dict[str, Site]:

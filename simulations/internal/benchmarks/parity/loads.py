@@ -19,8 +19,8 @@ import tritonclient.grpc.aio as triton_grpc
 import tritonclient.http.aio as triton_http
 from tritonclient.utils import InferenceServerException, np_to_triton_dtype
 
-from fleet import TOOLS, Failure, die_with_parent
-from parity.report import RUN_SECONDS, Request
+from benchmarks.parity.report import RUN_SECONDS, Request
+from harness.fleet import TOOLS, Failure, die_with_parent
 
 # A request that has waited this long when the run ends counts as failed.
 STUCK_SECONDS = 30

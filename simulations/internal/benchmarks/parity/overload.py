@@ -8,10 +8,10 @@ from typing import Any
 
 import aiohttp
 
-from fleet import Failure
-from parity import vllm_standin
-from parity.loads import Target, expect_tokens, http_session
-from parity.report import COLD_SECONDS, RUN_SECONDS, SPREAD_SECONDS, Request
+from benchmarks.parity import vllm_standin
+from benchmarks.parity.loads import Target, expect_tokens, http_session
+from benchmarks.parity.report import COLD_SECONDS, RUN_SECONDS, SPREAD_SECONDS, Request
+from harness.fleet import Failure
 
 PODS, POD_SLOTS = 2, 32
 SLOTS = PODS * POD_SLOTS

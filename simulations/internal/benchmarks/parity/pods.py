@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar, Protocol
 
-from fleet import GRPC_PORT, POD_PORT, TOOLS, TRITON_METRICS_PORT, Fleet
-from parity.vllm_standin import MODEL
+from benchmarks.parity.vllm_standin import MODEL
+from harness.fleet import GRPC_PORT, POD_PORT, TOOLS, TRITON_METRICS_PORT, Fleet
 
 HERE = Path(__file__).parent
 
@@ -72,4 +72,4 @@ class VLLMStandIn:
     ready_path: ClassVar[str] = "/health"
 
     def start(self, fleet: Fleet, name: str, host: str) -> None:
-        fleet.start(name, sys.executable, "-m", "parity.vllm_standin", host, str(self.slots))
+        fleet.start(name, sys.executable, "-m", "benchmarks.parity.vllm_standin", host, str(self.slots))

@@ -9,8 +9,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, Failure, Fleet, http_url
-from proxies import Site, configure_nginx
+from benchmarks.proxies import Site, configure_nginx
+from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, Failure, Fleet, http_url
 
 Restart = Callable[[], None]
 

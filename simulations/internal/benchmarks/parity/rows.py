@@ -5,10 +5,10 @@ from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from parity import loads, overload
-from parity.pods import Llama, Pod, Triton, VLLMStandIn
-from parity.report import Goal, Request
-from parity.vllm_standin import MODEL as CHAT
+from benchmarks.parity import loads, overload
+from benchmarks.parity.pods import Llama, Pod, Triton, VLLMStandIn
+from benchmarks.parity.report import Goal, Request
+from benchmarks.parity.vllm_standin import MODEL as CHAT
 
 Load = Callable[[loads.Target], Coroutine[None, None, list[Request]]]
 

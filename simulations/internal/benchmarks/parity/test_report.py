@@ -2,7 +2,17 @@
 
 import unittest
 
-from parity.report import CANDIDATE, PREVIOUS, REFERENCE, RUN_SECONDS, WINDOWS, Request, shortfalls, summarize, table
+from benchmarks.parity.report import (
+    CANDIDATE,
+    PREVIOUS,
+    REFERENCE,
+    RUN_SECONDS,
+    WINDOWS,
+    Request,
+    shortfalls,
+    summarize,
+    table,
+)
 
 
 def batches(seconds: float, delay: float = 0) -> list[Request]:

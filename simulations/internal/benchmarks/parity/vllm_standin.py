@@ -13,7 +13,7 @@ from typing import Any
 
 from aiohttp import web
 
-from fleet import POD_PORT
+from harness.fleet import POD_PORT
 
 MODEL = "chat"
 TOKEN = " ~"

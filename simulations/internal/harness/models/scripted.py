@@ -15,7 +15,7 @@ import numpy as np
 
 from convert import add_architecture, add_weights
 
-TEMPLATE = Path(__file__).parent / "models/thinking.jinja"
+TEMPLATE = Path(__file__).parent / "thinking.jinja"
 START, END = "<|im_start|>", "<|im_end|>"
 
 # The tokens, from the prompt's last one on. Each occurs once.

@@ -1,1 +1,1 @@
-"""The suite of make test-backends. Run it with: python -m backends_suite."""
+"""The suite of make test-backends. Run it with: python -m suites.backends."""

@@ -7,17 +7,17 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from backends_suite.comparison import Backends
-from backends_suite.engines import LiteLLM, LlamaCppPython, LlamaServer, Ollama
-from backends_suite.healthy import behind_prompt, idle, long_prompt, quick, tool_call, unstreamed
-from backends_suite.ingress import ingress
-from backends_suite.ollama_api import own_api
-from backends_suite.pod import Pod
-from backends_suite.sglang_faults import FAULTS
-from backends_suite.sglang_pod import SGLang
-from backends_suite.tenants import other_case, own_request_id
-from fleet import ROOT, open_fleet
-from steps import Steps
+from harness.fleet import ROOT, open_fleet
+from harness.steps import Steps
+from suites.backends.comparison import Backends
+from suites.backends.engines import LiteLLM, LlamaCppPython, LlamaServer, Ollama
+from suites.backends.healthy import behind_prompt, idle, long_prompt, quick, tool_call, unstreamed
+from suites.backends.ingress import ingress
+from suites.backends.ollama_api import own_api
+from suites.backends.pod import Pod
+from suites.backends.sglang_faults import FAULTS
+from suites.backends.sglang_pod import SGLang
+from suites.backends.tenants import other_case, own_request_id
 
 Step = Callable[[Backends[Any]], str]
 
@@ -37,7 +37,7 @@ def name_of(step: Step) -> str:
 
 def main() -> None:
     names = list(dict.fromkeys(name_of(step) for _, steps in ENGINES.values() for step in steps))
-    parser = argparse.ArgumentParser(prog="backends_suite", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make test-backends", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--engine", action="append", choices=ENGINES, help="run only this engine; may be repeated")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")

@@ -11,8 +11,8 @@ from typing import Any
 import anthropic
 import openai
 
-from backends_suite.prompts import RECITATION, Messages
-from fleet import Failure
+from harness.fleet import Failure
+from suites.backends.prompts import RECITATION, Messages
 
 MODEL = "smol"
 BACKEND_KEY = f"sk-{secrets.token_hex()}"  # LiteLLM does not start without one; the other engines ignore it

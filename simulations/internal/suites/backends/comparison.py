@@ -7,11 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from backends_suite.client import Exchange, Request
-from backends_suite.gateway import Gateway
-from backends_suite.pod import Pod
-from backends_suite.throttle import Phase, Throttle, cpu_seconds
-from fleet import Failure, Fleet
+from harness.fleet import Failure, Fleet
+from suites.backends.client import Exchange, Request
+from suites.backends.gateway import Gateway
+from suites.backends.pod import Pod
+from suites.backends.throttle import Phase, Throttle, cpu_seconds
 
 AnyPod = TypeVar("AnyPod", bound=Pod, covariant=True)
 Item = TypeVar("Item")

@@ -4,10 +4,10 @@ import json
 import re
 import subprocess
 
-from backends_suite.client import BACKEND_KEY, MODEL
-from backends_suite.pod import Generations, Pod
-from fleet import HERE, POD_PORT, TOOLS, Failure, Fleet
-from observe import find_child
+from harness.fleet import HARNESS, POD_PORT, TOOLS, Failure, Fleet
+from harness.observe import find_child
+from suites.backends.client import BACKEND_KEY, MODEL
+from suites.backends.pod import Generations, Pod
 
 GGUF = TOOLS / "model/smol.gguf"
 CONTEXT_TOKENS = "4096"
@@ -29,7 +29,7 @@ class Ollama(Pod):
         self.wait_until_ready()
         modelfile = self.fleet.folder / "Modelfile"
         if not modelfile.exists():
-            template = (HERE / "models/ollama.template").read_text()
+            template = (HARNESS / "models/ollama.template").read_text()
             modelfile.write_text(f'FROM {GGUF}\nTEMPLATE """{template}"""\nPARAMETER num_thread 1\n')
             created = subprocess.run(self.command("create", MODEL, "-f", str(modelfile)), capture_output=True)
             if created.returncode:

@@ -4,10 +4,10 @@ import json
 from collections.abc import Sequence
 from typing import Any, Self
 
-from backends_suite.client import BACKEND_KEY, Exchange
-from backends_suite.pod import Pod
-from fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json, http_url
-from observe import sum_metric, wait_until
+from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json, http_url
+from harness.observe import sum_metric, wait_until
+from suites.backends.client import BACKEND_KEY, Exchange
+from suites.backends.pod import Pod
 
 
 class Gateway:

@@ -3,12 +3,12 @@
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from backends_suite import prompts
-from backends_suite.client import WITH_USAGE, Exchange, Request
-from backends_suite.comparison import Backends, Comparison, Side, concurrently
-from backends_suite.pod import Pod
-from backends_suite.throttle import Phase
-from fleet import Failure
+from harness.fleet import Failure
+from suites.backends import prompts
+from suites.backends.client import WITH_USAGE, Exchange, Request
+from suites.backends.comparison import Backends, Comparison, Side, concurrently
+from suites.backends.pod import Pod
+from suites.backends.throttle import Phase
 
 IDLE_SECONDS = 60
 SILENCE_SECONDS = 35

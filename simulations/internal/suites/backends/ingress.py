@@ -10,11 +10,11 @@ import urllib.request
 from collections.abc import Iterator, Sequence
 from unittest import mock
 
-from backends_suite.client import Exchange, Request
-from backends_suite.comparison import Backends, Side, concurrently
-from backends_suite.gateway import Gateway
-from backends_suite.pod import Pod
-from fleet import Failure, Fleet
+from harness.fleet import Failure, Fleet
+from suites.backends.client import Exchange, Request
+from suites.backends.comparison import Backends, Side, concurrently
+from suites.backends.gateway import Gateway
+from suites.backends.pod import Pod
 
 PORT = 8443
 TEMPORARY_PATHS = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")

@@ -5,12 +5,12 @@ import re
 import subprocess
 from typing import Any
 
-from backends_suite.client import MODEL
-from backends_suite.comparison import Backends
-from backends_suite.engines import Ollama
-from backends_suite.gateway import Gateway
-from fleet import HERE, TOOLS, Failure
-from observe import wait_until
+from harness.fleet import SUITES, TOOLS, Failure
+from harness.observe import wait_until
+from suites.backends.client import MODEL
+from suites.backends.comparison import Backends
+from suites.backends.engines import Ollama
+from suites.backends.gateway import Gateway
 
 BRIEF, EMBEDDER = "brief", "embedder"
 TIMEOUT_SECONDS = 600
@@ -71,7 +71,7 @@ def use_command(pod: Ollama, url: str) -> tuple[dict[str, Any], list[Tokens]]:
 
 def use_client(url: str, token: str) -> tuple[dict[str, Any], list[Tokens]]:
     """Returns the result of each call, and the tokens that Ollama reported."""
-    client = [str(TOOLS / "ollama-python/bin/python"), "-P", str(HERE / "backends_suite/ollama_client.py")]
+    client = [str(TOOLS / "ollama-python/bin/python"), "-P", str(SUITES / "backends/ollama_client.py")]
     line = ["env", f"OLLAMA_HOST={url}", f"OLLAMA_API_KEY={token}", *client, BRIEF, EMBEDDER]
     done = subprocess.run(line, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
     if done.returncode:

@@ -4,8 +4,8 @@ import abc
 from dataclasses import dataclass
 from pathlib import Path
 
-from backends_suite.prompts import SHORTEST_PROMPT
-from fleet import POD_PORT, Fleet, Process, http_url
+from harness.fleet import POD_PORT, Fleet, Process, http_url
+from suites.backends.prompts import SHORTEST_PROMPT
 
 STARTUP_SECONDS = 900
 

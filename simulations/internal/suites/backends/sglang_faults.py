@@ -8,13 +8,13 @@ from collections.abc import Callable, Container, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 
-from backends_suite import prompts
-from backends_suite.client import WITH_USAGE, Exchange, Request
-from backends_suite.comparison import Backends, Side, check_equal, concurrently
-from backends_suite.gateway import Gateway
-from backends_suite.sglang_pod import SLOTS, SGLang
-from fleet import Failure
-from observe import wait_until
+from harness.fleet import Failure
+from harness.observe import wait_until
+from suites.backends import prompts
+from suites.backends.client import WITH_USAGE, Exchange, Request
+from suites.backends.comparison import Backends, Side, check_equal, concurrently
+from suites.backends.gateway import Gateway
+from suites.backends.sglang_pod import SLOTS, SGLang
 
 Fault = Callable[[SGLang], None]
 

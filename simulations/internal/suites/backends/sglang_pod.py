@@ -9,15 +9,15 @@ import urllib.request
 from collections.abc import Sequence
 from typing import Any
 
-from backends_suite.client import MODEL
-from backends_suite.pod import Generations, Pod
-from fleet import HERE, POD_PORT, TOOLS
-from forked import Forked
-from observe import find_child
+from harness.fleet import HARNESS, POD_PORT, TOOLS
+from harness.forked import Forked
+from harness.observe import find_child
+from suites.backends.client import MODEL
+from suites.backends.pod import Generations, Pod
 
 SLOTS = 4
 ADMIN_KEY = secrets.token_hex()  # without one, SGLang refuses to pause
-STUBS = HERE / "sglang_stubs"
+STUBS = HARNESS / "sglang_stubs"
 ENVIRONMENT = {
     "CUDA_VISIBLE_DEVICES": "",
     "GLOO_SOCKET_IFNAME": "lo",

@@ -7,13 +7,13 @@ from typing import Any
 
 import openai
 
-from backends_suite.client import MODEL, Exchange, Request
-from backends_suite.comparison import Backends
-from backends_suite.engines import Ollama
-from backends_suite.gateway import Gateway
-from backends_suite.sglang_pod import SGLang
-from fleet import Failure
-from observe import wait_until
+from harness.fleet import Failure
+from harness.observe import wait_until
+from suites.backends.client import MODEL, Exchange, Request
+from suites.backends.comparison import Backends
+from suites.backends.engines import Ollama
+from suites.backends.gateway import Gateway
+from suites.backends.sglang_pod import SGLang
 
 
 def create_key(gateway: Gateway, name: str) -> str:

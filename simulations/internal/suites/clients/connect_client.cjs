@@ -1,4 +1,4 @@
-// Streams through rhumb connect with openai for Node at its default settings. connecting.py describes the protocol.
+// Streams through rhumb connect with openai for Node at its default settings. suites/connect describes the protocol.
 /* global console */
 const { readFileSync } = require("node:fs");
 const { OpenAI } = require("openai");

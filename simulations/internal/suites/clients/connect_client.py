@@ -1,6 +1,6 @@
 """Streams through rhumb connect with an SDK at its default settings: connect_client.py openai|anthropic|triton.
 
-connecting.py describes the protocol.
+suites/connect describes the protocol.
 """
 
 import json

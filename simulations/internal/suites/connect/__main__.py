@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-import connect_cost
-from connect_fleet import HOME, MODEL, PODS, Site, start_site
-from fleet import HERE, ROOT, TOOLS, TRITON, Failure, open_fleet
+from harness.fleet import ROOT, SUITES, TOOLS, TRITON, Failure, open_fleet
+from suites.connect import cost
+from suites.connect.site import HOME, MODEL, PODS, Site, start_site
 
 Command = list[str | Path]
 SDKS: dict[str, Command] = {
@@ -71,7 +71,7 @@ def run_streams(site: Site, clients: dict[str, Command], fault: Callable[[], Non
     environment = os.environ | site.environment() | {"NODE_PATH": str(TOOLS / "node/node_modules")}
     processes = {
         name: subprocess.Popen(
-            command, cwd=HERE / "clients", env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            command, cwd=SUITES / "clients", env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         for name, command in clients.items()
     }
@@ -169,7 +169,7 @@ def main() -> None:
         "drain": partial(check_simulated, name=f"{HOME} drained, then its pods killed", fault=Site.drain_home),
         # Half of the streams spill over, and then hold slots that the moved streams need.
         "spillover": partial(check_simulated, name=f"a full {HOME} drops packets", fault=Site.drop_home, home_pods=1),
-        "cost": connect_cost.measure,
+        "cost": cost.measure,
     }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to run")

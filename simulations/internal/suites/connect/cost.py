@@ -9,8 +9,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from connect_fleet import MODEL, STREAMS, Site, start_site
-from fleet import HTTP_PORT, Failure, cpu_seconds, open_fleet
+from harness.fleet import HTTP_PORT, Failure, cpu_seconds, open_fleet
+from suites.connect.site import MODEL, STREAMS, Site, start_site
 
 IDLE_MIB = 40
 REQUESTS = 500

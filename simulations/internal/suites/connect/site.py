@@ -10,9 +10,9 @@ import urllib.request
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackhole import drop_packets
-from fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, ZONE, Failure, Fleet, http_url
-from tap import Tap
+from harness.fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, ZONE, Failure, Fleet, http_url
+from suites.connect.blackhole import drop_packets
+from suites.connect.tap import Tap
 
 MODEL = "smol"
 HOME = "eu-west"  # the client's nearest region

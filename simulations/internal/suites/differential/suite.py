@@ -9,10 +9,22 @@ from collections import Counter, defaultdict
 from pathlib import Path
 from typing import Any
 
-from compare import abbreviate, describe_difference, is_valid_baseline, normalize
-from deltas import join_deltas
-from explained import EXPLANATIONS, Explanation
-from fleet import HERE, HTTP_PORT, ROOT, TOOLS, TRITON, Failure, Fleet, die_with_parent, http_url, open_fleet
+from harness.fleet import (
+    HARNESS,
+    HTTP_PORT,
+    ROOT,
+    SUITES,
+    TOOLS,
+    TRITON,
+    Failure,
+    Fleet,
+    die_with_parent,
+    http_url,
+    open_fleet,
+)
+from suites.differential.compare import abbreviate, describe_difference, is_valid_baseline, normalize
+from suites.differential.deltas import join_deltas
+from suites.differential.explained import EXPLANATIONS, Explanation
 
 MODEL = "hf/smol:135m"
 TRITON_MODELS = ("echo", "history", "words")
@@ -34,7 +46,7 @@ SERVE_CLIENTS = ("openai-latest", "http")
 
 def start(fleet: Fleet) -> list[dict[str, Any]]:
     """Starts llama-servers and Tritons behind Rhumb, and returns the clients' targets."""
-    flags = ("--embeddings", "--pooling", "mean", "--chat-template-file", str(HERE / "models/tools.jinja"))
+    flags = ("--embeddings", "--pooling", "mean", "--chat-template-file", str(HARNESS / "models/tools.jinja"))
     llamas = [fleet.start_llama(f"llama-{n}", fleet.host(2, n), MODEL, *flags) for n in (1, 2)]
     reranker = fleet.start_llama("reranker", fleet.host(3, 1), "reranker", "--reranking")
     tritons = [fleet.start_triton(f"triton-{n}", fleet.host(4, n), TRITON_MODELS) for n in (1, 2)]
@@ -95,7 +107,7 @@ def run_client(client: str, target: dict[str, Any], only: str) -> dict[str, Any]
         output = subprocess.check_output(
             CLIENTS[client],
             input=json.dumps(target | {"only": only}).encode(),
-            cwd=HERE / "clients",
+            cwd=SUITES / "clients",
             env=os.environ
             | {"NODE_PATH": str(TOOLS / "node/node_modules"), "PYTHONWARNINGS": "ignore::DeprecationWarning"},
             timeout=CLIENT_SECONDS,

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from assembled import APIS, MODEL, Answer, Client, ask, require
-from fleet import ADMIN_PORT, POD_PORT, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
-from mortal import Fuse, Relay
-from observe import sum_metric, wait_until
-from vllm_suite import launcher
-from vllm_suite.pod import Pod
+from harness.fleet import ADMIN_PORT, POD_PORT, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
+from harness.observe import sum_metric, wait_until
+from suites.resume.assembled import APIS, MODEL, Answer, Client, ask, require
+from suites.resume.mortal import Fuse, Relay
+from suites.vllm import launcher
+from suites.vllm.pod import Pod
 
 LLAMA, VLLM = "llama.cpp", "vllm"
 SCRIPTED = TOOLS / "scripted"

@@ -10,7 +10,7 @@ import openai
 from openai.lib.streaming.chat import ChatCompletionStreamState
 from openai.lib.streaming.responses import ResponseStreamState
 
-from fleet import Failure
+from harness.fleet import Failure
 
 MODEL = "scripted"
 LIMIT = 200

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from breakable import read_all
+from harness.breakable import read_all
 
 STREAM = re.compile(rb'"stream": ?true')
 EVENT_END = re.compile(rb"\n\n")

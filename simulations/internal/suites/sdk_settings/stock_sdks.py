@@ -6,9 +6,9 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-import resolver
-from fleet import POD_PORT, ROOT, ZONE, Failure, Fleet, http_url, open_fleet
-from timeouts import SDKS, Client, enter_namespaces, nearest_zone, start_regions, use_resolver, wait
+from harness import resolver
+from harness.fleet import POD_PORT, ROOT, ZONE, Failure, Fleet, http_url, open_fleet
+from suites.sdk_settings.timeouts import SDKS, Client, enter_namespaces, nearest_zone, start_regions, use_resolver, wait
 
 # Nearest to the clients first. All but the last are killed in turn.
 REGIONS = {

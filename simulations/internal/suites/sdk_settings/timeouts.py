@@ -17,12 +17,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import resolver
-from fleet import (
+from harness import resolver
+from harness.fleet import (
     GRPC_PORT,
-    HERE,
     POD_PORT,
     ROOT,
+    SUITES,
     TOOLS,
     TRITON,
     ZONE,
@@ -32,7 +32,7 @@ from fleet import (
     http_url,
     open_fleet,
 )
-from messages_pod import MessagesPod
+from suites.sdk_settings.messages_pod import MessagesPod
 
 # Nearest to the clients first.
 REGIONS = {"eu-west": "aws/eu-west-1", "us-east": "aws/us-east-1", "ap-northeast": "aws/ap-northeast-1"}
@@ -43,8 +43,8 @@ SLOW_SECONDS = 20  # a healthy response that takes this long must not be mistake
 WATCH_SECONDS = 60
 GRPC_RESOLVE_SECONDS = 35  # by default, gRPC looks a name up at most every 30 s
 CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
-PYTHON_CLIENT = HERE / "clients/timeouts_client.py"
-SOURCES = (PYTHON_CLIENT, HERE / "clients/timeouts_client.cjs", HERE / "clients/openaigo/timeouts/main.go")
+PYTHON_CLIENT = SUITES / "clients/timeouts_client.py"
+SOURCES = (PYTHON_CLIENT, SUITES / "clients/timeouts_client.cjs", SUITES / "clients/openaigo/timeouts/main.go")
 
 
 @dataclass

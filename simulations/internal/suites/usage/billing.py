@@ -13,14 +13,14 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-import prices
-from fleet import ADMIN_PORT, HERE, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
-from observe import wait_until
-from vllm_suite import launcher
-from vllm_suite.pod import Pod
+from harness.fleet import ADMIN_PORT, HARNESS, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
+from harness.observe import wait_until
+from suites.usage import prices
+from suites.vllm import launcher
+from suites.vllm.pod import Pod
 
 MODEL = "smol"
-TEMPLATE = str(HERE / "models/whole-tools.jinja")
+TEMPLATE = str(HARNESS / "models/whole-tools.jinja")
 TOLERANCE = 0.02
 REPEATS = 6  # requests of each kind and key
 CLIENTS = 3

@@ -15,8 +15,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
-import prices
-from fleet import ADMIN_PORT, ROOT, Failure, Fleet, get_json, http_url, open_fleet
+from harness.fleet import ADMIN_PORT, ROOT, Failure, Fleet, get_json, http_url, open_fleet
+from suites.usage import prices
 
 MODEL = "smol"
 REGIONS = {"eu-west": "aws/eu-west-1", "eu-central": "aws/eu-central-1"}

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any
 
-from fleet import ADMIN_PORT, Fleet
+from harness.fleet import ADMIN_PORT, Fleet
 
 TEAM = "research"
 # Per million tokens.

@@ -5,13 +5,13 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from fleet import ROOT, open_fleet
-from steps import Steps
-from vllm_suite import launcher
-from vllm_suite.benchmarks import BENCHMARKS
-from vllm_suite.differential import OPENAI_CLIENTS, differential
-from vllm_suite.faults import FAULTS
-from vllm_suite.region import Region
+from harness.fleet import ROOT, open_fleet
+from harness.steps import Steps
+from suites.vllm import launcher
+from suites.vllm.benchmarks import BENCHMARKS
+from suites.vllm.differential import OPENAI_CLIENTS, differential
+from suites.vllm.faults import FAULTS
+from suites.vllm.region import Region
 
 DIFFERENTIAL = "differential"
 PACED_STEPS: dict[str, Callable[[Region], str | None]] = {
@@ -25,7 +25,7 @@ def run_paced(region: Region, name: str) -> str:
 
 def main() -> None:
     names = [DIFFERENTIAL, *PACED_STEPS]
-    parser = argparse.ArgumentParser(prog="vllm_suite", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make test-vllm", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")
     parser.add_argument("--client", action="append", choices=OPENAI_CLIENTS, help="compare only this client")

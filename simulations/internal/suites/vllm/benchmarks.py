@@ -4,10 +4,10 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from fleet import TOOLS, Failure
-from observe import wait_until
-from vllm_suite.pod import STARTUP_SECONDS, WEIGHTS
-from vllm_suite.region import Region
+from harness.fleet import TOOLS, Failure
+from harness.observe import wait_until
+from suites.vllm.pod import STARTUP_SECONDS, WEIGHTS
+from suites.vllm.region import Region
 
 REQUESTS = 12
 PROMPT_TOKENS = 64

@@ -1,14 +1,14 @@
 """Runs the differential suite on vLLM with the whole model."""
 
-from explained import FOR_ALL_ENGINES
-from fleet import HERE, Fleet
-from suite import CLIENTS, MODEL, compare_paths, start_paths
-from vllm_suite.pod import Pod
+from harness.fleet import HARNESS, Fleet
+from suites.differential.explained import FOR_ALL_ENGINES
+from suites.differential.suite import CLIENTS, MODEL, compare_paths, start_paths
+from suites.vllm.pod import Pod
 
 # Sampling is greedy and the prefix cache is off, so equal requests get equal responses.
 FLAGS = ("--max-model-len", "4096", "--no-enable-prefix-caching")
 CHAT_FLAGS = (
-    *("--override-generation-config", '{"temperature": 0}', "--chat-template", str(HERE / "models/tools.jinja")),
+    *("--override-generation-config", '{"temperature": 0}', "--chat-template", str(HARNESS / "models/tools.jinja")),
     *("--enable-auto-tool-choice", "--tool-call-parser", "hermes"),
 )
 POOLING_FLAGS = ("--runner", "pooling", "--convert", "embed", "--hf-overrides", '{"num_hidden_layers": 2}')

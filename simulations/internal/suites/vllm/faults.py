@@ -8,11 +8,11 @@ import urllib.error
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from fleet import Failure
-from observe import wait_until
-from vllm_suite.load import Load, connect
-from vllm_suite.pod import WEIGHTS, Pod
-from vllm_suite.region import CLIENTS, MODEL, QUEUE_LIMIT, SLOTS, Region
+from harness.fleet import Failure
+from harness.observe import wait_until
+from suites.vllm.load import Load, connect
+from suites.vllm.pod import WEIGHTS, Pod
+from suites.vllm.region import CLIENTS, MODEL, QUEUE_LIMIT, SLOTS, Region
 
 PAUSE_SECONDS = 12
 

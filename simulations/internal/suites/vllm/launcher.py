@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from importlib.metadata import entry_points
 from pathlib import Path
 
-from fleet import HERE, TOOLS
-from forked import Forked
+from harness.fleet import HARNESS, TOOLS
+from harness.forked import Forked
 
-PLUGIN = HERE / "vllm_plugin"
+PLUGIN = HARNESS / "vllm_plugin"
 ENVIRONMENT = {
     # These two keep PyTorch from initializing CUDA, after which vLLM would not fork its engine process.
     "CUDA_VISIBLE_DEVICES": "",

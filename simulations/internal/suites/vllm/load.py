@@ -10,8 +10,8 @@ from typing import Any, Self
 
 import openai
 
-from fleet import Failure
-from observe import wait_until
+from harness.fleet import Failure
+from harness.observe import wait_until
 
 TIMEOUT = 120
 KINDS = ("chat stream", "completion stream", "chat")

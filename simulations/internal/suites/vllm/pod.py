@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from fleet import POD_PORT, TOOLS, Fleet, Process, http_url
-from observe import find_child, sum_metric
-from vllm_suite import launcher
+from harness.fleet import POD_PORT, TOOLS, Fleet, Process, http_url
+from harness.observe import find_child, sum_metric
+from suites.vllm import launcher
 
 WEIGHTS = TOOLS / "weights"
 STARTUP_SECONDS = 600

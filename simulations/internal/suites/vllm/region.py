@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from fleet import ADMIN_PORT, Failure, Fleet, get_json, http_url
-from observe import sum_metric
-from vllm_suite.load import KINDS, Answer, Load, Request, connect, send
-from vllm_suite.pod import Pod
+from harness.fleet import ADMIN_PORT, Failure, Fleet, get_json, http_url
+from harness.observe import sum_metric
+from suites.vllm.load import KINDS, Answer, Load, Request, connect, send
+from suites.vllm.pod import Pod
 
 MODEL = "smol"
 SLOTS = 8

@@ -1,5 +1,5 @@
 // A separate module keeps the SDK's dependencies out of Rhumb.
-module github.com/rhumb-lb/rhumb/simulations/internal/engines/clients/openaigo
+module github.com/rhumb-lb/rhumb/simulations/internal/suites/clients/openaigo
 
 go 1.26.0
 

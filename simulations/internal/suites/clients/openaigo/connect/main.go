@@ -1,4 +1,4 @@
-// Command connect streams through rhumb connect with openai-go at its default settings. connecting.py describes the
+// Command connect streams through rhumb connect with openai-go at its default settings. suites/connect describes the
 // protocol.
 package main
 

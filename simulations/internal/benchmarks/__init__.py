@@ -1,0 +1,1 @@
+"""Measurements of Rhumb beside other proxies and routers."""

@@ -1,0 +1,1 @@
+"""What the suites, benchmarks and tutorials share: processes, machines, engines and models."""

@@ -1,0 +1,1 @@
+"""Tests of Rhumb with real engines and SDKs. Each has a make target."""

@@ -1,0 +1,1 @@
+"""Runs the manual's tutorials and recipes as they are written."""
