@@ -2,7 +2,6 @@
 package multidial
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,16 +13,29 @@ import (
 // nextAddressAfter is how long an address may be silent before the next is tried too (RFC 8305 section 5).
 const nextAddressAfter = 250 * time.Millisecond
 
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
 // First dials hostPort's port at each of addrs in order, and returns the first connection, or else the first error.
 // Unlike [net.Dialer], it does not wait for a silent address to time out.
-func First(ctx context.Context, dial func(ctx context.Context, network, address string) (net.Conn, error),
-	network, hostPort string, addrs []netip.Addr,
-) (net.Conn, error) {
+func First(ctx context.Context, dial dialFunc, network, hostPort string, addrs []netip.Addr) (net.Conn, error) {
+	return race(ctx, dial, network, hostPort, nil, addrs)
+}
+
+// NameFirst is like [First], but begins with hostPort itself. It does not wait for a silent resolver either.
+func NameFirst(ctx context.Context, dial dialFunc, network, hostPort string, addrs []netip.Addr) (net.Conn, error) {
+	return race(ctx, dial, network, hostPort, []string{hostPort}, addrs)
+}
+
+// race dials the targets, and then hostPort's port at each of addrs.
+func race(ctx context.Context, dial dialFunc, network, hostPort string, targets []string, addrs []netip.Addr) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
 		return nil, err
 	}
-	if len(addrs) == 0 {
+	for _, addr := range addrs {
+		targets = append(targets, net.JoinHostPort(addr.Unmap().String(), port))
+	}
+	if len(targets) == 0 {
 		return nil, errors.New(host + " has no address")
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -33,8 +45,8 @@ func First(ctx context.Context, dial func(ctx context.Context, network, address 
 		err  error
 	}
 	results := make(chan result)
-	try := func(addr netip.Addr) {
-		conn, err := dial(ctx, network, net.JoinHostPort(addr.Unmap().String(), port))
+	try := func(target string) {
+		conn, err := dial(ctx, network, target)
 		select {
 		case results <- result{conn, err}:
 		case <-ctx.Done():
@@ -43,11 +55,11 @@ func First(ctx context.Context, dial func(ctx context.Context, network, address 
 			}
 		}
 	}
-	for pending := 0; pending > 0 || len(addrs) > 0; {
+	for pending := 0; pending > 0 || len(targets) > 0; {
 		var next <-chan time.Time
-		if len(addrs) > 0 {
-			go try(addrs[0])
-			addrs = addrs[1:]
+		if len(targets) > 0 {
+			go try(targets[0])
+			targets = targets[1:]
 			pending++
 			next = time.After(nextAddressAfter)
 		}
@@ -60,7 +72,9 @@ func First(ctx context.Context, dial func(ctx context.Context, network, address 
 				return r.conn, nil
 			}
 			pending--
-			err = cmp.Or(err, r.err)
+			if err == nil || errors.As(err, new(*net.DNSError)) { // an address's error says more about the host
+				err = r.err
+			}
 		}
 	}
 	return nil, err

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,22 +11,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
-// withPublishedAddrs returns a dialer that uses the addresses in a region's status if its host name does not resolve.
-// Spillover then needs neither a delegated zone nor a live director.
+// withPublishedAddrs returns a dialer that uses the addresses in a region's status if its host name gives no connection
+// at once. Spillover then needs no resolver, delegated zone or live director. The name comes first, because a private
+// zone may know a better path.
 func withPublishedAddrs(dial link.DialFunc, snapshot func() regions.Snapshot) link.DialFunc {
 	if dial == nil {
 		dial = link.Dialer().DialContext
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
-		if !errors.As(err, new(*net.DNSError)) {
-			return conn, err
+		if _, err := netip.ParseAddrPort(address); err == nil {
+			return dial(ctx, network, address)
 		}
-		addrs := publishedAddrs(snapshot(), address)
-		if len(addrs) == 0 {
-			return nil, err
-		}
-		return multidial.First(ctx, dial, network, address, addrs)
+		return multidial.NameFirst(ctx, dial, network, address, publishedAddrs(snapshot(), address))
 	}
 }
 

@@ -4,10 +4,14 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -30,4 +34,42 @@ func TestSpillOverToARegionWhoseNameDoesNotResolve(t *testing.T) {
 		res, _, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 2))
 		return err == nil && res.StatusCode == http.StatusOK && res.Header.Get(proxy.RegionHeader) == "eu-west"
 	}, "us-east reaches eu-west at its published address")
+}
+
+func TestPeerIsDialedWhateverTheResolverDoes(t *testing.T) {
+	const name, published = "eu.inference.test:443", "192.0.2.1:443"
+	endpoint := regions.Endpoint{Scheme: "https", Host: "eu.inference.test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+	snapshot := regions.NewSnapshot([]regions.Report{{Status: &regions.Status{Agent: "eu/a", Region: "eu", Endpoints: []regions.Endpoint{endpoint}}}})
+	for resolver, c := range map[string]struct {
+		resolve func(context.Context) error
+		want    string
+		within  time.Duration
+	}{
+		"answers": {func(context.Context) error { return nil }, name, 0},
+		"refuses": {func(context.Context) error { return new(net.DNSError) }, published, 0},
+		"is silent": {func(ctx context.Context) error {
+			<-ctx.Done()
+			return &net.DNSError{IsTimeout: true}
+		}, published, 250 * time.Millisecond},
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			var reached string
+			dial := withPublishedAddrs(func(ctx context.Context, _, address string) (net.Conn, error) {
+				if address == name {
+					if err := c.resolve(ctx); err != nil {
+						return nil, err
+					}
+				}
+				reached = address
+				return new(net.TCPConn), nil
+			}, func() regions.Snapshot { return snapshot })
+			ctx, cancel := context.WithTimeout(t.Context(), proxy.DefaultLimits().Dial)
+			defer cancel()
+			began := time.Now()
+			_, err := dial(ctx, "tcp", name)
+			if took := time.Since(began); err != nil || reached != c.want || took > c.within {
+				t.Errorf("the resolver %s: reached %q after %v (%v), want %s within %v", resolver, reached, took, err, c.want, c.within)
+			}
+		})
+	}
 }
