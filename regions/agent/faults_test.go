@@ -29,6 +29,7 @@ type faultyFleet struct {
 	peers  []*site
 	pods   []*tritontest.Pod // of all regions
 	silent sync.Map          // addresses whose packets are dropped
+	outage linkOutage
 }
 
 // withFaultyFleet runs f with a fleet that has the given number of pods in each region, starting with home.
@@ -47,6 +48,7 @@ func withFaultyFleet(t *testing.T, pods []int, f func(*faultyFleet)) {
 				if err != nil {
 					return nil, err
 				}
+				c = g.outage.affect(c, address)
 				return lossyConn{c, func() bool { _, is := g.silent.Load(address); return is }}, nil
 			}
 			sites, g.pods = append(sites, m.start(o, started)), append(g.pods, started...)

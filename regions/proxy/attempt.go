@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -54,6 +55,8 @@ type attempt struct {
 	hold       atomic.Int64    // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
 	departure  atomicEnum[departure]
 	stranded   atomic.Bool // it was reported for having stayed on a pod that is being stopped
+
+	peerLink atomic.Pointer[outage.Link] // nil unless it runs in another region, over a connection with pings
 
 	cause  retry.Cause   // why it has ended
 	took   time.Duration // until then

@@ -158,7 +158,7 @@ func (a *attempt) condition(now time.Time) evict.Destination {
 			at.Redundant = a.x.proxy.places.CanMove(now, regions.Request{Model: a.x.req.Model}, pool.Stall{}, false)
 		}
 		return at
-	case a.departure.Load() == copyDemanded:
+	case a.peerNeedsCopy():
 		return evict.Destination{Kind: evict.Peer, Health: evict.Unanswering}
 	case a.kind == retry.Peer && judges:
 		return evict.Destination{Kind: evict.Peer, Health: judge.HealthOf(a.dest.Region.Region(), a.x.req.Model)}

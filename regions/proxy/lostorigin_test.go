@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 )
 
 // occupy sends n jobs from a region or client over guarded connections, and returns how many were answered.
@@ -49,29 +49,43 @@ func (g *jobRig) occupy(n int, from regions.ID, takes time.Duration) int {
 	return len(answered)
 }
 
+// retransmissions returns the state of Linux's TCP at a time after the start of an outage.
+func retransmissions(at, downFor, roundTrip time.Duration) outage.Retransmissions {
+	r := outage.Retransmissions{Timeout: 200*time.Millisecond + roundTrip, RoundTrip: roundTrip, SinceSent: at, SinceReply: at}
+	for r.SinceSent >= r.Timeout {
+		r.SinceSent -= r.Timeout
+		r.Timeout *= 2
+		r.Count++
+		if delivered := at-r.SinceSent >= downFor; delivered && r.SinceSent >= roundTrip {
+			return outage.Retransmissions{}
+		}
+	}
+	return r
+}
+
 func TestSlotsOfALostRegionGoToWaitingRequests(t *testing.T) {
-	const slots, longJob = 8, 10 * time.Second
+	const slots, longJob = 8, 12 * time.Second
+	const short = 4990 * time.Millisecond
 	afterLongJob := longJob + admit.DefaultOptions().Poll // the rig does not wake the queue
 	for name, c := range map[string]struct {
 		from               regions.ID
-		silentFor          time.Duration
+		downFor, roundTrip time.Duration
 		jobs, wantAnswered int
 		wantSlotBy         time.Duration
 	}{
-		"a lost region":          {"eu", forever, slots, 0, 3*time.Second + pool.CanariesEvery},
-		"a short interruption":   {"eu", 2900 * time.Millisecond, slots, slots, afterLongJob},
-		"a slot is free":         {"eu", forever, slots - 1, slots - 1, time.Second},
-		"a client, not a region": {"", forever, slots, slots, afterLongJob},
+		"a lost region":            {"eu", forever, time.Millisecond, slots, 0, 7 * time.Second},
+		"a lost region, far away":  {"eu", forever, 130 * time.Millisecond, slots, 0, 11 * time.Second},
+		"a short outage":           {"eu", short, time.Millisecond, slots, slots, afterLongJob},
+		"a short outage, far away": {"eu", short, 130 * time.Millisecond, slots, slots, afterLongJob},
+		"a slot is free":           {"eu", forever, 0, slots - 1, slots - 1, time.Second},
+		"a client, not a region":   {"", forever, 0, slots, slots, afterLongJob},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				g := newJobRig(t, 1)
 				began := time.Now()
 				g.proxy.SetUnacknowledged(func(net.Conn) time.Duration {
-					if silence := time.Since(began); silence <= c.silentFor {
-						return silence
-					}
-					return 0
+					return retransmissions(time.Since(began), c.downFor, c.roundTrip).Downtime()
 				})
 				answered := make(chan int)
 				go func() { answered <- g.occupy(c.jobs, c.from, longJob) }()

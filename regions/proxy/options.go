@@ -66,7 +66,7 @@ type Options struct {
 	// SpillTLS configures HTTPS to peer regions. Nil uses the system roots and no
 	// client certificate.
 	SpillTLS *tls.Config
-	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 5 s.
+	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 12 s.
 	RegionTimeout time.Duration
 	// Routes holds the retry and resumption settings per model.
 	Routes map[regions.ModelName]Route

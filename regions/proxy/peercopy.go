@@ -32,7 +32,12 @@ func (x *exchange) shareCopy(h http.Header) {
 
 // peerMakesCopies reports whether the attempt's region is in charge of copying it.
 func (a *attempt) peerMakesCopies() bool {
-	return a.dest.Region != nil && a.departure.Load() != copyDemanded
+	return a.dest.Region != nil && !a.peerNeedsCopy()
+}
+
+// peerNeedsCopy reports whether the attempt's region has demanded a copy, or may be unable to.
+func (a *attempt) peerNeedsCopy() bool {
+	return a.departure.Load() == copyDemanded || a.peerLink.Load().IsSilent()
 }
 
 // isPeersCopy reports whether the request is another region's copy. One that has output has won, and is a copy no more.

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
@@ -132,6 +133,9 @@ func (t attemptTrace) GotConn(conn net.Conn, reused bool) {
 	}
 	if c, ok := conn.(*link.Conn); ok {
 		t.a.conn, t.a.wrote = c, c.Wrote()
+	}
+	if t.a.kind == retry.Peer {
+		t.a.peerLink.Store(outage.LinkOf(conn))
 	}
 }
 

@@ -5,6 +5,7 @@
 // a client cannot bring about, and that the client's connection failed.
 //
 // [Unacknowledged] shows the other side of an outage: that a region which sent requests here has been cut off.
+// A [Link] shows the same of a region to which requests were sent.
 package outage
 
 import (

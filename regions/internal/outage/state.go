@@ -28,8 +28,8 @@ func tcpInfo(c net.Conn) (syscall.TCPInfo, error) {
 	return info, err
 }
 
-// Unacknowledged returns for how long the kernel has been sending data on c without any reply. It is zero for a peer
-// that is idle or does not read, and for a connection that is closed or not TCP.
+// Unacknowledged returns the [Retransmissions.Downtime] of c. It is zero for a peer that is idle or does not read, and
+// for a connection that is closed or not TCP.
 func Unacknowledged(c net.Conn) time.Duration {
 	info, err := tcpInfo(c)
 	if err != nil {
@@ -39,15 +39,13 @@ func Unacknowledged(c net.Conn) time.Duration {
 }
 
 func unacknowledged(info *syscall.TCPInfo) time.Duration {
-	if info.Retransmits == 0 {
-		return 0
-	}
-	// The last acknowledgment is also old if the connection was idle before. The timeout doubles with each
-	// retransmission, so it shows when the data was first sent.
-	timeout := time.Duration(info.Rto) * time.Microsecond
-	expired := timeout - timeout>>info.Retransmits
-	sinceFirstSent := expired + time.Duration(info.Last_data_sent)*time.Millisecond
-	return min(sinceFirstSent, time.Duration(info.Last_ack_recv)*time.Millisecond)
+	return Retransmissions{
+		Count:      info.Retransmits,
+		Timeout:    time.Duration(info.Rto) * time.Microsecond,
+		RoundTrip:  time.Duration(info.Rtt) * time.Microsecond,
+		SinceSent:  time.Duration(info.Last_data_sent) * time.Millisecond,
+		SinceReply: time.Duration(info.Last_ack_recv) * time.Millisecond,
+	}.Downtime()
 }
 
 func stateOf(c net.Conn, age time.Duration) State {

@@ -56,9 +56,11 @@ func TestUnacknowledged(t *testing.T) {
 		want time.Duration
 	}{
 		"idle, or not reading":   {syscall.TCPInfo{Rto: 200_000, Last_data_sent: 9000, Last_ack_recv: 9000}, 0},
-		"one loss after a pause": {syscall.TCPInfo{Retransmits: 1, Rto: 400_000, Last_data_sent: 50, Last_ack_recv: 9000}, 250 * time.Millisecond},
-		"lossy, but replying":    {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_ack_recv: 1000}, time.Second},
-		"cut off":                {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_ack_recv: 3200}, 3 * time.Second},
+		"one loss after a pause": {syscall.TCPInfo{Retransmits: 1, Rto: 400_000, Last_data_sent: 50, Last_ack_recv: 9000}, 200 * time.Millisecond},
+		"lossy, but replying":    {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_data_sent: 100, Last_ack_recv: 1100}, time.Second},
+		"a reply may yet come":   {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Rtt: 80_000, Last_data_sent: 100, Last_ack_recv: 3300}, 1400 * time.Millisecond},
+		"cut off":                {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_data_sent: 100, Last_ack_recv: 3300}, 3 * time.Second},
+		"not tried since":        {syscall.TCPInfo{Retransmits: 4, Rto: 3_200_000, Last_data_sent: 3000, Last_ack_recv: 6200}, 3 * time.Second},
 	} {
 		if got := unacknowledged(&c.info); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)

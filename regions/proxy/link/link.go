@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/sock"
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 )
@@ -38,10 +39,9 @@ const (
 	// round trips) each time. It is half the peer's own idle timeout, so that the
 	// peer never closes a connection just as it is reused.
 	idlePeer = 30 * time.Second
-	// peerPingAfter and peerPingWait detect a vanished region 5 s after its last HTTP/2 frame, so
-	// that its requests can be retried. The 2 s wait for a ping's reply is ample, since a round
-	// trip between regions takes at most 0.4 s.
-	peerPingAfter, peerPingWait = 3 * time.Second, 2 * time.Second
+	// peerPingAfter and peerPingWait end the connection to a vanished region, but outlast a short outage of the link.
+	// Requests that can run elsewhere leave sooner; see [outage.Link].
+	peerPingAfter, peerPingWait = time.Second, outage.Recovery
 )
 
 // Options configures [Links].
@@ -53,7 +53,7 @@ type Options struct {
 	DialPod DialFunc
 	// TLS configures HTTPS to peer regions. Nil uses the system roots and no client certificate.
 	TLS *tls.Config
-	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 5 s.
+	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 12 s.
 	RegionTimeout time.Duration
 	Now           func() time.Time
 }
@@ -111,6 +111,7 @@ func New(o Options) *Links {
 	for _, t := range []*http.Transport{l.secure, l.grpcTLS, l.plain} {
 		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingWait}
 		t.IdleConnTimeout = idlePeer
+		t.DialContext = recordingSilence(t.DialContext)
 	}
 	for _, t := range []*http.Transport{l.grpc, l.grpcFresh, l.grpcTLS, l.plain} {
 		t.MaxResponseHeaderBytes = maxCallHeaders
@@ -203,6 +204,17 @@ func countingDialer(o Options, dial DialFunc) DialFunc {
 			return nil, err
 		}
 		return &Conn{Conn: sock.Wrap(c)}, nil
+	}
+}
+
+// recordingSilence wraps a counting dialer so that each [Conn] holds an [outage.Link].
+func recordingSilence(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
+		if counted, ok := c.(*Conn); ok {
+			counted.Conn = outage.NewLink(counted.Conn)
+		}
+		return c, err
 	}
 }
 

@@ -35,6 +35,7 @@ PROMPTS = [f"Write a long essay about {topic}." for topic in TOPICS.split()]
 TOKENS = 60
 LOSE_AFTER_PIECES = 3  # of every stream
 EXTRA_PAUSE_SECONDS = 5
+SPILLOVER_PAUSE_SECONDS = 8  # spilled streams keep their slots until the outage is known to exceed 5 s
 RUN_SECONDS = 300
 
 
@@ -117,17 +118,17 @@ def is_seamless(site: Site, prompt: str, text: str) -> bool:
     return any(a.output.startswith(b.prefill) and text == b.prefill + b.output for a in first for b in second)
 
 
-def check_loss(site: Site, name: str, streams: dict[str, Stream], whole: dict[str, Stream]) -> bool:
+def check_loss(site: Site, name: str, streams: dict[str, Stream], whole: dict[str, Stream], limit: float = 0) -> bool:
     """Fails on a gap or a repeat, and reports whether all pauses are within the limit."""
     equal = [prompt for prompt in PROMPTS if streams[prompt].text == whole[prompt].text]
     pause = max(stream.pause for stream in streams.values())
-    first_token = max(stream.first_token for stream in whole.values())
+    limit = limit or EXTRA_PAUSE_SECONDS + max(stream.first_token for stream in whole.values())
     print(f"{name}: {len(equal)} of {len(PROMPTS)} texts equal the uninterrupted ones;", end=" ")
-    print(f"longest pause {pause:.1f} s (limit: {EXTRA_PAUSE_SECONDS} s + {first_token:.1f} s)", flush=True)
+    print(f"longest pause {pause:.1f} s (limit: {limit:.1f} s)", flush=True)
     for prompt in PROMPTS:
         if not (is_seamless(site, prompt, streams[prompt].text) if site.taps else prompt in equal):
             raise Failure(f"the text for {prompt!r} has a gap or a repeat: {streams[prompt].text!r}")
-    return pause <= EXTRA_PAUSE_SECONDS + first_token
+    return pause < limit
 
 
 def check_engine(rhumb: Path, real: bool) -> bool:
@@ -152,13 +153,15 @@ def check_engine(rhumb: Path, real: bool) -> bool:
     return all(in_time)
 
 
-def check_simulated(rhumb: Path, name: str, fault: Callable[[Site], None], home_pods: int = PODS) -> bool:
+def check_simulated(
+    rhumb: Path, name: str, fault: Callable[[Site], None], home_pods: int = PODS, limit: float = 0
+) -> bool:
     print("\ntritonclient on simulated pods", flush=True)
     with open_fleet(rhumb, "connect") as fleet:
         whole = run_streams(start_site(fleet, real=False), TRITONCLIENT, lambda: None)
     with open_fleet(rhumb, "connect") as fleet:
         site = start_site(fleet, real=False, home_pods=home_pods)
-        return check_loss(site, name, run_streams(site, TRITONCLIENT, partial(fault, site)), whole)
+        return check_loss(site, name, run_streams(site, TRITONCLIENT, partial(fault, site)), whole, limit)
 
 
 def main() -> None:
@@ -168,7 +171,13 @@ def main() -> None:
         "triton": partial(check_engine, real=False),
         "drain": partial(check_simulated, name=f"{HOME} drained, then its pods killed", fault=Site.drain_home),
         # Half of the streams spill over, and then hold slots that the moved streams need.
-        "spillover": partial(check_simulated, name=f"a full {HOME} drops packets", fault=Site.drop_home, home_pods=1),
+        "spillover": partial(
+            check_simulated,
+            name=f"a full {HOME} drops packets",
+            fault=Site.drop_home,
+            home_pods=1,
+            limit=SPILLOVER_PAUSE_SECONDS,
+        ),
         "cost": cost.measure,
     }
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
