@@ -65,7 +65,7 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 	}
 	var nearest [maxRankedTargets + 1]target // the last element is scratch space
 	n, most := 0, maxSpillTargets
-	if t.Regions[from].Restricted || s.Supply[from].backlog || s.followed {
+	if t.Regions[from].Restricted || s.Supply[from].backlog || s.followed || s.Supply[from].Tier > Shaky {
 		most = maxRankedTargets
 	}
 	for i, have := range s.Supply {

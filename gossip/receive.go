@@ -295,7 +295,7 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 	}
 	i.count(kind, "accepted")
 	i.propagate(k, body, cert, raw, received, by)
-	i.announceRoster(k, before, r, now)
+	i.announceOffer(k, cert, before, r, now)
 	i.applyRecord(body, cert, received, j, now)
 	return j.Status != nil
 }

@@ -111,27 +111,6 @@ func (n *Node) encodedRosters() [][]byte {
 	return n.rosters.library.Encoded()
 }
 
-// announceRoster has a director pass a status with a new roster on to the agents of other regions, which would otherwise
-// learn of new names only from a digest or, over a link, from the next full state. before may be nil.
-func (i *receiver) announceRoster(k recordKey, before, r *record, now time.Time) {
-	if r.status == nil || i.opts.role() != RoleDirector {
-		return
-	}
-	var last regions.RosterID
-	if before != nil && before.status != nil {
-		last = before.status.Roster
-	}
-	if r.status.Roster == last {
-		return
-	}
-	others := i.members.filter(func(e *member) bool {
-		return e.State == MemberAlive && e.verified && e.Role == RoleAgent && e.Region != r.status.Region
-	})
-	for _, to := range others {
-		i.sendMessage(to, k.queueKey(), encodeRelayed(r.raw, now.Sub(r.received)))
-	}
-}
-
 // handleRoster processes the response to a roster request.
 func (i *receiver) handleRoster(encoded []byte, now time.Time) {
 	if _, requested := i.rosterRequests[roster.IDOf(encoded)]; !requested {

@@ -54,7 +54,7 @@ type Request struct {
 	// Streams is true if the response is an event stream.
 	Streams bool
 	// From is the region that spilled the request over, or empty if it came from
-	// a client. A spilled-in request is neither queued nor forwarded again.
+	// a client. A spilled-in request is never forwarded again, and queues only if that region cannot serve it.
 	From ID
 	// Key is the ID of the request's API key, or empty without authentication.
 	// The secret itself is never sent to pods or other regions.

@@ -182,7 +182,8 @@ type SpillRow struct {
 	Model   ModelName
 	Targets []SpillTarget // best first
 	// Further continues Targets, for requests that may not use some of those. Its entries have no Endpoint. It is
-	// empty unless an agent of the source has set [Status.Restricted], or has queued requests of low priority.
+	// empty unless an agent of the source has set [Status.Restricted], has queued requests of low priority, or
+	// cannot serve the model.
 	Further []SpillTarget `json:",omitempty"`
 	// Lifetime is how long after its receipt this SpillRow may be used.
 	Lifetime time.Duration

@@ -66,7 +66,7 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	switch {
 	case !ok && len(warnings) > 0:
 		return nil, admin.NotFound("no allowed region serves the model %q: %s", asked, strings.Join(warnings, "\n"))
-	case !ok:
+	case !ok, !q.Has("at") && w.isRemoved(asked):
 		return nil, admin.NotFound("no region serves the model %q", asked)
 	}
 	out := explanationToAPI(&e, table, in)

@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -82,6 +83,7 @@ type planLoop struct {
 	set      *settings
 	moves    []geo.Move // latest corrections to the GeoIP map
 	labels   *labels
+	names    names.Tracker
 	peerList peerList
 	contact  fleetContact
 	gen      uint64
@@ -155,7 +157,7 @@ func (l *planLoop) step(now time.Time) {
 		logServiceChanges(l.log, old.table, change.Table)
 	}
 	l.updateContact(&change.Inputs, now)
-	l.publish(snapshot, view, &change)
+	l.publish(snapshot, view, &change, now)
 	l.metrics.planned(change.Table, change.Inputs.Latency)
 	if l.onPlan != nil {
 		l.onPlan(change)
@@ -185,7 +187,7 @@ func (l *planLoop) correctMap(s regions.Snapshot) {
 }
 
 // publish builds and stores a new routing state.
-func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.Change) {
+func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.Change, now time.Time) {
 	table := change.Table
 	for _, model := range l.labels.update(s, table, view) {
 		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])
@@ -194,6 +196,7 @@ func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.C
 		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, settings: l.set, labels: l.labels.current(), view: view,
 		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), synced: l.synced(), complete: l.complete(),
 	}
+	w.directory = l.updateNames(table, now)
 	targets, old := l.labels.names(table, l.set.why), l.state.Load()
 	if old != nil && !l.rebuild && old.sameAnswers(w, targets) {
 		w.answers, w.names = old.answers, old.names

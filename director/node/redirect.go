@@ -159,10 +159,8 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 		return director.Decision{}, redirect.ErrNotReady
 	case !ok && isBound(w.table.At(host).Services[model]):
 		return director.Decision{}, redirect.ErrResidency
-	case !ok:
+	case !ok, w.isRemoved(asked):
 		return director.Decision{}, redirect.ErrUnknownModel
-	case d.Barred:
-		return d, redirect.ErrBarred
 	}
 	a.decided.count(host, model, d.Client.Cell, 1)
 	a.recordDecision(w, host, &d)

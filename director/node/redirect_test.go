@@ -43,8 +43,8 @@ func TestRedirect(t *testing.T) {
 		{what: "models are not labels", model: "LLAMA", client: "81.2.69.1", err: redirect.ErrUnknownModel},
 		{what: "one is drained", do: func(r *rig) { r.publish("eu-west", func(s *regions.Status) { s.Draining = true }) },
 			model: "llama", client: "81.2.69.1", region: "us-east"},
-		{what: "all are drained", do: drained, model: "llama", client: "81.2.69.1", err: redirect.ErrBarred},
-		{what: "all are drained, no model named", do: drained, model: regions.Apex, client: "81.2.69.1", err: redirect.ErrBarred},
+		{what: "all are drained", do: drained, model: "llama", client: "81.2.69.1", region: "eu-west"},
+		{what: "all are drained, no model named", do: drained, model: regions.Apex, client: "81.2.69.1", region: "eu-west"},
 		{what: "all are drained, unknown model", do: drained, model: "gpt", client: "81.2.69.1", err: redirect.ErrUnknownModel},
 		{what: "all are lost", do: lost, model: "llama", client: "81.2.69.1", region: "eu-west", degraded: true},
 	} {
@@ -59,9 +59,6 @@ func TestRedirect(t *testing.T) {
 			d, err := a.Decide("", c.model, netip.MustParseAddr(c.client))
 			if !errors.Is(err, c.err) || err == nil && (d.Candidates[0].Region != c.region || d.AllLost != c.degraded) {
 				t.Fatalf("got %+v, %v; want region %q, %v", d, err, c.region, c.err)
-			}
-			if errors.Is(err, redirect.ErrBarred) && len(d.Candidates) == 0 {
-				t.Error("the decision does not list the drained regions")
 			}
 			counted := r.controller.Demand(r.now).Cells[c.model]
 			if (len(counted) == 1) != (err == nil) {
@@ -138,8 +135,10 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 		{what: "all is well", model: "llama", status: 200, ranked: []string{"eu-west ready", "us-east ready", "ap-northeast ready"}},
 		{what: "of two regions with the model", model: "mistral", status: 200, ranked: []string{"eu-west ready", "us-east ready"}},
 		{what: "one is drained", do: func(r *rig) { r.publish("eu-west", drain) }, model: "llama", status: 200, ranked: []string{"us-east ready", "ap-northeast ready"}},
-		{what: "all are drained", do: func(r *rig) { r.publishAll(drain) }, model: "llama", status: 503, retry: true},
-		{what: "all that have the model are drained", do: func(r *rig) { r.publish("eu-west", drain); r.publish("us-east", drain) }, model: "mistral", status: 503, retry: true},
+		{what: "all are drained", do: func(r *rig) { r.publishAll(drain) }, model: "llama", status: 200,
+			ranked: []string{"eu-west draining", "us-east draining", "ap-northeast draining"}},
+		{what: "all that have the model are drained", do: func(r *rig) { r.publish("eu-west", drain); r.publish("us-east", drain) }, model: "mistral", status: 200,
+			ranked: []string{"eu-west draining", "us-east draining"}},
 		{what: "one is drained, all others are lost", do: func(r *rig) {
 			r.publish("eu-west", drain)
 			silence(r, "us-east", "ap-northeast")

@@ -50,7 +50,7 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 // spillRows returns a region's rows. Agents derive those of followers from their leaders'.
 func (n *Node) spillRows(w *routingState, region regions.ID, diverted director.Diversion, headroom *director.Headroom) []regions.SpillRow {
 	rows := director.SpillRows(w.table, w.latency, region)
-	rows = slices.DeleteFunc(rows, func(r regions.SpillRow) bool { return w.view.Shares(r.Model) })
+	rows = slices.DeleteFunc(rows, func(r regions.SpillRow) bool { return w.view.Shares(r.Model) || !w.exists(r.Model) })
 	w.table.SetRehome(rows, n.opts.Now())
 	diverted.Fill(rows)
 	headroom.Fill(rows)

@@ -10,20 +10,22 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // routingState is everything needed to answer clients. It is immutable and replaced atomically.
 type routingState struct {
-	table    *director.Table
-	latency  director.Latency // the RTTs that table was planned with
-	inputs   director.Inputs
-	geo      *geo.Map
-	settings *settings
-	names    map[string]name // relative to the zone
-	labels   *labelCopy
-	view     *roster.View // assigns followers to the models of table
+	table     *director.Table
+	latency   director.Latency // the RTTs that table was planned with
+	inputs    director.Inputs
+	geo       *geo.Map
+	settings  *settings
+	names     map[string]name // relative to the zone
+	labels    *labelCopy
+	view      *roster.View // assigns followers to the models of table
+	directory *names.Table // without routes
 	// route lists the addresses of the live directors' redirectors.
 	route   []netip.Addr
 	contact fleetContact

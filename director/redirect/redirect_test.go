@@ -335,7 +335,7 @@ func TestNoOpenRedirect(t *testing.T) {
 		"/v2/models/./a":                          "",
 		"/v2/models/a/":                           "",
 		"/v2/models":                              "",
-		"/v2/repository/index":                    "",
+		"/v2/repository/models/m/unload":          "",
 		"/v2/repository/models/a/load":            "",
 		"/v2/systemsharedmemory/status":           "",
 		"/v2/logging":                             "",

@@ -42,7 +42,7 @@ func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.
 	}
 	open, drained := splitDrained(d.Candidates)
 	d.Candidates = slices.Concat(open, drained)
-	if len(open) == 0 || onlyDrained {
+	if onlyDrained {
 		return d, ErrBarred
 	}
 	d.AllLost = d.AllLost || d.Candidates[0].State == director.Lost

@@ -22,7 +22,7 @@ func TestRedirectsKeepToGeographies(t *testing.T) {
 	}{
 		"":                           {307, "http://paris:80" + path + "?rhumb_geography=eu", ""},
 		"Rhumb-Geography: de\r\n":    {307, "http://berlin:80" + path + "?rhumb_geography=eu%3Bde", ""},
-		"Rhumb-Geography: it\r\n":    {503, "", ""},
+		"Rhumb-Geography: it\r\n":    {307, "http://rome:80" + path + "?rhumb_geography=eu%3Bit", ""},
 		"Rhumb-Geography: us\r\n":    {503, "", "residency"},
 		"Rhumb-Geography: de fr\r\n": {400, "", ""},
 	} {

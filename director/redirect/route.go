@@ -120,8 +120,8 @@ func (h *Handler) denyUnauthorized(r *http.Request) (a outcome, ok bool) {
 // minRouteTTL is the lowest TTL of a ranking. Its client fails over by itself, so a shorter one would only add lookups.
 const minRouteTTL = director.DefaultTTL
 
-// ranked lists a decision's candidates. It omits drained regions unless the client has asked for them, since most clients
-// would fail over to them too readily.
+// ranked lists a decision's candidates. It omits drained regions unless the client has asked for them or has no other,
+// since most clients would fail over to them too readily.
 func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool) outcome {
 	out := ranking{
 		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(max(d.TTL, minRouteTTL) / time.Second),
@@ -129,7 +129,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool)
 	}
 	var errs []error
 	candidates, drained := splitDrained(d.Candidates)
-	if withDrained {
+	if withDrained || len(candidates) == 0 {
 		candidates = append(candidates, drained...)
 	}
 	for i := range candidates {

@@ -224,7 +224,7 @@ func TestRouteListsDrainedRegionsOnRequest(t *testing.T) {
 	}{
 		{someDrained, "", "eu-west us-west ap-south"},
 		{someDrained, "&drained=true", "eu-west us-west ap-south us-east"},
-		{someDrained, "&rhumb_geography=us", ""},
+		{someDrained, "&rhumb_geography=us", "us-east"},
 		{someDrained, "&drained=true&rhumb_geography=us", "us-east"},
 		{allDrained, "", ""},
 		{allDrained, "&rhumb_geography=us", ""},
@@ -250,12 +250,9 @@ func TestRouteListsDrainedRegionsOnRequest(t *testing.T) {
 }
 
 func TestRouteErrors(t *testing.T) {
-	unnamed, drained := fourRegions(), fourRegions()
+	unnamed := fourRegions()
 	for i := range unnamed.choice.Candidates {
 		unnamed.choice.Candidates[i].Endpoints = nil
-	}
-	for i := range drained.choice.Candidates {
-		drained.choice.Candidates[i].State = director.Draining
 	}
 	for _, c := range []struct {
 		name        string
@@ -268,7 +265,6 @@ func TestRouteErrors(t *testing.T) {
 		{"drained", &fakeDecider{err: ErrBarred}, 503, "every region is drained; retry later", retryBarred, 3 * retryBarred},
 		{"not ready", &fakeDecider{err: ErrNotReady}, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
 		{"no region has an endpoint", unnamed, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
-		{"only drained ones", drained, 503, "no region status received yet; retry later", retryNotReady, 3 * retryNotReady},
 	} {
 		addr, drawn := serve(t, routeOptions(c.decider)), map[int]bool{}
 		for range 30 {

@@ -47,12 +47,12 @@ func (t target) clean() bool {
 	return true
 }
 
-// builtIn reports whether the path can be one of a gateway's built-in routes. Triton's repository,
+// builtIn reports whether the path can be one of a gateway's built-in routes. Triton's loading,
 // shared memory, trace and logging routes are not. Every path under /v1 is accepted, because the
 // gateway may be newer than the director and have more routes.
 func (t target) builtIn() bool {
 	switch t.path {
-	case "/health", "/v2", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
+	case "/health", "/v2", "/v2/repository/index", "/rerank", "/v2/rerank", "/tokenize", "/detokenize":
 		return true
 	case "/api/chat", "/api/generate", "/api/embed", "/api/embeddings", "/api/show", "/api/tags", "/api/ps", "/api/version": // Ollama's
 		return true

@@ -9,8 +9,8 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -107,7 +107,8 @@ func (b *Book) setPrice(name string, read func(any) error) error {
 // first. A name with Ollama's default tag also has the price of the name without it.
 func (b *Book) PriceOf(provider string, names ...regions.ModelName) (Price, bool) {
 	for _, name := range names {
-		for _, spelling := range [...]regions.ModelName{name, shortname.Untagged(name)} {
+		untagged := regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
+		for _, spelling := range [...]regions.ModelName{name, untagged} {
 			if p, ok := b.Prices[Item{spelling, provider}]; ok {
 				return p, true
 			}

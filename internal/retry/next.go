@@ -128,6 +128,9 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 		// The queue deadline had passed before the attempt began. A short deadline thus still allows one failover.
 		return Step{Do: Fail}
 	}
+	if r.At == Peer && !p.Search.Expired(now) && p.isLastPeer(now, r) {
+		return p.goOn(now, r, f) // its agent may be restarting; the queue's deadline bounds these tries
+	}
 	// A pod that is slow to connect may be overloaded. A request that returns from a peer only rejoins its own queue.
 	gone := r.Cause != Unreached || f.Fate == Dead || r.At == Peer
 	switch mayMiss := p.Tries.Miss(); {

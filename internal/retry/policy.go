@@ -77,7 +77,8 @@ func (p *Policy) isLastPeer(now time.Time, r Result) bool {
 	req := *p.Search.Request
 	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
 	rest := p.Search.Fork(&req)
-	return !rest.CanSpill(now) && !rest.Places.Pool.Takes(req.Model)
+	hasPods := rest.Places.Pool.Takes(req.Model) && !rest.Futile()
+	return !rest.CanSpill(now) && !hasPods
 }
 
 // Shun keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the

@@ -6,7 +6,7 @@
 //
 // The package does no I/O.
 //
-//   - roster.go: the list and its encoding.
+//   - roster.go: the list and its encoding; listing.go: the description of all models that travels with it.
 //   - fold.go: an agent divides its names between its status and its roster; busiest.go selects the models in use.
 //   - library.go: a member collects the rosters that statuses refer to.
 //   - index.go: the followers of all regions, in classes that can share a plan.

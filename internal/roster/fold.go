@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -30,15 +31,19 @@ type Names struct {
 	// Withdrawn are the retired models. Each gets an entry without pods if there is room, so that directors can tell
 	// where it would return.
 	Withdrawn []regions.ModelName
+	// Listing describes the models and adapters. It must be the same object while they do not change, and may be nil.
+	Listing *listing.Listing
 }
 
 // Folded is how an agent publishes its names.
 type Folded struct {
 	Entries []regions.ModelStatus // sorted by name
-	Roster  *Roster               // nil without followers
+	Roster  *Roster               // nil without followers and a listing
 	// LeftOut are the names that the fleet cannot learn of. Err is the cause if the roster cannot be encoded.
 	LeftOut []regions.ModelName
 	Err     error
+	// ListingErr is why the roster lacks the listing.
+	ListingErr error
 }
 
 // Folder divides an agent's names between its status and its roster. The zero value is ready to use.
@@ -47,6 +52,9 @@ type Folder struct {
 	groups  []Group
 	roster  *Roster
 	err     error
+
+	listing    *listing.Listing
+	listingErr error
 }
 
 // Fold returns the entries and the roster at now. The roster is the same object while its content does not change.
@@ -73,7 +81,8 @@ func (f *Folder) Fold(now time.Time, n Names) Folded {
 		withdrawn = append(withdrawn, regions.ModelStatus{Name: name, SlotsSource: regions.SlotsConfigured})
 	}
 	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, n.ForEarlierReleases, withdrawn)}
-	out.Roster, out.Err = f.encode(groups)
+	f.encode(groups, n.Listing)
+	out.Roster, out.Err, out.ListingErr = f.roster, f.err, f.listingErr
 	out.LeftOut = leftOut(groups, &out)
 	return out
 }
@@ -125,18 +134,22 @@ func fit(lists ...[]regions.ModelStatus) (out []regions.ModelStatus) {
 	return out
 }
 
-// encode returns the roster of groups, reusing the last one if it is the same.
-func (f *Folder) encode(groups []Group) (*Roster, error) {
+// encode updates the roster, unless its content is the same. The followers take precedence if not all fits.
+func (f *Folder) encode(groups []Group, models *listing.Listing) {
 	same := slices.EqualFunc(groups, f.groups, func(a, b Group) bool {
 		return a.Leader == b.Leader && a.Adapters == b.Adapters && slices.Equal(a.Followers, b.Followers)
 	})
-	if !same {
-		f.groups, f.roster, f.err = groups, nil, nil
-		if followed := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return len(g.Followers) == 0 }); len(followed) > 0 {
-			f.roster, f.err = New(followed)
-		}
+	if same && models == f.listing {
+		return
 	}
-	return f.roster, f.err
+	*f = Folder{busiest: f.busiest, groups: groups, listing: models}
+	followed := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return len(g.Followers) == 0 })
+	if models != nil {
+		f.roster, f.listingErr = New(append(followed, Group{Leader: regions.AnyModel, Listing: models}))
+	}
+	if f.roster == nil && len(followed) > 0 {
+		f.roster, f.err = New(followed)
+	}
 }
 
 // leftOut returns the names that have neither an entry nor a leader with one.

@@ -201,6 +201,6 @@ func FuzzDecode(f *testing.F) {
 		if err := check(r.Groups); err != nil || r.ID != IDOf(encoded) {
 			t.Errorf("accepted %+v: %v", r, err)
 		}
-		newIndex(map[regions.ID][]*Roster{"eu": {r}}, nil, regions.Snapshot{}, start)
+		newIndex(map[regions.ID][]*Roster{"eu": {r}}, nil, start)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -53,31 +54,11 @@ func (c *class) holder(region regions.ID) (Holder, bool) {
 	return c.holders[at], true
 }
 
-// hasServingBase reports whether a class consists of adapters whose base model has pods in rotation, in all of its regions.
-func (c *class) hasServingBase(s regions.Snapshot) bool {
-	for _, h := range c.holders {
-		r := s.Region(h.Region)
-		if !h.Adapter || r == nil {
-			return false
-		}
-		if base := FindEntry(r.Models, h.Leader); base == nil || base.Pods.Taking() == 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// hasEntry reports whether any status has an entry for a name.
-func hasEntry(s regions.Snapshot, name regions.ModelName) bool {
-	return slices.ContainsFunc(s.Regions(), func(r regions.Region) bool { return FindEntry(r.Models, name) != nil })
-}
-
 // member is what the index knows of a name.
 type member struct {
 	class    *class
 	host     string
 	departed time.Time // zero while a region lists the name
-	unloaded bool      // see [WasUnloaded]
 }
 
 // seat is a model in a region.
@@ -92,18 +73,23 @@ type Index struct {
 	names        []regions.ModelName // that regions list, sorted
 	classes      []*class            // largest first
 	fingerprints map[seat]regions.Fingerprint
+	listings     map[regions.ID][]*listing.Listing
 	leftOut      []regions.ModelName
 	expires      time.Time // when the first departed name is to be forgotten; zero without any
 }
 
 // newIndex builds an index from each region's rosters. It remembers the names that only the previous index has.
-func newIndex(held map[regions.ID][]*Roster, before *Index, s regions.Snapshot, now time.Time) *Index {
+func newIndex(held map[regions.ID][]*Roster, before *Index, now time.Time) *Index {
 	x := &Index{members: map[regions.ModelName]member{}, fingerprints: map[seat]regions.Fingerprint{}}
+	x.listings = map[regions.ID][]*listing.Listing{}
 	none := &class{}
 	for _, region := range slices.Sorted(maps.Keys(held)) {
 		for _, r := range held[region] {
 			for _, g := range r.Groups {
 				x.add(none, Holder{region, g.Leader, g.Adapters}, g.Followers)
+				if g.Listing != nil {
+					x.listings[region] = append(x.listings[region], g.Listing)
+				}
 			}
 		}
 	}
@@ -119,7 +105,7 @@ func newIndex(held map[regions.ID][]*Roster, before *Index, s regions.Snapshot, 
 	slices.Sort(x.leftOut)
 	x.leftOut = slices.Compact(x.leftOut)
 	if before != nil {
-		x.rememberDeparted(before, s, now)
+		x.rememberDeparted(before, now)
 	}
 	return x
 }
@@ -144,7 +130,7 @@ func (x *Index) add(none *class, h Holder, followers []Follower) {
 }
 
 // rememberDeparted copies the names that no region lists any more, as far as there is room. The latest come first.
-func (x *Index) rememberDeparted(before *Index, s regions.Snapshot, now time.Time) {
+func (x *Index) rememberDeparted(before *Index, now time.Time) {
 	var names []regions.ModelName
 	departed := func(name regions.ModelName) time.Time { return cmp.Or(before.members[name].departed, now) }
 	for name := range before.members {
@@ -157,7 +143,6 @@ func (x *Index) rememberDeparted(before *Index, s regions.Snapshot, now time.Tim
 		m := before.members[name]
 		if m.departed.IsZero() {
 			m.class, m.departed = &class{holders: m.class.holders}, now // without the other names, which would stay in memory
-			m.unloaded = m.class.hasServingBase(s) && !hasEntry(s, name)
 		}
 		x.members[name], x.expires = m, m.departed.Add(departedFor)
 	}
@@ -179,19 +164,6 @@ func (x *Index) member(name regions.ModelName) (member, bool) {
 func (x *Index) Knows(name regions.ModelName) bool {
 	_, ok := x.member(name)
 	return ok
-}
-
-// WasUnloaded reports whether a name is an adapter that left the fleet while its base model was serving. One that left
-// with its pods or its region is expected to return with them.
-func WasUnloaded(x *Index, name regions.ModelName) bool {
-	m, _ := x.member(name)
-	return m.unloaded
-}
-
-// IsAdapterOf reports whether a name is an adapter of one of the models in every region that lists it, or last did.
-func IsAdapterOf(x *Index, name regions.ModelName, bases []regions.ModelName) bool {
-	m, ok := x.member(name)
-	return ok && !slices.ContainsFunc(m.class.holders, func(h Holder) bool { return !h.Adapter || !slices.Contains(bases, h.Leader) })
 }
 
 // Holders returns the regions that list a name as a follower, in order. The result must not be modified.

@@ -43,7 +43,7 @@ func (l *Library) Sync(s regions.Snapshot, now time.Time) (wanted []Want) {
 		}
 	}
 	if !maps.EqualFunc(held, l.held, slices.Equal) || l.index.expired(now) {
-		l.index = newIndex(held, l.index, s, now)
+		l.index = newIndex(held, l.index, now)
 	}
 	l.held, l.added = held, nil
 	slices.SortFunc(wanted, func(a, b Want) int { return slices.Compare(a.ID[:], b.ID[:]) })

@@ -2,6 +2,7 @@ package roster
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"crypto/sha256"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -39,6 +41,8 @@ type Group struct {
 	// Adapters is set if the followers use the leader's slots. Otherwise they are idle models in the leader's condition.
 	Adapters  bool       `json:"adapters,omitempty"`
 	Followers []Follower `json:"followers"`
+	// Listing is set in one group, which has no followers. Release 0.5.0 neither sends nor reads it.
+	Listing *listing.Listing `json:"listing,omitempty"`
 }
 
 // Roster lists an agent's followers. It is immutable.
@@ -93,7 +97,7 @@ func Decode(encoded []byte) (*Roster, error) {
 func check(groups []Group) error {
 	count := 0
 	for _, g := range groups {
-		if err := checkName(g.Leader); err != nil {
+		if err := cmp.Or(checkName(g.Leader), checkListing(g.Listing)); err != nil {
 			return err
 		}
 		if count += len(g.Followers); count > maxFollowers {

@@ -121,17 +121,6 @@ func TestNamesBeyondTheFleetLimitAreReported(t *testing.T) {
 	}
 }
 
-func TestIsAdapterOf(t *testing.T) {
-	eu, euRoster := report(t, "eu", adapters("llama", "a", 2), Group{Leader: "llama", Followers: []Follower{{Name: "idle"}}})
-	us, usRoster := report(t, "us", adapters("mistral", "a", 1))
-	index := indexOf(snapshotOf(eu, us), euRoster, usRoster)
-	for name, want := range map[regions.ModelName]bool{"a00001": true, "a00000": false, "idle": false, "unknown": false} {
-		if got := IsAdapterOf(index, name, []regions.ModelName{"llama"}); got != want {
-			t.Errorf("%s: got %t", name, got)
-		}
-	}
-}
-
 func TestLibraryOverTime(t *testing.T) {
 	var l Library
 	first, firstRoster := report(t, "eu", adapters("llama", "a", 2))

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -78,9 +76,7 @@ func (a *Agent) newAccess(o *Options) *access {
 
 // setAccess puts x into effect. The gateway gets it first, so that no status reports a revocation too early.
 func (a *Agent) setAccess(x *access) {
-	a.podsMu.Lock()
-	defer a.podsMu.Unlock()
-	a.setPolicyLocked(x)
+	a.gateway.SetPolicy(x.policy)
 	a.access.Store(x)
 }
 
@@ -89,24 +85,6 @@ func (a *Agent) accessReport(x *access) regions.Access {
 	report := x.report
 	report.Unsaved = a.gossip != nil && a.gossip.ChangesUnsaved()
 	return report
-}
-
-// routes returns the policy's routes, and one for each synonym that none of them claims.
-func (x *access) routes(synonyms map[regions.ModelName]regions.ModelName) []modelroute.Route {
-	routes := slices.Clone(x.policy.Routes)
-	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
-		if !slices.ContainsFunc(x.policy.Routes, func(r modelroute.Route) bool { return r.Name == name }) {
-			routes = append(routes, modelroute.Route{Name: name, Targets: []modelroute.Target{{Model: synonyms[name], Weight: 1}}, Synonym: true})
-		}
-	}
-	return routes
-}
-
-// setPolicyLocked gives the gateway an access policy and the current synonyms.
-func (a *Agent) setPolicyLocked(x *access) {
-	p := x.policy
-	p.Routes = x.routes(a.catalog.Load().Synonyms)
-	a.gateway.SetPolicy(p)
 }
 
 // grantTeams returns the teams that the issuers' grants name.
@@ -143,52 +121,4 @@ func (o *Options) audiencesDigest() uint64 {
 		byIssuer[i.Name] = slices.Sorted(slices.Values(i.Audiences))
 	}
 	return max(1, xxhash.Sum64String(fmt.Sprintf("%q", byIssuer))) // fmt sorts the keys
-}
-
-// withRoutes adds a status for each route, so that directors give it a DNS name and redirect its requests.
-// As for a LoRA adapter, the status describes the pods of another model and reports no requests of its own.
-// If a route is named after a model, the model keeps its own status while it has pods or is the main target.
-func withRoutes(routes []modelroute.Route, models []regions.ModelStatus, adapters *adapterStatuses) []regions.ModelStatus {
-	if len(routes) == 0 {
-		return models
-	}
-	find := func(name regions.ModelName) *regions.ModelStatus {
-		adapter, _ := adapters.find(name)
-		return cmp.Or(roster.FindEntry(models, name), adapter)
-	}
-	out := slices.Clone(models)
-	for _, r := range routes {
-		base, namesake := mainTarget(&r, find), find(r.Name)
-		served := namesake != nil && namesake.Pods.Taking() > 0
-		if base == nil || base.Name == r.Name || served {
-			continue
-		}
-		status := regions.ModelStatus{
-			Name: r.Name, Host: r.Host, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
-			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
-			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, AliasOf: base.Name,
-		}
-		if namesake != nil {
-			status.Host = namesake.Host
-		}
-		if replaced := roster.FindEntry(out[:len(models)], r.Name); replaced != nil {
-			*replaced = status
-		} else {
-			out = append(out, status)
-		}
-	}
-	roster.SortEntries(out)
-	return out
-}
-
-// mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
-// The fallback does not count, so that directors prefer the regions that can serve the route without it.
-func mainTarget(r *modelroute.Route, find func(regions.ModelName) *regions.ModelStatus) (best *regions.ModelStatus) {
-	weight := 0
-	for _, t := range r.Targets {
-		if m := find(t.Model); m != nil && t.Weight > weight {
-			best, weight = m, t.Weight
-		}
-	}
-	return best
 }

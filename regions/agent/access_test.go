@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -187,12 +189,14 @@ func TestRouteStatuses(t *testing.T) {
 	routes := []modelroute.Route{
 		{Name: "chat", Targets: []modelroute.Target{{Model: "old", Weight: 1}, {Model: "new", Weight: 2}, {Model: "elsewhere", Weight: 3}}},
 		alias("absent", "elsewhere", "new"), alias("down", "down", "new"), alias("old", "new", ""), alias("retired", "new", ""),
+		alias("stranded", "nowhere", "new"),
 	}
+	table := names.Of("eu", listing.Model{Name: "down"}, listing.Model{Name: "new"}, listing.Model{Name: "old"}, listing.Model{Name: "elsewhere"})
 	var got []string
-	for _, m := range withRoutes(routes, models, &adapterStatuses{}) {
+	for _, m := range withAliases(table.WithRoutes(routes), &listing.Listing{}, models, &adapterStatuses{}) {
 		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID, m.AliasOf))
 	}
-	if want := "chat=2new down=1 new=2 old=3 retired=2new"; strings.Join(got, " ") != want {
+	if want := "chat=2new down=1 new=2 old=3 retired=2new stranded=2new"; strings.Join(got, " ") != want {
 		t.Errorf("got the pools %v, want %s", got, want)
 	}
 }

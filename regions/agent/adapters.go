@@ -31,17 +31,6 @@ func (p forwarder) RouteOf(name regions.ModelName) proxy.Route {
 	return p.Proxy.RouteOf(cmp.Or(p.agent.catalog.Load().Adapters[name].Base, name))
 }
 
-// IsAdapter tells the gateway whether a name is that of a LoRA adapter.
-func (p forwarder) IsAdapter(name regions.ModelName) bool {
-	_, ok := p.agent.catalog.Load().Adapters[name]
-	return ok
-}
-
-// BaseOf tells the gateway the base model of a LoRA adapter. It is empty for other names.
-func (p forwarder) BaseOf(name regions.ModelName) regions.ModelName {
-	return p.agent.catalog.Load().Adapters[name].Base
-}
-
 // adapterGroup holds the LoRA adapters of one base model that the same pods have.
 type adapterGroup struct {
 	roster.Group

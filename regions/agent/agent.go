@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/probe"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 	"github.com/rhumb-lb/rhumb/regions/scale"
@@ -53,6 +54,7 @@ type Agent struct {
 	// earlierDirector is when a director that cannot read rosters last sent a row.
 	earlierDirector atomic.Pointer[time.Time]
 	proxy           *proxy.Proxy
+	peerLinks       *link.Links // for the agent's own requests to other regions; nil if standalone
 	gateway         *gateway.Gateway
 	guard           *guard.Guard
 	counts          *keeper.Keeper // usage of the keys that have fleet-wide limits
@@ -103,6 +105,7 @@ type Agent struct {
 
 	inventory     *inventory.Inventory
 	catalog       atomic.Pointer[catalog] // replaced under podsMu
+	names         fleetNames
 	newSources    chan []discovery.Source // passes new sources from Reload to discover; capacity 1
 	sourcesKey    string                  // current Options.SourcesKey; used only by Reload
 	sourceMetrics *discovery.Metrics

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -26,6 +27,7 @@ type catalog struct {
 	// LoRA adapters.
 	settings map[regions.ModelName]Model
 	names    []regions.ModelName // of models and adapters, sorted
+	listing  *listing.Listing    // describes those names
 	// adapterGroups holds the adapters by base model and pods.
 	adapterGroups []adapterGroup
 	// retired lists the models that operators have retired, and withdrawn those that the configuration or the pods
@@ -54,9 +56,9 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	if len(c.settings) == 0 && len(configured) == 0 {
 		// Keep the previous models, so that a region that has lost all pods still spills requests.
 		maps.Copy(c.settings, last.settings)
-	}
-	if len(c.Pods) == 0 {
-		c.Synonyms = last.Synonyms
+		for name := range c.takenOff(last) {
+			delete(c.settings, name)
+		}
 	}
 	for _, m := range c.withinLimit() {
 		if _, adapter := c.Adapters[m.Name]; !adapter {
@@ -127,7 +129,8 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	a.proxy.SetRoutes(routes)
 	a.pool.SetPods(now, c.Pods)
-	a.pool.SetEngines(a.enginesOf(c.Pods))
+	engines := a.enginesOf(c.Pods)
+	a.pool.SetEngines(engines)
 	a.pool.SetVersions(c.Versions)
 	a.pool.SetContexts(c.Contexts)
 	for _, name := range last.names {
@@ -141,10 +144,9 @@ func (a *Agent) applyLocked(configured []Model) {
 	}
 	slices.Sort(c.names)
 	c.adapterGroups = groupAdapters(c)
+	c.listing = c.newListing(last, engines, a.removed)
 	a.catalog.Store(c)
-	if !maps.Equal(c.Synonyms, last.Synonyms) {
-		a.setPolicyLocked(a.access.Load())
-	}
+	a.updateNames(now)
 	a.reapplyPeersLocked()
 	a.signals.SetPods(c.Pods)
 	a.proxy.Keep(c.Pods)

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/triton"
@@ -38,11 +37,6 @@ func (a *Agent) loading() bool {
 
 // Loading tells the gateway the result of [Agent.loading].
 func (p forwarder) Loading() bool { return p.agent.loading() }
-
-// Details returns the engines' fields for a model's entry in /v1/models.
-func (p forwarder) Details(model regions.ModelName) engine.Details {
-	return p.agent.catalog.Load().Details[model]
-}
 
 // Statistics returns the sum of the Triton pods' statistics.
 func (p forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {

@@ -121,7 +121,7 @@ func (a *Agent) checkHealth(name regions.ModelName, within regions.Residency) (s
 	h := a.health.Load()
 	if name != "" {
 		var listed bool
-		if h, listed = h.only(name); !listed && (a.spill == nil || !a.spill.Knows(name)) {
+		if h, listed = h.only(name); !listed && !a.routedNames().Has(name) {
 			return "", false
 		}
 	}

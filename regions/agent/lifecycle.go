@@ -35,10 +35,12 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g, parts := errgroup.WithContext(parts)
 	about := []any{"gateway", a.Addrs()}
 	if !a.opts.Standalone {
+		defer a.peerLinks.CloseIdle()
 		about = append(about, "endpoint", a.opts.Endpoints[0].URL())
 		g.Go(func() error { return a.gossip.Run(parts) })
 		g.Go(func() error { return operator.ServeRevocations(parts, a.gossip, a.log) })
 		g.Go(func() error { return a.share(parts) })
+		g.Go(func() error { return a.followNames(parts) })
 		g.Go(func() error { return a.followChanges(parts) })
 		g.Go(func() error { return a.serveClientStats(parts) })
 		g.Go(func() error { return a.sightPeers(parts) })

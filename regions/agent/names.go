@@ -1,106 +1,56 @@
 package agent
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
-	"slices"
+	"context"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/names"
 )
 
-const (
-	// earlierReleaseFor is how long after the last message from a member of an earlier release the status keeps the form
-	// that it needs. It spans several of the exchanges that bring other regions' statuses.
-	earlierReleaseFor = 2 * time.Minute
+// fleetNames holds the agent's table of models, which has no routes.
+type fleetNames struct {
+	table atomic.Pointer[names.Table]
 
-	// Release 0.4.0 discovered this many names. Its directors make a plan for each, so they are given no more.
-	earlierReleaseModels   = 64
-	earlierReleaseAdapters = 128
-)
-
-// publishStatus gossips a status, whose entries are those of all models and routes. Adapters and most idle models go
-// into its roster.
-func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.Status, adapters *adapterStatuses) {
-	current := a.catalog.Load()
-	names := roster.Names{Models: s.Models, Withdrawn: current.withdrawn}
-	names.Adapters, names.LeadingAdapters = adapters.followers()
-	if a.hasEarlierRelease(now) {
-		names.ForEarlierReleases = slices.Concat(
-			firstDiscovered(s.Models, current.Discovered, earlierReleaseModels),
-			firstDiscovered(adapters.besides(s.Models), current.Discovered, earlierReleaseAdapters),
-		)
-	}
-	folded := folder.Fold(now, names)
-	s.Models, s.ReadsRosters = folded.Entries, true
-	var err error
-	if folded.Roster != nil {
-		s.Roster, err = folded.Roster.ID, a.gossip.PublishRoster(folded.Roster.Encoded)
-	}
-	if err = errors.Join(err, a.gossip.PublishStatus(s)); err != nil {
-		a.log.Error("failed to publish status", "error", err)
-	}
-	var leftOut error
-	if len(folded.LeftOut) > 0 {
-		cause := cmp.Or(folded.Err, errors.New("too many base models have adapters"))
-		leftOut = fmt.Errorf("only this region's own clients reach %s: %w", roster.Summary(folded.LeftOut), cause)
-	}
-	trouble.Set(a.log, "published names", trouble.Problem{
-		Kind: trouble.Other, Title: "The fleet does not learn of some models", Remedy: "Unload or rename models, or split the region.",
-	}, leftOut)
+	mu      sync.Mutex
+	tracker names.Tracker // guarded by mu
 }
 
-// firstDiscovered returns the entries without the discovered names beyond the first most.
-func firstDiscovered(entries []regions.ModelStatus, discovered map[regions.ModelName]bool, most int) (out []regions.ModelStatus) {
-	for i := range entries {
-		m := &entries[i]
-		if discovered[m.Name] {
-			if most--; most < 0 {
-				continue
-			}
-		}
-		out = append(out, *m)
+// updateNames brings the table up to date with the catalog and gossip.
+func (a *Agent) updateNames(now time.Time) {
+	a.names.mu.Lock()
+	defer a.names.mu.Unlock()
+	c := a.catalog.Load()
+	own := names.Source{Region: a.opts.Region, Listing: c.listing, Described: true}
+	if a.gossip == nil {
+		a.names.table.Store(names.Build(names.Sources{Agents: []names.Source{own}}, now))
+		return
 	}
-	return out
+	view := names.View{Snapshot: a.gossip.Snapshot(), Rosters: a.gossip.Followers(), Retired: c.retired}
+	if a.names.table.Load() == nil {
+		a.names.tracker.Update(view, now) // the models of the last run are expected back
+	}
+	view.Own = own
+	a.names.table.Store(a.names.tracker.Update(view, now))
 }
 
-// hasEarlierRelease reports whether the fleet has a member that cannot read rosters.
-func (a *Agent) hasEarlierRelease(now time.Time) bool {
-	if heard := a.earlierDirector.Load(); heard != nil && now.Sub(*heard) < earlierReleaseFor {
-		return true
-	}
-	return slices.ContainsFunc(a.gossip.Snapshot().Reports, func(r regions.Report) bool {
-		return !r.Status.ReadsRosters && r.Age(now) < earlierReleaseFor
-	})
+// routedNames returns the table with the routes in effect.
+func (a *Agent) routedNames() *names.Table {
+	return a.names.table.Load().WithRoutes(a.access.Load().policy.Routes)
 }
 
-// handleSpillRow applies a director's spillover plan for one model.
-func (a *Agent) handleSpillRow(heard time.Time, row *regions.SpillRow) {
-	if !row.ReadsRosters && a.earlierDirector.Swap(&heard) == nil {
-		a.requestPublish()
-	}
-	a.spill.Heard(heard, *row)
-	a.records.outages.Heard()
-	if row.Source == a.opts.Region {
-		a.moveConnections(row)
-	}
-}
+// Names tells the gateway the fleet's models.
+func (p forwarder) Names() *names.Table { return p.agent.names.table.Load() }
 
-// moveFollowerConnections applies the plan to the connections that use a name without a row of its own.
-func (a *Agent) moveFollowerConnections(now time.Time) {
-	for _, name := range a.guard.Models() {
-		if row, ok := a.spill.Derived(now, name); ok {
-			a.moveConnections(&row)
+// followNames applies what gossip learns of other regions until ctx is done.
+func (a *Agent) followNames(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.gossip.Changes():
+			a.updateNames(a.opts.Now())
 		}
 	}
-}
-
-// moveConnections closes the connections that a row sends elsewhere.
-func (a *Agent) moveConnections(row *regions.SpillRow) {
-	a.guard.Leave(row.Model, row.Leave, guard.LeaveOver)
-	a.guard.Rehome(row.Model, row.Rehome, guard.LeaveOver)
 }

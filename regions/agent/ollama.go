@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -18,14 +19,26 @@ func (a *Agent) newOllamaCollector(client *triton.Client) *ollamaCollector {
 	return &ollamaCollector{pods: a.ollamaPods, fetch: fetch}
 }
 
-// HasOllama reports whether any pod, in rotation or not, runs Ollama.
-func (p forwarder) HasOllama() bool {
-	return slices.ContainsFunc(p.agent.catalog.Load().Pods, p.agent.runsOllama)
-}
-
-// OllamaPages returns the responses of the Ollama pods at a path.
-func (p forwarder) OllamaPages(ctx context.Context, path string) ([][]byte, error) {
-	return p.ollama.collect(ctx, path)
+// OllamaPages returns the responses at a path from the Ollama pods of some regions, as far as they respond.
+func (p forwarder) OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error) {
+	pages := make([][][]byte, len(from))
+	var requests sync.WaitGroup
+	for i, region := range from {
+		requests.Go(func() {
+			if region == p.agent.opts.Region {
+				pages[i] = p.ollama.collect(ctx, path)
+			} else if page, err := p.agent.fetchFromPeer(ctx, region, path, caller); err == nil {
+				pages[i] = [][]byte{page}
+			} else {
+				p.agent.log.Debug("left a region out of Ollama's response", "peer", region, "path", path, "error", err)
+			}
+		})
+	}
+	requests.Wait()
+	if all := slices.Concat(pages...); len(all) > 0 {
+		return all, nil
+	}
+	return nil, errNoOllamaResponse
 }
 
 func (a *Agent) runsOllama(p regions.Pod) bool { return a.engine(p.ID) == engine.Ollama }

@@ -31,13 +31,10 @@ type ollamaCollector struct {
 
 // collect returns the pages of the pods that respond, which must not be modified. Concurrent calls share a round of
 // requests, so that clients cannot multiply the load on the pods.
-func (c *ollamaCollector) collect(ctx context.Context, path string) ([][]byte, error) {
+func (c *ollamaCollector) collect(ctx context.Context, path string) [][]byte {
 	round := func() (any, error) { return c.round(context.WithoutCancel(ctx), path), nil }
 	result, _, _ := c.rounds.Do(path, round)
-	if pages := result.([][]byte); len(pages) > 0 {
-		return pages, nil
-	}
-	return nil, errNoOllamaResponse
+	return result.([][]byte)
 }
 
 func (c *ollamaCollector) round(ctx context.Context, path string) [][]byte {

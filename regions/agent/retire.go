@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -14,7 +13,7 @@ import (
 func (a *Agent) applyRetirements(now time.Time) {
 	var retired []regions.ModelName
 	for _, o := range override.Stand(a.gossip.Overrides(), now).Holds {
-		if o.Retires() && !isRouted(o.Model, a.access.Load().routes(nil)) {
+		if o.Retires() && !a.isRouted(o.Model) {
 			retired = append(retired, o.Model)
 		}
 	}
@@ -29,9 +28,17 @@ func (a *Agent) applyRetirements(now time.Time) {
 }
 
 // isRouted reports whether a route sends requests to a model. Withdrawing the model would fail the route's clients.
-func isRouted(m regions.ModelName, routes []modelroute.Route) bool {
-	return slices.ContainsFunc(routes, func(r modelroute.Route) bool {
-		return r.Fallback == m || r.Name != m && slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return t.Model == m && t.Weight > 0 })
+func (a *Agent) isRouted(m regions.ModelName) bool {
+	short := a.catalog.Load().Described[m].Short // the table lacks a model while it is retired
+	table := a.names.table.Load()
+	spells := func(name regions.ModelName) bool {
+		isFreeShortName := short != "" && name == short && table.Resolve(name) == nil
+		return isFreeShortName || table.Canonical(name) == m
+	}
+	return slices.ContainsFunc(a.access.Load().policy.Routes, func(r modelroute.Route) bool {
+		isTarget := slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return spells(t.Model) && t.Weight > 0 })
+		isAliased := isTarget && !spells(r.Name)
+		return isAliased || spells(r.Fallback)
 	})
 }
 
@@ -56,11 +63,4 @@ func (c *catalog) withdraw(retired []regions.ModelName) {
 			c.withdrawn = append(c.withdrawn, name)
 		}
 	}
-}
-
-// Knows implements place.Spiller. It knows no retired model and none of its adapters, so that requests for them fail at
-// once and do not queue.
-func (s spillover) Knows(m regions.ModelName) bool {
-	retired := s.agent.catalog.Load().retired
-	return !slices.Contains(retired, m) && !roster.IsAdapterOf(s.agent.gossip.Followers(), m, retired) && s.Spiller.Knows(m)
 }

@@ -26,6 +26,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 		}
 	}
 	for name, n := range a.providers.Running() {
+		name = a.names.table.Load().Canonical(name)
 		out[cmp.Or(adapters[name].Base, name)] += regions.Slots(n)
 	}
 	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{

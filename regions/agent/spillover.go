@@ -30,6 +30,17 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 	return nil, false
 }
 
+// Forward is like Spill for a request that no local pod can serve.
+func (s spillover) Forward(now time.Time, req regions.Request) (place.SpillLease, bool) {
+	if !s.Knows(req.Model) {
+		return nil, false
+	}
+	if lease, ok := s.Spiller.Forward(now, req); ok {
+		return lease, true
+	}
+	return nil, false
+}
+
 // issueVoucher signs a single-use token for a request that spills over to
 // another region.
 func (a *Agent) issueVoucher(to regions.ID, req regions.Request) string {

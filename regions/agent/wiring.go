@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -58,7 +59,7 @@ func (a *Agent) assemble() error {
 		a.statsListener = node.Serve(fleet.RoleDirector)
 	}
 	a.assembleGateway(parts)
-	a.catalog.Store(&catalog{})
+	a.catalog.Store(&catalog{listing: &listing.Listing{}})
 	a.applyLocked(slices.Clone(o.Models))
 	o.Registry.MustRegister(&demand{facts: a.facts.Load, now: o.Now})
 	o.Registry.MustRegister(regionMetrics{a})
@@ -157,10 +158,12 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		a.spill = spill.New(spill.Options{
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
+			Holders: a.holders,
 		})
 		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
+		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})
 	}
 	to.Observe = a.observe
 	to.Check = a.checkPod

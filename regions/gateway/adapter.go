@@ -5,16 +5,13 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
-
-// adapterLister is a Forwarder that knows which names are LoRA adapters.
-type adapterLister interface {
-	IsAdapter(name regions.ModelName) bool
-}
 
 // omitsAdapter reports whether a request is for a LoRA adapter that only a header names. The pod does not get the
 // header and would run the base model, which the key may not be allowed to use. Other models are not added to a
@@ -23,8 +20,7 @@ func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
 	if v.route.frontend != regions.OpenAI || v.spilled.From == "" && len(r.Header[modelHeader]) == 0 {
 		return false
 	}
-	adapters, ok := g.opts.Forward.(adapterLister)
-	if !ok || !adapters.IsAdapter(v.route.model) || r.Method != http.MethodPost || v.route.response != "" {
+	if v.names.BaseOf(v.route.model) == "" || r.Method != http.MethodPost || v.route.response != "" {
 		return false
 	}
 	body := g.storedBody(r)
@@ -39,7 +35,7 @@ func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
 
 // checkAdapters returns an error unless the key lists the adapters that a request selects, each by its own
 // name or in SGLang's form MODEL:ADAPTER.
-func (g *Gateway) checkAdapters(key *keyring.Key, to route, f *fields.Request) *refusal {
+func (g *Gateway) checkAdapters(key *keyring.Key, table *names.Table, to route, f *fields.Request) *refusal {
 	if f.Forbidden != "" {
 		return &refusal{
 			status: http.StatusForbidden, param: f.Forbidden,
@@ -50,7 +46,8 @@ func (g *Gateway) checkAdapters(key *keyring.Key, to route, f *fields.Request) *
 		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
 	}
 	for _, name := range f.Adapters {
-		if adapter := regions.ModelName(name); !key.Allows(adapter) && !key.Allows(to.model+":"+adapter) {
+		adapter, rights := regions.ModelName(name), rightsOf(key, table)
+		if !rights.Model(adapter) && !rights.Model(engine.SGLangAdapterName(adapter, to.model)) {
 			return &refusal{
 				status: http.StatusForbidden, param: "lora_path",
 				text: fmt.Sprintf("this API key may not use the adapter %q; add it to the key's models", clip(name)),

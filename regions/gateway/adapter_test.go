@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -14,7 +16,7 @@ import (
 // withAdapter makes the model v2 of its engines a LoRA adapter.
 type withAdapter struct{ *engines }
 
-func (withAdapter) IsAdapter(name regions.ModelName) bool { return name == "v2" }
+func (withAdapter) Names() *names.Table { return names.Of("", listing.Model{Name: "v2", Base: "v1"}) }
 
 func TestAdapterFromAHeaderReachesThePod(t *testing.T) {
 	e := newEngines(t, gateway.Policy{})

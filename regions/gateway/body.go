@@ -47,7 +47,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		// If the body names the model or the path names a route, the serving model is not known yet. For an
 		// empty name, CacheAware reports whether any model needs prefix hashes.
 		measured := g.opts.HashPrompts && v.route.frontend != regions.GRPC && v.route.name != routeInfer
-		if measured || g.opts.CacheAware(v.route.model) || d.routes[v.route.model] != nil && g.opts.CacheAware("") {
+		if measured || g.opts.CacheAware(v.names.Canonical(v.route.model)) || v.names.Routes()[v.route.model] != nil && g.opts.CacheAware("") {
 			v.hasher = new(prefix.Hasher)
 		}
 		v.hashesTurns = g.opts.HashTurns
@@ -223,7 +223,8 @@ func (g *Gateway) defaultModel(v *requestState, r *http.Request) error {
 		return badHeader(modelHeader, "a model name of at most 255 bytes")
 	}
 	v.route.model = cmp.Or(v.spilled.Model, regions.ModelName(r.Header.Get(modelHeader)))
-	if models := g.opts.Models(); v.route.model == "" && len(models) == 1 {
+	needsSearch := v.route.response != "" && len(v.names.Entries()) > 1
+	if models := g.opts.Models(); v.route.model == "" && len(models) == 1 && !needsSearch {
 		v.route.model = models[0]
 	}
 	if v.route.model == "" && v.route.response == "" {

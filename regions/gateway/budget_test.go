@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -45,9 +47,9 @@ type jobKey struct{}
 // jobPods is a Forwarder that carries out jobs. The model "down" has no pod, and "tuned" is an adapter of llama.
 type jobPods struct{}
 
-func (jobPods) BaseOf(name regions.ModelName) regions.ModelName {
-	return map[regions.ModelName]regions.ModelName{"tuned": "llama", "llama:alias": "llama"}[name]
-}
+var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listing.Model{Name: "llama:alias", Short: "alias", Base: "llama"})
+
+func (jobPods) Names() *names.Table { return jobModels }
 
 func (jobPods) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	if req.Model == "down" {

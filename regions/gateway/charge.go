@@ -34,7 +34,7 @@ func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
 // costOf returns the cost of a record's tokens at the model and provider that served. If those have no price, the
 // request's quote applies, so that a fallback is no way around a budget.
 func (g *Gateway) costOf(v *requestState, t tariff, rec *usage.Record) usage.Money {
-	price, ok := g.priceOf(v, t.book, v.route.model, rec.Provider)
+	price, ok := v.names.PriceOf(t.book, rec.Provider, v.route.model, v.asked)
 	if !ok {
 		price = v.quote
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -152,11 +154,10 @@ func TestSizeAndHashesCoverAllText(t *testing.T) {
 // ollamaPod ignores max_completion_tokens.
 type ollamaPod struct {
 	limitedPod
-	*describingForwarder
 }
 
-func (ollamaPod) Details(regions.ModelName) engine.Details {
-	return engine.Details{}.Merge(engine.Details{NeedsMaxTokens: engine.Named(engine.Ollama).NeedsMaxTokens})
+func (ollamaPod) Names() *names.Table {
+	return names.Of("", listing.Model{Name: "llama", NeedsMaxTokens: engine.Named(engine.Ollama).NeedsMaxTokens})
 }
 
 func TestLimitThatTheEngineIgnoresIsNoLimit(t *testing.T) {

@@ -13,25 +13,21 @@ import (
 
 // describer is a Forwarder that knows what the pods report about their models, as the agent's does.
 type describer interface {
-	Details(regions.ModelName) engine.Details
 	Statistics(context.Context) (modelstats.Report, error)
 }
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
 // request's key may reach.
-func (g *Gateway) details(v *requestState, name regions.ModelName) engine.Details {
-	pods, ok := g.opts.Forward.(describer)
-	if !ok {
-		return engine.Details{}
-	}
-	route := g.policy.Load().routes[name]
+func (g *Gateway) details(v *requestState, name regions.ModelName) (merged engine.Details) {
+	route := v.rights().Route(name)
 	if route == nil {
-		return pods.Details(name)
+		model, _ := g.lookUp(v, v.names.Canonical(name))
+		return model.Details
 	}
-	var merged engine.Details
 	for _, t := range route.Targets {
-		if t.Weight > 0 && route.Permits(v.key.Allows, t.Model) {
-			merged = merged.Merge(pods.Details(t.Model))
+		if t.Weight > 0 && route.Permits(v.rights().Via(route), t.Model) {
+			model, _ := g.lookUp(v, t.Model)
+			merged = merged.Merge(model.Details)
 		}
 	}
 	return merged
@@ -75,7 +71,7 @@ func (g *Gateway) statistics(v *requestState, r *http.Request) bool {
 // selects reports whether m belongs in the response to a request for statistics.
 func (g *Gateway) selects(v *requestState, m modelstats.Model) bool {
 	if v.route.model == "" {
-		return g.hasModel(m.Name) && v.key.Allows(m.Name)
+		return v.names.Model(m.Name).In(g.opts.Region) != nil && v.rights().Model(m.Name)
 	}
 	version := cmp.Or(v.state.version, v.route.version)
 	return m.Name == v.route.model && (version == "" || version == m.Version)

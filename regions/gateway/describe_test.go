@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -18,10 +20,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
-type describingForwarder struct{ recordingForwarder }
+type describingForwarder struct {
+	recordingForwarder
+	region regions.ID
+}
 
-func (*describingForwarder) Details(m regions.ModelName) engine.Details {
-	return map[regions.ModelName]engine.Details{"llama": {Root: "org/llama", MaxModelLen: 8192}, "mistral": {MaxModelLen: 4096}}[m]
+func (f *describingForwarder) Names() *names.Table {
+	return names.Of(f.region,
+		listing.Model{Name: "llama", Details: engine.Details{Root: "org/llama", MaxModelLen: 8192}},
+		listing.Model{Name: "mistral", Details: engine.Details{MaxModelLen: 4096}},
+	)
 }
 
 func (*describingForwarder) Statistics(context.Context) (modelstats.Report, error) {
@@ -35,7 +43,7 @@ func openDescribed(t *testing.T) (d *testGateway, all, one string) {
 	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
 	split := modelroute.Route{Name: "split", Targets: []modelroute.Target{{Model: "llama", Version: 2, Weight: 9}, {Model: "mistral", Weight: 1}}}
 	return open(t, func(o *gateway.Options) {
-		o.Forward, o.Policy.Keys, o.Policy.Routes = &describingForwarder{}, keys, []modelroute.Route{split}
+		o.Forward, o.Policy.Keys, o.Policy.Routes = &describingForwarder{region: o.Region}, keys, []modelroute.Route{split}
 	}), tokens[0], tokens[1]
 }
 

@@ -52,7 +52,7 @@ func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request) {
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
 func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *regions.Request) *itinerary {
 	*req = g.request(v, r)
-	if req.From == "" && g.hasModel(req.Model) {
+	if req.From == "" && v.names.Model(req.Model) != nil {
 		g.opts.Arrived(r, *req, v.direct)
 	}
 	if v.route.name == routeChat && !v.route.isOllama() && g.opts.Fields != nil {
@@ -60,7 +60,8 @@ func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *r
 	}
 	fallback := mayFallBack(v, *req)
 	v.resort = g.providersFor(v, req, fallback)
-	keepsName := v.routing.route == nil || v.routing.route.Synonym && v.route.isOllamaSpelling(v.asked, v.route.model)
+	engineResolves := v.routing.route == nil && v.route.isOllamaSpelling(v.asked, v.route.model)
+	keepsName := v.asked == "" || engineResolves
 	unchanged := keepsName && v.resort == nil && v.routing.stored.engine == "" && !g.addsModel(v, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
 	onlyPathChanges := v.route.frontend == regions.HTTP && !fallback
@@ -129,7 +130,7 @@ func (it *itinerary) judge(status int, reason string) fate {
 		if it.v.resort.Claimed() != nil || reason == "unknown-model" {
 			return discard
 		}
-		replayable := status == http.StatusBadGateway && !it.g.recoveryOf(it.d, it.v, it.req.Model).NoReplay
+		replayable := status == http.StatusBadGateway && !it.g.recoveryOf(it.v, it.req.Model).NoReplay
 		if engine.MeansFull(status) || replayable {
 			return hold
 		}
@@ -195,7 +196,7 @@ func (it *itinerary) releaseBody() {
 // itself, and the request must not depend on state that the chosen model holds.
 func mayFallBack(v *requestState, req regions.Request) bool {
 	route, state := v.routing.route, req.State
-	if route == nil || route.Fallback == "" || !v.key.Allows(route.Fallback) || v.routing.version != "" {
+	if route == nil || route.Fallback == "" || !v.rights().Model(route.Fallback) || v.routing.version != "" {
 		return false
 	}
 	stateless := state.ID == "" || state.Kind == regions.StateRequest && state.Creates
@@ -271,7 +272,7 @@ func (v *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Heade
 }
 
 func (v *requestState) renameMessages(from io.Reader) io.Reader {
-	return rewrite.Messages(from, string(v.routing.route.Name), string(v.route.model), versionOf(v.routing.target))
+	return rewrite.Messages(from, string(v.asked), string(v.route.model), versionOf(v.routing.target))
 }
 
 // watchedBody records whether any of a gRPC stream was read, after which it cannot go to another model.

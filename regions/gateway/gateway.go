@@ -223,7 +223,7 @@ type Policy struct {
 	Book budget.Book
 }
 
-// accessPolicy is a Policy prepared for lookups. Only the limiter's counters are mutable.
+// accessPolicy is a Policy prepared for lookups. Only the limiter's counters and the names are mutable.
 type accessPolicy struct {
 	trusted    regions.TrustedProxies
 	extraPaths []string
@@ -234,7 +234,8 @@ type accessPolicy struct {
 
 	tokens         *issuer.Verifier
 	origins        cors.Origins
-	routes         modelroute.Table
+	routes         []modelroute.Route
+	names          atomic.Pointer[routedNames]
 	book           budget.Book
 	responses      *responseid.Sealer
 	shareResponses bool
@@ -285,7 +286,7 @@ func New(o Options) *Gateway {
 func (g *Gateway) SetPolicy(p Policy) {
 	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
 	d.controls, d.book = p.Controls, p.Book
-	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, modelroute.NewTable(p.Routes)
+	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, slices.Clone(p.Routes)
 	d.responses, d.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
 	if p.Keys != nil {
 		var before *keyring.Limiter
@@ -334,7 +335,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Str
 // handle runs the steps listed in the package comment, but leaves forwarding to its caller, so that a stream does not
 // hold its frame. If it returns an error, it has not responded.
 func (g *Gateway) handle(d *accessPolicy, v *requestState, r *http.Request) error {
-	v.book = &d.book
+	v.book, v.names = &d.book, g.namesUnder(d)
 	originAllowed := d.allowOrigin(v, r)
 	path, err := validate(r)
 	if err != nil {
@@ -392,6 +393,11 @@ func (g *Gateway) handle(d *accessPolicy, v *requestState, r *http.Request) erro
 // admit reads a routed request's options and body, and checks that its key may use the region
 // and model. It leaves the serving model in v.route.model. r must be a copy, because its body is replaced.
 func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error {
+	if v.route.listsFleet() {
+		if err := v.bindRequest(r); err != nil {
+			return err
+		}
+	}
 	if !v.route.isLocal() {
 		if err := g.checkResidency(v, r); err != nil {
 			return err
@@ -399,8 +405,8 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 		if err := v.parseOptions(r.Header); err != nil {
 			return err
 		}
-		if v.route.model != "" && !d.mayUse(v) {
-			return forbidden() // without waiting for the upload
+		if v.route.model != "" && !v.mayUse() {
+			return v.modelRefusal() // without waiting for the upload
 		}
 		if err := g.read(d, v, r); err != nil {
 			return err
@@ -419,14 +425,14 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 	if v.route.model == "" {
 		return nil
 	}
-	if !d.mayUse(v) {
-		return forbidden()
+	if !v.mayUse() {
+		return v.modelRefusal()
 	}
-	if err := g.resolve(d, v, r); err != nil {
+	if err := g.resolve(v, r); err != nil {
 		return err
 	}
 	g.findAdapterTensors(v, r)
-	if no := g.checkAdapters(v.key, v.route, &v.fields); no != nil {
+	if no := g.checkAdapters(v.key, v.names, v.route, &v.fields); no != nil {
 		return no
 	}
 	if v.stream != nil {
@@ -440,7 +446,7 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 	if v.spilled.From == "" {
 		guard.ForModel(r.Context(), v.route.model)
 	}
-	if v.route.name == routeList && !slices.Contains(g.names(v), v.route.model) {
+	if v.route.name == routeList && !slices.Contains(g.usableNames(v), v.route.model) {
 		return g.unlessLoading(noModel(v.route.model))
 	}
 	return nil
@@ -484,11 +490,4 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		Only:        v.key.Bound(),
 		Residency:   g.spillResidency(v),
 	}
-}
-
-// hasModel reports whether the region lists the model, which makes it safe as a metric label.
-func (g *Gateway) hasModel(m regions.ModelName) bool {
-	models := g.opts.Models()
-	_, found := slices.BinarySearch(models, m) // an agent's list is sorted, and may have thousands
-	return found || slices.Contains(models, m)
 }

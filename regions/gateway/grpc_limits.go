@@ -154,7 +154,7 @@ func (s *limitedStream) nextMessage() error {
 	}
 	f := s.gateway.policy.Load().fieldsFor(key, key.Class, regions.GRPC)
 	cancels := readCall(&f, head.Reader(), size)
-	if no := s.gateway.checkAdapters(key, s.route, &f); no != nil {
+	if no := s.gateway.checkAdapters(key, s.gateway.namesUnder(s.gateway.policy.Load()), s.route, &f); no != nil {
 		return s.refuse(no)
 	}
 	if cancels {

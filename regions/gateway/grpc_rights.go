@@ -67,13 +67,16 @@ func (s *authorizedStream) keepsRights(d *accessPolicy, key *keyring.Key) bool {
 	if key.Class < min(v.class, v.key.Class) || narrows(v.key.Regions, key.Regions) || narrows(v.key.Geographies, key.Geographies) {
 		return false
 	}
-	if s.gateway.checkAdapters(key, v.route, &v.fields) != nil {
+	table := s.gateway.namesUnder(d)
+	rights := rightsOf(key, table)
+	if s.gateway.checkAdapters(key, table, v.route, &v.fields) != nil {
 		return false
 	}
 	if route := v.routing.route; route != nil { // the stream keeps its model if the route changes
-		return route.Permits(key.Allows, v.route.model)
+		return route.Permits(rights.Via(route), v.route.model)
 	}
-	return !narrows(v.key.Models, key.Models) || d.mayUseModel(v, key)
+	isRoutedByPeer := v.spilled.From != "" && rights.Reaches(v.route.model)
+	return !narrows(v.key.Models, key.Models) || rights.Model(v.route.model) || isRoutedByPeer
 }
 
 // narrows reports whether a restriction excludes something that an earlier one allowed. An empty one allows all.

@@ -50,7 +50,7 @@ func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.G
 	payer := t.payer()
 	price, priced := g.quote(v, t)
 	if !priced && payer.HasBudget() {
-		return nil, accounts.Decision{}, g.unpriced(v.route.model)
+		return nil, accounts.Decision{}, g.unpriced(v)
 	}
 	if v.stream.enforces() && !v.stream.tracked { // the stream's first grant covers it as a whole
 		payer.Key.Limits.ConcurrentStreams, payer.Team.Limits.ConcurrentStreams, size = 0, 0, quota.Size{}

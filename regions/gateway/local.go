@@ -92,7 +92,7 @@ func (g *Gateway) listed(v *requestState, m regions.ModelName) listed {
 // list serves GET /v1/models in OpenAI's format.
 func (g *Gateway) list(v *requestState) {
 	data := []listed{}
-	for _, m := range g.names(v) {
+	for _, m := range g.usableNames(v) {
 		data = append(data, g.listed(v, m))
 	}
 	writeJSON(v, struct {

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"context"
 	"net/http"
-	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
@@ -61,7 +59,7 @@ func (r route) ownFields() fields.Names {
 // isOllamaSpelling reports whether Ollama itself would run model for a request with the given name. The body then
 // keeps that name, because the response repeats it.
 func (r route) isOllamaSpelling(name, model regions.ModelName) bool {
-	return r.isOllama() && model == name+ollama.DefaultTag
+	return r.isOllama() && name != "" && name == engine.OllamaShortName(model)
 }
 
 // ollamaFields are the fields that Ollama reads differently from OpenAI.
@@ -86,66 +84,4 @@ func (v *requestState) applyOllama(f ollamaFields) {
 	if v.route.name == routeShow && v.route.model == "" {
 		v.route.model, v.usesName = f.name, true
 	}
-}
-
-// ollamaPods is a Forwarder that can ask the region's Ollama pods, as the agent's can.
-type ollamaPods interface {
-	HasOllama() bool
-	OllamaPages(ctx context.Context, path string) ([][]byte, error)
-}
-
-// describeOllama answers for all Ollama pods as one server would. A region without any lacks these paths, because
-// applications use them to recognize Ollama.
-func (g *Gateway) describeOllama(v *requestState, r *http.Request) error {
-	pods, ok := g.opts.Forward.(ollamaPods)
-	path := v.route.fixed
-	switch {
-	case ok && pods.HasOllama():
-	case path == "/":
-		v.route.name = routeNone
-		return notFound()
-	default:
-		v.route.name = routeNone
-		return g.unlessLoading(&refusal{status: http.StatusNotFound, text: "no pod of this region runs Ollama; use the OpenAI API under /v1"})
-	}
-	if path == "/" {
-		writeBody(v, http.StatusOK, "text/plain; charset=utf-8", []byte("Ollama is running"))
-		return nil
-	}
-	pages, err := pods.OllamaPages(r.Context(), path)
-	switch {
-	case err != nil:
-		return &refusal{status: http.StatusServiceUnavailable, reason: "no-pod", text: err.Error(), retry: 1}
-	case path == ollama.VersionPath:
-		writeBody(v, http.StatusOK, "application/json", ollama.Oldest(pages))
-	default:
-		writeJSON(v, ollama.List{Models: g.usableEntries(v, ollama.Union(pages))})
-	}
-	return nil
-}
-
-// usableEntries returns an entry for each name that the request's key may use, in the order of the pods' entries. A
-// route has that of its heaviest target.
-func (g *Gateway) usableEntries(v *requestState, entries []ollama.Model) []ollama.Model {
-	routes, names := g.policy.Load().routes, g.names(v)
-	namesOf := map[regions.ModelName][]regions.ModelName{}
-	for _, name := range names {
-		model := name
-		if route := routes[name]; route != nil {
-			target, _ := route.Heaviest(v.key.Allows) // names has only routes that have one
-			if route.Synonym && slices.Contains(names, target.Model) {
-				continue
-			}
-			model = target.Model
-		}
-		model = ollama.WithTag(model)
-		namesOf[model] = append(namesOf[model], name)
-	}
-	usable := []ollama.Model{}
-	for _, entry := range entries {
-		for _, name := range namesOf[ollama.WithTag(entry.Name())] {
-			usable = append(usable, entry.Named(name))
-		}
-	}
-	return usable
 }

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/forwarding"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -9,20 +8,15 @@ import (
 // bodyLimiter is a Forwarder with its own limits for request bodies.
 type bodyLimiter interface{ BodyLimits() client.Limits }
 
-// baseFinder is a Forwarder that knows the base models of LoRA adapters.
-type baseFinder interface {
-	BaseOf(adapter regions.ModelName) regions.ModelName
-}
-
 // loader is a Forwarder that may not know all its models yet.
 type loader interface{ Loading() bool }
 
 var (
-	_ adapterLister = forwarding.Optional(nil)
-	_ baseFinder    = forwarding.Optional(nil)
-	_ bodyLimiter   = forwarding.Optional(nil)
-	_ describer     = forwarding.Optional(nil)
-	_ loader        = forwarding.Optional(nil)
-	_ recoverer     = forwarding.Optional(nil)
-	_ relayer       = forwarding.Optional(nil)
+	_ namer       = forwarding.Optional(nil)
+	_ ollamaPods  = forwarding.Optional(nil)
+	_ bodyLimiter = forwarding.Optional(nil)
+	_ describer   = forwarding.Optional(nil)
+	_ loader      = forwarding.Optional(nil)
+	_ recoverer   = forwarding.Optional(nil)
+	_ relayer     = forwarding.Optional(nil)
 )

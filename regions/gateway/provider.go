@@ -3,7 +3,6 @@ package gateway
 import (
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -31,11 +30,11 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 		return nil
 	}
 	need := provider.Need{
-		Key: v.key.ID, Limits: v.key.Limits, Providers: v.key.Providers, Models: []regions.ModelName{req.Model},
+		Key: v.key.ID, Limits: v.key.Limits, Providers: v.key.Providers, Models: v.names.SpellingsOf(req.Model),
 		Residency: req.Residency, Size: g.sizeOf(v), Streams: req.Streams,
 	}
 	if fallback {
-		need.Models = append(need.Models, v.routing.route.Fallback)
+		need.Models = append(need.Models, v.names.SpellingsOf(v.routing.route.Fallback)...)
 	}
 	return g.opts.Providers.For(need)
 }
@@ -50,7 +49,7 @@ const (
 func (it *itinerary) sendToProvider(w *missFilter) {
 	g, v, req := it.g, it.v, &it.req
 	claim := v.resort.Claimed()
-	ours := claim.Model()
+	ours := v.names.Canonical(claim.Model())
 	r := it.r.WithContext(it.r.Context())
 	body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error {
 		return claim.WriteBody(to, it.original.Content(), v.route.name == routeChat)
@@ -93,17 +92,9 @@ func (it *itinerary) refuse(fleet *missFilter) {
 	switch no := it.v.resort.Rejection(it.g.opts.Now()); {
 	case hasNoPod && no != nil:
 		writeError(it.v, it.r, &refusal{status: no.Status, text: no.Text, code: no.Code, param: no.Param})
-	case fleet.fate == discard, hasNoPod && !it.g.hasModel(it.req.Model):
+	case fleet.fate == discard, hasNoPod && !it.g.isInFleet(it.v, it.req.Model):
 		writeError(it.v, it.r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText, retry: 1})
 	default:
 		fleet.release()
 	}
-}
-
-// modelsFor returns the region's models, followed by those that only the providers of the request's key have.
-func (g *Gateway) modelsFor(v *requestState) []regions.ModelName {
-	if v.key == nil || g.opts.Providers == nil {
-		return g.opts.Models()
-	}
-	return slices.Concat(g.opts.Models(), slices.DeleteFunc(g.opts.Providers.Models(v.key.Providers, v.key.Residency()), g.hasModel))
 }

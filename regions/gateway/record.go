@@ -76,7 +76,7 @@ func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
 // modelLabel returns the request's model as a metric label. A model that no region or provider is known to have
 // may be made up by the client, and gets the label otherModel.
 func (g *Gateway) modelLabel(v *requestState) string {
-	if v.route.model != "" && v.rec.SpilledTo == "" && v.resort == nil && !g.hasModel(v.route.model) {
+	if v.route.model != "" && v.rec.SpilledTo == "" && v.resort == nil && v.names.Model(v.route.model) == nil {
 		return otherModel
 	}
 	return string(v.route.model)

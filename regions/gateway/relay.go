@@ -44,6 +44,7 @@ func (h relay) serveLane(w http.ResponseWriter, r *http.Request, whole *lanes.St
 func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream) {
 	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: time.Now(), release: func() {}}
 	v.lanes = whole
+	v.names = h.gateway.namesUnder(h.gateway.policy.Load())
 	defer func() { v.release() }()
 	r = r.WithContext(r.Context()) // a copy, because the body is replaced
 	v.id = usage.RequestID(r.Header[usage.IDHeader])

@@ -14,7 +14,7 @@ type indexEntry struct {
 // index lists the names in /v1/models. All are ready, since a request for one without a pod may wait or spill over.
 func (g *Gateway) index(v *requestState) []indexEntry {
 	entries := []indexEntry{}
-	for _, name := range g.names(v) {
+	for _, name := range g.usableNames(v) {
 		entries = append(entries, indexEntry{name, "READY"})
 	}
 	return entries

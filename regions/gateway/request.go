@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
@@ -34,7 +35,8 @@ type requestState struct {
 	continues offer.Offer   // of the stream that the client continues, if any
 	mover     *mover        // nil unless the client can move the request to another region
 	route     route
-	url       url.URL // the URL for the pod
+	url       url.URL      // the URL for the pod
+	names     *names.Table // as of its arrival
 	routing   routing
 	state     stateFields
 	fields    fields.Request

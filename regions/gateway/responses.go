@@ -57,7 +57,7 @@ func (d *accessPolicy) sealResponseIDs(w http.ResponseWriter, v *requestState) h
 	if v.route.name != routeResponses && v.route.name != routeStoredResponse || v.spilled.From != "" {
 		return w
 	}
-	if d.owner(v) == "" && v.routing.route == nil && stored.engine == "" {
+	if d.owner(v) == "" && v.asked == "" && stored.engine == "" {
 		return w
 	}
 	latest := stored // some engines repeat the ID in every event

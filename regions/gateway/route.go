@@ -103,6 +103,11 @@ type route struct {
 // isLocal reports whether the request is not forwarded.
 func (r route) isLocal() bool { return r.serve != nil || r.gather != nil }
 
+// listsFleet reports whether the gateway's own response depends on the regions that the request may use.
+func (r route) listsFleet() bool {
+	return r.name == routeList || r.gather != nil
+}
+
 // path returns the path to request from the pod.
 func (r route) path() string {
 	if r.fixed != "" {

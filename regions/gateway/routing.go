@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -12,7 +11,6 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -39,39 +37,27 @@ func newSplitMemory() *splitMemory {
 	return &splitMemory{targets: targets}
 }
 
-// mayUse reports whether a request's key may use the name in v.route.model, which is a model or a route.
-func (d *accessPolicy) mayUse(v *requestState) bool {
-	if route := d.routes[v.route.model]; route != nil && v.spilled.From == "" {
-		_, ok := route.Find(v.key.Allows, func(t modelroute.Target) bool { return route.Leads(t.Model) })
-		return ok
-	}
-	return d.mayUseModel(v, v.key)
-}
-
-// mayUseModel reports whether a key may use v.route.model as a model.
-func (d *accessPolicy) mayUseModel(v *requestState, key *keyring.Key) bool {
-	if v.spilled.From != "" || v.route.response != "" {
-		// The client may have named a route that its key lists instead of this model.
-		return d.routes.Reaches(key.Allows, v.route.model)
-	}
-	return d.routes.Lists(key.Allows, v.route.model)
-}
-
-// resolve replaces the name of a route in v.route.model by the model that will serve the request. A
+// resolve replaces a route's name or a spelling in v.route.model by the model that will serve the request. A
 // spilled request was resolved by its source region.
-func (g *Gateway) resolve(d *accessPolicy, v *requestState, r *http.Request) error {
-	route := d.routes[v.route.model]
-	if route == nil || v.spilled.From != "" || v.route.isLocal() {
+func (g *Gateway) resolve(v *requestState, r *http.Request) error {
+	name := v.route.model
+	route, model := v.rights().Route(name), v.names.Canonical(name)
+	isResolved := route == nil && model == name
+	if isResolved || v.spilled.From != "" || v.route.isLocal() {
 		return nil
 	}
-	v.asked, v.routing.route, v.routing.version = route.Name, route, v.route.version
+	v.asked, v.routing.route, v.routing.version = name, route, v.route.version
+	if route == nil {
+		g.serveBy(v, modelroute.Target{Model: model})
+		return nil
+	}
 	target, ok := g.holder(v)
 	switch {
 	case ok:
 	case len(route.Targets) == 1 || v.route.takesNoSlot():
-		target, ok = route.Heaviest(v.key.Allows)
+		target, ok = route.Heaviest(v.rights().Via(route))
 	default:
-		target, ok = route.Choose(v.key.Allows, g.splitHash(v, r))
+		target, ok = route.Choose(v.rights().Via(route), g.splitHash(v, r))
 	}
 	if !ok {
 		return forbidden()
@@ -107,29 +93,29 @@ func (v *requestState) stateHash() (hash uint64, ok bool) {
 	if state.Kind == regions.StateRequest {
 		owner = "\x00" + keyLabel(v.key) // different clients often use the same request IDs
 	}
-	return xxhash.Sum64String(string(v.routing.route.Name) + "\x00" + state.ID + owner), true
+	return xxhash.Sum64String(string(v.asked) + "\x00" + state.ID + owner), true
 }
 
 // holder returns the target that holds the state that a routed request continues, if that is known.
 func (g *Gateway) holder(v *requestState) (modelroute.Target, bool) {
 	route, stored := v.routing.route, v.routing.stored
 	if began := v.continues; began.Model != "" && stored.engine == "" {
-		return route.Find(v.key.Allows, func(t modelroute.Target) bool {
+		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool {
 			return t.Model == began.Model && (t.Version == 0 || int64(t.Version) == began.Version)
 		})
 	}
 	if stored.engine != "" {
-		return route.Find(v.key.Allows, func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
+		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
 	}
 	if hash, ok := v.stateHash(); ok && !v.state.of(v.route).Creates {
 		if earlier, known := g.splits.targets.Get(hash); known {
-			return route.Find(v.key.Allows, earlier.Same)
+			return route.Find(v.rights().Via(route), earlier.Same)
 		}
 	}
 	// A response ID that is not encrypted was issued before the route existed. If the route is named after
 	// one of its targets, that model holds the response.
 	if state := v.state.of(v.route); state.Kind == regions.StateResponse && state.ID != "" {
-		return route.Find(v.key.Allows, func(t modelroute.Target) bool { return t.Model == route.Name })
+		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool { return t.Model == v.names.Canonical(route.Name) })
 	}
 	return modelroute.Target{}, false
 }
@@ -162,26 +148,6 @@ func (g *Gateway) splitHash(v *requestState, r *http.Request) uint64 {
 func (g *Gateway) storedBody(r *http.Request) *client.Body {
 	body, _ := client.Read(r, nil, client.Limits{Size: 1<<63 - 1}) // a second call returns the first one's result
 	return body
-}
-
-// names returns the models and routes that a key may use, for /v1/models.
-func (g *Gateway) names(v *requestState) []regions.ModelName {
-	d := g.policy.Load()
-	var names, routes []regions.ModelName
-	models := g.modelsFor(v)
-	for _, m := range models {
-		if v.key.Allows(m) && d.routes[m] == nil {
-			names = append(names, m)
-		}
-	}
-	for name, route := range d.routes {
-		_, permitted := route.Heaviest(v.key.Allows)
-		if _, served := route.Find(v.key.Allows, func(t modelroute.Target) bool { return slices.Contains(models, t.Model) }); permitted && served {
-			routes = append(routes, name)
-		}
-	}
-	slices.Sort(routes)
-	return append(names, routes...)
 }
 
 // modelVersion returns the Triton model version that the pod will be asked for, or 0 if there is none.

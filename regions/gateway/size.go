@@ -77,7 +77,8 @@ func (g *Gateway) obeysLimit(v *requestState) bool {
 	case v.fields.Triton, v.fields.States("max_tokens"):
 		return true
 	case v.route.name == routeChat && v.fields.States("max_completion_tokens"):
-		return !g.details(v, v.route.model).NeedsMaxTokens
+		model, _ := g.lookUp(v, v.route.model)
+		return !model.NeedsMaxTokens
 	default:
 		return false
 	}

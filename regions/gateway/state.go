@@ -135,12 +135,12 @@ func (f *stateFields) of(r route) regions.State {
 // tries each model that the client's key allows.
 func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request) error {
 	r.Body, r.ContentLength = http.NoBody, 0 // these routes take no body
-	models := g.opts.Models()
+	models := g.fleetModels(v)
 	if v.routing.stored.engine != "" {
-		models = d.routes.WithModels(models) // a route may lead to a model that only other regions have
+		models = v.names.Routes().WithModels(models) // Options.Models lacks those of other regions
 	}
 	for _, model := range models {
-		if !v.routing.stored.heldBy(model) || !d.routes.Reaches(v.key.Allows, model) {
+		if !v.routing.stored.heldBy(model) || !v.rights().Reaches(model) {
 			continue
 		}
 		v.route.model = model
@@ -151,7 +151,7 @@ func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request
 	}
 	v.route.model = ""
 	id := cmp.Or(v.routing.stored.client, v.route.response)
-	return &refusal{status: http.StatusNotFound, text: "no ready pod in this region has the response " + id}
+	return &refusal{status: http.StatusNotFound, text: "no ready pod has the response " + id}
 }
 
 // discardNotFound discards the response of a model that does not have a stored response.

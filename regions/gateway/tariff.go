@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
@@ -56,23 +55,13 @@ func (t tariff) checkTeam() *refusal {
 	}
 }
 
-// priceOf returns the price of a model that may serve a request, in the fleet or at a provider. An adapter inherits
-// the price of its base, and any model that of the route by which it is reached.
-func (g *Gateway) priceOf(v *requestState, book *budget.Book, model regions.ModelName, provider string) (budget.Price, bool) {
-	var base regions.ModelName
-	if adapters, ok := g.opts.Forward.(baseFinder); ok {
-		base = adapters.BaseOf(model)
-	}
-	return book.PriceOf(provider, model, shortname.OfAdapter(model, base), base, v.asked)
-}
-
 // quote returns the highest price that a request can meet, and whether its model has a price.
 func (g *Gateway) quote(v *requestState, t tariff) (highest budget.Price, priced bool) {
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}
 	highest, priced = g.quoteModel(v, t, v.route.model)
-	if route := v.routing.route; priced && route != nil && route.Fallback != "" && t.key.Allows(route.Fallback) {
+	if route := v.routing.route; priced && route != nil && route.Fallback != "" && rightsOf(t.key, v.names).Model(route.Fallback) {
 		price, _ := g.quoteModel(v, t, route.Fallback)
 		highest = highest.Max(price)
 	}
@@ -80,12 +69,12 @@ func (g *Gateway) quote(v *requestState, t tariff) (highest budget.Price, priced
 }
 
 func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName) (highest budget.Price, priced bool) {
-	highest, priced = g.priceOf(v, t.book, model, "")
-	if pricedOrHosted := priced || !g.hasModel(model); t.key == nil || !pricedOrHosted {
+	highest, priced = v.names.PriceOf(t.book, "", model, v.asked)
+	if pricedOrHosted := priced || !g.isInFleet(v, model); t.key == nil || !pricedOrHosted {
 		return highest, priced
 	}
 	for _, provider := range t.key.Providers {
-		if price, ok := g.priceOf(v, t.book, model, provider); ok {
+		if price, ok := v.names.PriceOf(t.book, provider, model, v.asked); ok {
 			highest, priced = highest.Max(price), true
 		}
 	}
@@ -93,9 +82,10 @@ func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName)
 }
 
 // unpriced returns the error for a request that a budget could not count.
-func (g *Gateway) unpriced(model regions.ModelName) *refusal {
+func (g *Gateway) unpriced(v *requestState) *refusal {
+	model := v.route.model
 	problem := "has no price"
-	if !g.hasModel(model) {
+	if !g.isInFleet(v, model) {
 		problem = "does not exist or has no price"
 	}
 	return &refusal{

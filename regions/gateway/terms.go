@@ -40,7 +40,7 @@ func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) 
 			return err
 		}
 	}
-	route := g.recoveryOf(d, v, regions.ModelName(r.URL.Query().Get("model")))
+	route := g.recoveryOf(v, regions.ModelName(r.URL.Query().Get("model")))
 	v.Header().Set("Cache-Control", "no-store")
 	writeJSON(v, terms{
 		Regions: v.key.Bound(), Geography: v.key.Residency(),
@@ -50,21 +50,21 @@ func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) 
 }
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
-func (g *Gateway) recoveryOf(d *accessPolicy, v *requestState, name regions.ModelName) proxy.Route {
+func (g *Gateway) recoveryOf(v *requestState, name regions.ModelName) proxy.Route {
 	models, ok := g.opts.Forward.(recoverer)
-	switch route := d.routes[name]; {
-	case !ok, route == nil && !d.routes.Lists(v.key.Allows, name):
+	switch route := v.rights().Route(name); {
+	case !ok, !v.rights().MaySend(name):
 		return proxy.Route{}
 	case route == nil:
-		return models.RouteOf(name)
+		return models.RouteOf(v.names.Canonical(name))
 	default:
 		var all []proxy.Route
 		for _, t := range route.Targets {
-			if route.Permits(v.key.Allows, t.Model) {
+			if route.Permits(v.rights().Via(route), t.Model) {
 				all = append(all, models.RouteOf(t.Model))
 			}
 		}
-		if route.Fallback != "" && v.key.Allows(route.Fallback) {
+		if route.Fallback != "" && v.rights().Model(route.Fallback) {
 			all = append(all, models.RouteOf(route.Fallback))
 		}
 		return strictest(all)

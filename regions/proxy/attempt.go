@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,8 @@ type attempt struct {
 	watchdog *vigil.Vigil // armed only while waiting for the pod
 
 	load *streamLoad // nil unless the request is a gRPC stream to a pod
+
+	turn peerTurn
 
 	scheme, host string // of the destination
 
@@ -169,10 +172,12 @@ func (a *attempt) send() (*http.Response, error) {
 		ctx = context.WithoutCancel(ctx)
 	}
 	a.ctx, a.stop = context.WithCancelCause(ctx)
-	a.tokenDue = time.Now().Add(a.x.limits.FirstByte)
+	a.x.reportTurn(turnStarted)
+	firstByte := a.x.limits.FirstByte + a.expectTurn()
+	a.tokenDue = time.Now().Add(firstByte)
 	a.x.proxy.inFlight.begin(a)
 	if a.x.awaitsPod() {
-		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
+		a.watchdog.Wait(firstByte, errFirstByteTimeout)
 	}
 	a.askUsage()
 	req := a.request()
@@ -203,7 +208,7 @@ func (a *attempt) send() (*http.Response, error) {
 	if err != nil {
 		return nil, link.Begun(a.withCause(err))
 	}
-	if a.departure.Load() == copyDemanded { // the demand came first, and does not count
+	if a.dest.Region != nil { // its informational responses do not count
 		attemptTrace{a}.GotFirstByte()
 	}
 	a.reading.Store(readingBody)
@@ -221,6 +226,7 @@ func (a *attempt) send() (*http.Response, error) {
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		a.x.prompt = a.x.stream.calls.Size()
 	}
+	a.turn.waiting.Store(false)
 	a.body, a.res = a.load.responses(res.Body), res
 	if !a.awaitsToken() {
 		a.reportOutput()
@@ -285,6 +291,10 @@ func (a *attempt) checkResponse(res *http.Response) error {
 		return errSwitched
 	case a.x.fleet != nil:
 		return a.checkWeights(res)
+	case a.turn.limit > 0 && res.Header.Get(NotStartedHeader) == turnOver:
+		return a.x.queueRefusal(res.Header)
+	case a.turn.limit > 0 && res.Header.Get(ReasonHeader) == pool.UnknownModel.String():
+		return errNoRoom // it has restarted, or this region is about to learn that the model is gone
 	case a.dest.Region != nil && res.Header.Get(NotStartedHeader) != "":
 		reason := res.Header.Get(ReasonHeader)
 		if reason == pool.NoPort.String() || reason == stalledReason {
@@ -294,7 +304,7 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	case a.dest.Region != nil && a.x.req.Engine != "" && lacksRoute(res): // it runs an earlier release
 		a.status = http.StatusNotImplemented
 		return errUnfit
-	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model):
+	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model) && !a.x.search.Futile():
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
 		return errUnfit
 	case a.x.req.Frontend == regions.GRPC:
@@ -338,7 +348,7 @@ func (a *attempt) onInput() {
 	if a.answered() {
 		a.watchdog.Wait(a.x.limits.Token, errStalled)
 	} else {
-		a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
+		a.watchdog.Wait(a.x.limits.FirstByte+a.turn.limit, errFirstByteTimeout)
 	}
 }
 
@@ -452,9 +462,11 @@ func (a *attempt) settle(end regions.End) {
 			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
 		}
 	}
+	x.account.Queue += usage.Duration(a.turn.waited.Load())
 	a.addCacheReport(&outcome)
 	a.addToAccount(&outcome)
-	if a.cause == retry.Aborted || a.cause == retry.Unfit {
+	peerLacks := a.kind == retry.Peer && slices.Contains([]retry.Cause{retry.TooLong, retry.NoState}, a.cause)
+	if a.cause == retry.Aborted || a.cause == retry.Unfit || peerLacks {
 		// The request itself may be at fault, or may need an API that the region lacks, so do not
 		// count the failure against the pod or region.
 		outcome.End = regions.EndFailed

@@ -34,7 +34,7 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 	case a.kind.Local() && a.hasUnloadedModel(res) && a.x.hasAlternative(a.dest):
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return retry.NotBegun
-	case a.kind.Local() && a.needsLargerContext(res):
+	case a.needsLargerContext(res):
 		return retry.TooLong
 	case a.kind.Local():
 		if cause := a.refusal(res); cause != retry.Final {
@@ -62,7 +62,7 @@ func (a *attempt) regionCause(res *http.Response) retry.Cause {
 	switch h, reason := res.Header, res.Header.Get(ReasonHeader); {
 	case h.Get(NotStartedHeader) != "", res.StatusCode == http.StatusMisdirectedRequest:
 		return retry.NoRoom
-	case reason == "queue-timeout" && a.x.in.Header["Rhumb-Max-Wait"] != nil: // the client's own limit has passed
+	case reason == "queue-timeout" && a.x.in.Header[maxWaitHeader] != nil: // the client's own limit has passed
 		return retry.Final
 	case strings.HasPrefix(reason, "queue-"):
 		return retry.Crowded

@@ -12,7 +12,9 @@ import (
 // has seen no error, and that region counts its result.
 func (x *exchange) declined() bool {
 	lacksPod := x.failure.reason == pool.NoPod.String() || x.failure.reason == pool.NoPort.String()
-	return x.req.From != "" && x.end == regions.EndNotStarted && x.failure.notStarted && lacksPod
+	isHandedBack := x.req.From != "" && x.failure.notStarted && lacksPod
+	isReturned := isHandedBack || x.turn.over
+	return isReturned && x.end == regions.EndNotStarted
 }
 
 // lastPeerLacksPort reports whether the attempt's region does not serve the request's API, and nothing else could.

@@ -37,14 +37,15 @@ func (x *exchange) choose() (place.Place, error) {
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
-	err := x.proxy.admission.Enter(x.ctx, queued, x.begun, x.try)
+	err := x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.turn.age), x.try)
 	x.account.Queue += usage.Duration(x.proxy.opts.Now().Sub(now))
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
-	case isRefusal && x.req.From != "":
+	case isRefusal && queued.From != "":
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
+		x.turn.over = x.turn.granted
 		return place.Place{}, queueError(refused, x.search.Podless(), x.req.Model)
 	default:
 		return place.Place{}, x.cause()
@@ -54,7 +55,7 @@ func (x *exchange) choose() (place.Place, error) {
 // queued returns the request as the queue sees it. Its copies of the request stay out of the frame of choose, which is
 // on the deepest path of a request: a little more there doubles the stack of every stream.
 func (x *exchange) queued(now time.Time) regions.Request {
-	x.search.BusyWait = x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
+	x.search.BusyWait = x.busyWait()
 	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
 	queued.BodyMemory = x.body.Memory()
 	return queued
@@ -63,6 +64,9 @@ func (x *exchange) queued(now time.Time) regions.Request {
 // try attempts to claim a destination for a queued request. It implements
 // [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
+	if x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced {
+		return admit.Done // its region keeps it while this agent restarts
+	}
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.markKnown()

@@ -166,6 +166,9 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 	if f.notStarted {
 		h.Set(NotStartedHeader, "1")
 	}
+	if x.turn.over {
+		h.Set(NotStartedHeader, turnOver)
+	}
 	if f.status == http.StatusNotImplemented {
 		h.Set(shouldRetryHeader, "false")
 	}

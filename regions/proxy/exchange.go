@@ -39,8 +39,9 @@ type exchange struct {
 
 	search  place.Search // chooses destinations for req
 	policy  retry.Policy // decides what follows a failed attempt
-	known   bool         // some region has the model
-	resumed int          // number of resumptions
+	turn    guestTurn
+	known   bool // some region has the model
+	resumed int  // number of resumptions
 	current *attempt
 	claimed place.Place // destination of the next attempt, if it has been claimed
 	copyOf  *copyRun    // nil unless the exchange is the fork that runs this copy
@@ -82,6 +83,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 // roundTrip makes attempts until a response begins or no retry is allowed.
 func (x *exchange) roundTrip() (res *http.Response, err error) {
 	defer x.end1xx()
+	x.grantTurn()
 	x.pin()
 	x.carryKill()
 	var body payload = x.body

@@ -76,6 +76,8 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.As(err, new(*resume.PodError)):
 		a.cause, a.bodyErr = retry.Told, err
 		return regions.EndFailed, a.lost(err)
+	case a.turn.limit > 0 && errors.As(err, new(errorResponse)): // see queueRefusal
+		return regions.EndNotStarted, err
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, a.lost(err)
 	case errors.Is(err, errDraining):

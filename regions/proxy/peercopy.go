@@ -67,13 +67,18 @@ func (a *attempt) hearComment(p []byte) {
 	}
 }
 
-// hear1xx notes a peer's demand for a copy, and relays any other informational response.
+// hear1xx notes a peer's demand for a copy or its report on the request's turn, and relays any other informational response.
 func (a *attempt) hear1xx(status int, h http.Header) {
 	switch {
-	case h[copyHeader] == nil:
+	case h[copyHeader] == nil && h[turnHeader] == nil:
 		a.x.relay1xx(status, h)
-	case a.dest.Region != nil:
-		a.first.Store(0) // the client has none of it
+		return
+	case a.dest.Region == nil:
+		return
+	case h[turnHeader] != nil:
+		a.hearTurn(h.Get(turnHeader))
+	default:
 		a.departure.CompareAndSwap(staying, copyDemanded)
 	}
+	a.first.Store(0) // the client has none of it
 }

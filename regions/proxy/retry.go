@@ -111,7 +111,7 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 	}
 	switch {
 	case a.cause == retry.NoState:
-		x.pinNext()
+		x.searchOn()
 	case a.cause != retry.NoRoom && a.cause != retry.Unfit && step.Do != retry.Resume:
 		x.countRetry()
 	}

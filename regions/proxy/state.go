@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -39,7 +41,8 @@ func (x *exchange) pin() {
 	}
 	// With no eligible pod and no known owner, do not pin the request. It then
 	// spills over, as the request that created the state must have done.
-	if pods := x.proxy.opts.Pool.Eligible(x.req); len(pods) > 0 || known {
+	pods := x.proxy.opts.Pool.Eligible(x.req)
+	if isLocal := len(pods) > 0 && !x.search.Futile(); isLocal || known {
 		x.candidates = searchOrder(key, pods, owner)
 		x.pinNext()
 	}
@@ -47,10 +50,44 @@ func (x *exchange) pin() {
 
 func (x *exchange) pinNext() { x.req.Pods, x.candidates = x.candidates[:1:1], x.candidates[1:] }
 
+// searchOn directs a request to the next pod that may hold its state, or else to another region.
+func (x *exchange) searchOn() {
+	if len(x.candidates) > 0 {
+		x.pinNext()
+		return
+	}
+	for _, region := range x.searchedRegions() {
+		x.search.Exclude(region)
+		x.req.Pods = nil
+	}
+}
+
+// responseFinder is a Spiller that knows which other regions may hold a stored response.
+type responseFinder interface {
+	Searched(now time.Time, req *regions.Request, at regions.ID) []regions.ID
+}
+
+var _ responseFinder = spilling.Optional(nil)
+
+// searchedRegions returns the regions to rule out if the current attempt does not find its stored response, or nil if no
+// other could have it. Sequences are not searched for, because clients of different regions may choose the same IDs.
+func (x *exchange) searchedRegions() []regions.ID {
+	finder, ok := x.proxy.opts.Spill.(responseFinder)
+	if state := x.req.State; !ok || state.Kind != regions.StateResponse || state.ID == "" || x.req.From != "" {
+		return nil
+	}
+	var at regions.ID
+	if peer := x.current.dest.Region; peer != nil {
+		at = peer.Region()
+	}
+	return finder.Searched(x.proxy.opts.Now(), &x.req, at)
+}
+
 // lacksState reports whether a pod rejected the request because it does not hold
-// the state, and another pod is left to try.
+// the state, and another pod or region is left to try.
 func (x *exchange) lacksState(res *http.Response) bool {
-	if len(x.candidates) == 0 || x.duplex() {
+	isLast := len(x.candidates) == 0 && x.searchedRegions() == nil
+	if isLast || x.duplex() {
 		return false
 	}
 	message := res.Header.Get(rpc.MessageHeader)

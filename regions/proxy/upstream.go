@@ -39,6 +39,7 @@ func (a *attempt) request() *http.Request {
 		if choice := x.toolCalls(); choice != "" { // the peer can then generate a cut call again by itself
 			req.Header.Set(toolCallsHeader, choice)
 		}
+		a.askForTurn(req.Header)
 		x.shareCopy(req.Header)
 		a.askPeerForUsage(req.Header)
 	}

@@ -267,7 +267,8 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	// So has one whose handover is rejected after a probe.
 	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
-	reachedPod := a.delivered.Load() || x.produced
+	hasStarted := a.delivered.Load() && !a.turn.waiting.Load()
+	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
 	if !x.req.Aside && usedPod {
 		rec.Tokens = x.tokens()
@@ -278,12 +279,13 @@ func (x *exchange) fillRecord() {
 // timeOnPod notes how long the request has run, from which the gateway estimates output that it has not seen.
 func (x *exchange) timeOnPod(gaveUp bool) {
 	account, a := x.account, x.current
+	queued := time.Duration(a.turn.waited.Load())
 	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began
-		account.OnPod = a.ttft()
+		account.OnPod = a.ttft() - queued
 	case account.Unseen, account.Outcome == usage.Served && account.Resumes == 0:
-		account.OnPod = x.proxy.opts.Now().Sub(a.begun)
+		account.OnPod = x.proxy.opts.Now().Sub(a.begun) - queued
 	}
 }
 

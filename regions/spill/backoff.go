@@ -58,3 +58,7 @@ func (s *usage) mayAsk(now time.Time, class regions.Class, must bool) bool {
 	allowsClass := class >= regions.ClassNormal || s.fullForLow.allows(now, s.lowInFlight, must)
 	return allowsClass && s.full.allows(now, s.inFlight, must)
 }
+
+func (s *usage) hasJustRefused(now time.Time) bool {
+	return now.Sub(s.full.refused) < longestPause || now.Sub(s.fullForLow.refused) < longestPause
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 // Replaced reports whether the plan moves all of this region's clients for the request's model, and another region that
@@ -55,6 +56,6 @@ func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
 // Alone reports whether the agent hears from no director and no other region.
 func (s *Spiller) Alone(now time.Time) bool {
 	return s.stale(now) && !slices.ContainsFunc(s.opts.Snapshot().Regions(), func(r regions.Region) bool {
-		return r.ID != s.opts.Region && now.Sub(r.Heard) < relayedFor
+		return r.ID != s.opts.Region && now.Sub(r.Heard) < spilling.RelayedFor
 	})
 }

@@ -1,10 +1,12 @@
 package spill
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 // usageLocked returns this agent's usage of a target, creating the entry if needed.
@@ -15,9 +17,12 @@ func (s *Spiller) usageLocked(k target) *usage {
 	return s.usage[k]
 }
 
-func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, req *regions.Request) *Lease {
+func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope) *Lease {
+	req := scope.req
 	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < regions.ClassNormal, sent: now}
+	l.foreign = slices.Contains(scope.unable, s.opts.Region)
 	l.countLocked(now, regions.Slots(1))
+	l.recordPromptLocked(now, req)
 	return l
 }
 
@@ -28,6 +33,12 @@ func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
 	if l.low {
 		used.lowInFlight += by
 	}
+	if !l.foreign {
+		used.out += by
+	}
+	if !l.foreign && l.low {
+		used.lowOut += by
+	}
 	return used
 }
 
@@ -37,6 +48,8 @@ type Lease struct {
 	target   regions.SpillTarget
 	budget   target
 	low      bool
+	foreign  bool // no local pod could ever serve the request
+	turn     turn
 	sent     time.Time
 	released bool // guarded by the spiller's lock
 
@@ -66,6 +79,7 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
 		s.failed[l.target.Region] = now
+	case out.End == regions.EndNotStarted && l.turn != noTurn && now.Sub(l.sent) >= spilling.MinStay: // it was not refused
 	case out.End == regions.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:

@@ -8,12 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
-
-// relayedFor is how long a status that was relayed through gossip counts as evidence that its
-// region is alive. It is a little over two rounds of gossip's full state exchange (push/pull),
-// which runs every 20 s.
-const relayedFor = 45 * time.Second
 
 // partOf returns one agent's share of a spillover budget, in whole slots. place is the agent's
 // index, and the argument "of" is the number of agents. The remainder goes to the lowest indexes.
@@ -78,7 +74,7 @@ func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
 		trips = s.opts.Trips()
 	}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), trips)
-	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, relayedFor)
+	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, spilling.RelayedFor)
 	table, _ := director.Plan(in, now)
 	out := map[regions.ModelName]regions.SpillRow{}
 	for _, row := range director.SpillRows(table, in.Latency, s.opts.Region) {

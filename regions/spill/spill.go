@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// Options configures a [Spiller]. All fields but Followers, Trips and Prefixes are required.
+// Options configures a [Spiller]. All fields but Followers, Holders, Trips and Prefixes are required.
 type Options struct {
 	// Region and Agent identify the local agent.
 	Region regions.ID
@@ -24,6 +24,10 @@ type Options struct {
 	Snapshot func() regions.Snapshot
 	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
 	Followers func() *roster.Index
+	// Holders divides the regions into those that can serve a request, now or once they have pods, and those that cannot.
+	// The former are among those that the request allows. A region in neither list takes requests only into free slots.
+	// It must not block.
+	Holders func(req *regions.Request, allows func(regions.ID) bool) (able, unable []regions.ID)
 	// Trips returns the measured RTTs between regions. It may be nil.
 	Trips func() []regions.Trip
 	// Prefixes, if not nil, records which prompts each region was sent.
@@ -104,21 +108,31 @@ func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 // the request before starting it. A resumed request goes only to regions with the same model
 // fingerprint.
 func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, bool) {
-	same, scope := s.sameAs(req), s.scopeOf(&req)
+	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, nameOf(&req))
+	to := s.chooseLocked(now, scope, must)
+	if to.Region == "" {
+		return nil, false
+	}
+	return s.claimLocked(now, &to, scope), true
+}
+
+// chooseLocked returns the target for [Spiller.Spill], or the zero value.
+func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) regions.SpillTarget {
+	req, same := scope.req, s.sameAs(*scope.req)
+	row, _ := s.rowLocked(now, nameOf(req))
 	var best, least regions.SpillTarget // Region is empty until one is found
 	cached := 0                         // prompt bytes that best probably has
 	var over regions.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
-		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).mayAsk(now, req.Class, must) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(req))).mayAsk(now, req.Class, must) {
 			continue
 		}
-		would := s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).withOneMore()
+		would := s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
-			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), &req); best.Region == "" || n > cached {
+			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), req); best.Region == "" || n > cached {
 				best, cached = t, n
 			}
 			continue
@@ -128,14 +142,9 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, 
 		}
 	}
 	if best.Region == "" && must {
-		best = least
+		return least
 	}
-	if best.Region == "" {
-		return nil, false
-	}
-	lease := s.claimLocked(now, &best, &req)
-	lease.recordPromptLocked(now, &req)
-	return lease, true
+	return best
 }
 
 // holder returns a region's name in the prefix index, which also holds pod IDs.
@@ -211,10 +220,10 @@ func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.Sp
 	return row.SpillRow, !row.withdrawn && now.Sub(row.received) < row.Lifetime
 }
 
-// Knows reports whether any region has the model, even if none can serve it now. Directors send
+// Knows reports whether any region has or recently had the model. Directors send
 // a row for every model that is not a follower, and an expired row still shows that the model exists.
 func (s *Spiller) Knows(m regions.ModelName) bool {
-	if followers := s.followers(); followers.Knows(m) && !roster.WasUnloaded(followers, m) {
+	if s.followers().Knows(m) {
 		return true
 	}
 	s.mu.Lock()
@@ -224,14 +233,14 @@ func (s *Spiller) Knows(m regions.ModelName) bool {
 	return heard || own
 }
 
-// Out returns the slots that this agent holds in peer regions, per model.
+// Out returns the slots that this agent holds in peer regions, per model, for requests that more local pods could serve.
 func (s *Spiller) Out() map[regions.ModelName]regions.MilliSlots {
-	return s.sum(func(x *usage) regions.MilliSlots { return x.inFlight })
+	return s.sum(func(x *usage) regions.MilliSlots { return x.out })
 }
 
 // LowOut returns the part of [Spiller.Out] that has low priority.
 func (s *Spiller) LowOut() map[regions.ModelName]regions.MilliSlots {
-	return s.sum(func(x *usage) regions.MilliSlots { return x.lowInFlight })
+	return s.sum(func(x *usage) regions.MilliSlots { return x.lowOut })
 }
 
 func (s *Spiller) sum(load func(*usage) regions.MilliSlots) map[regions.ModelName]regions.MilliSlots {

@@ -10,23 +10,31 @@ import (
 // scope decides which targets of a row one request may use.
 type scope struct {
 	req   *regions.Request
-	fleet regions.Snapshot // empty unless the request is restricted or has low priority
+	fleet regions.Snapshot
+	// able and unable are the results of [Options.Holders].
+	able, unable []regions.ID
+	forwards     bool // no local pod can serve the request
 }
 
 func (s *Spiller) scopeOf(req *regions.Request) scope {
-	if len(req.Only) == 0 && req.Residency == "" && req.Class >= regions.ClassNormal {
-		return scope{req: req}
+	c := scope{req: req}
+	isRestricted := len(req.Only) > 0 || req.Residency != ""
+	if isRestricted || req.Class < regions.ClassNormal || s.opts.Holders != nil {
+		c.fleet = s.opts.Snapshot()
 	}
-	return scope{req, s.opts.Snapshot()}
+	if s.opts.Holders != nil {
+		c.able, c.unable = s.opts.Holders(req, c.allows)
+	}
+	return c
 }
 
 // targets yields the request's targets, best first, with their positions in the row. Each target that the request's
-// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow. A request of low priority
-// may use them all.
+// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow. A request that is
+// forwarded or has low priority may use them all.
 func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget] {
 	return func(yield func(int, regions.SpillTarget) bool) {
 		missing := 0
-		if c.req.Class < regions.ClassNormal {
+		if c.forwards || c.req.Class < regions.ClassNormal {
 			missing = len(row.Further)
 		}
 		for i, t := range row.Targets {
@@ -51,8 +59,11 @@ func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget
 	}
 }
 
-// allows reports whether the request's restrictions allow a region. A region that has not reported has no geography.
+// allows reports whether the request's restrictions and needs allow a region. A region that has not reported has no geography.
 func (c scope) allows(id regions.ID) bool {
+	if slices.Contains(c.unable, id) {
+		return false
+	}
 	if len(c.req.Only) > 0 && !slices.Contains(c.req.Only, id) {
 		return false
 	}

@@ -23,6 +23,7 @@ type usage struct {
 	levels   []level            // oldest first, at most one per millisecond; the first predates the averaging window
 
 	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
+	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
 	full, fullForLow backoff
 }
 

@@ -1,22 +1,9 @@
 package engine
 
 import (
-	"cmp"
-	"encoding/json"
 	"net/http"
 	"regexp"
 )
-
-// Context returns the tokens that one request may have, or 0 if the entry does not say.
-func (d Details) Context() int64 {
-	var meta struct {
-		Context int64 `json:"n_ctx"` // of one slot
-	}
-	if d.Meta != "" {
-		_ = json.Unmarshal([]byte(d.Meta), &meta) // a field of an unexpected type stays empty
-	}
-	return max(0, cmp.Or(d.MaxModelLen, d.ContextWindow, meta.Context))
-}
 
 // MayMeanTooLong reports whether an engine could refuse a request that exceeds its context with this status.
 func MayMeanTooLong(status int) bool {

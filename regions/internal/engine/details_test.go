@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/listing"
 )
 
 func TestDetails(t *testing.T) {
@@ -16,7 +18,7 @@ func TestDetails(t *testing.T) {
 		"adapter":          {`{"id":"sql","root":"/adapters/sql","parent":"smol","max_model_len":null}`, `{"root":"/adapters/sql","parent":"smol"}`},
 		"llama.cpp":        {`{"id":"smol","meta":{"n_ctx_train":8192}}`, `{"meta":{"n_ctx_train":8192}}`},
 		"unexpected types": {`{"id":"smol","max_model_len":"4k","meta":null,"root":"r"}`, `{"root":"r"}`},
-		"large meta":       {`{"id":"smol","meta":"` + strings.Repeat("x", maxMeta) + `"}`, `{}`},
+		"large meta":       {`{"id":"smol","meta":"` + strings.Repeat("x", listing.MaxMeta) + `"}`, `{}`},
 	} {
 		list, err := ParseModels([]byte(`{"data":[null,` + tt.entry + `]}`))
 		if err != nil {

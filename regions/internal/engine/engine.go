@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 )
 
@@ -144,7 +143,7 @@ var engines = []Engine{
 			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority", Generated: "sglang:realtime_tokens_total",
 			Open: "sglang:http_requests_active",
 		},
-		AdapterSelector: shortname.AdapterSelector,
+		AdapterSelector: ":",
 		Chat:            Generation{Continues: Always, Unlimited: true},
 		Completion:      Generation{Continues: Always},
 		Messages:        Generation{Continues: Never}, // it closes a final assistant message
@@ -186,7 +185,7 @@ var engines = []Engine{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
 		HealthPath: ollama.VersionPath, LoadsOnDemand: true,
-		DefaultTag: ollama.DefaultTag, NeedsMaxTokens: true, LeavesUnfinished: true,
+		DefaultTag: ":latest", NeedsMaxTokens: true, LeavesUnfinished: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.

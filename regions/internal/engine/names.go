@@ -2,8 +2,8 @@ package engine
 
 import (
 	"fmt"
+	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/shortname"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -45,9 +45,9 @@ func (e Engine) ShortName(m Model) regions.ModelName {
 	short := m.Name
 	switch {
 	case m.Base == "" && e.DefaultTag != "":
-		short = shortname.Untagged(m.Name)
-	case e.AdapterSelector != "":
-		short = shortname.OfAdapter(m.Name, m.Base)
+		short = regions.ModelName(strings.TrimSuffix(string(m.Name), e.DefaultTag))
+	case m.Base != "" && e.AdapterSelector != "":
+		short = regions.ModelName(strings.TrimPrefix(string(m.Name), string(m.Base)+e.AdapterSelector))
 	}
 	if short == m.Name {
 		return ""
@@ -68,4 +68,14 @@ func (e Engine) requestName(listed, base regions.ModelName) regions.ModelName {
 func UnsupportedName(name string) error {
 	return fmt.Errorf("model name %.255q is not supported: use up to 255 letters, digits and . _ - : / @ + "+
 		"(set --alias in llama.cpp, --served-model-name in vLLM)", name)
+}
+
+// OllamaShortName returns the other name for which Ollama runs a model, or "".
+func OllamaShortName(model regions.ModelName) regions.ModelName {
+	return Named(Ollama).ShortName(Model{Name: model})
+}
+
+// SGLangAdapterName returns the name that selects an adapter in SGLang.
+func SGLangAdapterName(adapter, base regions.ModelName) regions.ModelName {
+	return Named(SGLang).requestName(adapter, base)
 }

@@ -6,8 +6,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -15,11 +15,10 @@ import (
 
 // Optional has every method that package gateway looks for.
 type Optional interface {
-	BaseOf(adapter regions.ModelName) regions.ModelName
 	BodyLimits() client.Limits
-	Details(model regions.ModelName) engine.Details
-	IsAdapter(name regions.ModelName) bool
 	Loading() bool
+	Names() *names.Table
+	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
 	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
 	RouteOf(model regions.ModelName) proxy.Route
 	Statistics(ctx context.Context) (modelstats.Report, error)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -17,16 +18,16 @@ type Catalog struct {
 	// Models exclude adapters.
 	Pods     []regions.Pod
 	Adapters map[regions.ModelName]Adapter
-	// Synonyms maps the short names by which clients know models to the names that the pods serve.
-	Synonyms map[regions.ModelName]regions.ModelName
+	// Described holds the models and adapters that pods are known to have.
+	Described map[regions.ModelName]listing.Model
+	// Inspected holds the pods that are known to have no models but those in Pods.
+	Inspected map[regions.PodID]bool
 	// Versions holds the loaded versions of the models on KServe pods, where they are known.
 	Versions map[regions.Seat][]int64
 	// Contexts holds the context sizes that pods list, in tokens.
 	Contexts map[regions.Seat]int64
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
 	Discovered map[regions.ModelName]bool
-	// Details holds the engines' fields for each name in their model lists.
-	Details map[regions.ModelName]engine.Details
 	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
 	Unlisted []regions.PodID
 	// Excess describes the listed names that are left out because of the limit.
@@ -53,14 +54,14 @@ func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last 
 }
 
 func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
-	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Details: map[regions.ModelName]engine.Details{}}
+	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Described: map[regions.ModelName]listing.Model{}}
+	c.Inspected = map[regions.PodID]bool{}
 	c.Versions = map[regions.Seat][]int64{}
 	c.Contexts = map[regions.Seat]int64{}
 	c.discover(states, known)
 	for name, base := range bases {
 		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
 	}
-	synonyms := synonyms{}
 	for _, s := range states {
 		pod := s.addresses()
 		pod.Models = s.withAdapterNames(pod.Models)
@@ -78,8 +79,6 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 		mayServe, served := namesOf(pod.Models), engine.Index(s.server.Models)
 		for _, m := range s.server.Models {
 			if mayServe[m.Name] || mayServe[m.Base] {
-				m.Details.NeedsMaxTokens = s.server.Engine.NeedsMaxTokens
-				c.Details[m.Name] = c.Details[m.Name].Merge(m.Details)
 				c.Contexts[regions.Seat{Pod: pod.ID, Model: m.Name}] = m.Details.Context()
 			}
 			base := cmp.Or(bases[m.Name], m.Base)
@@ -93,10 +92,10 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 		for name, versions := range s.server.versions {
 			c.Versions[regions.Seat{Pod: pod.ID, Model: name}] = versions
 		}
-		synonyms.add(&s.server, served, pod)
+		c.describe(&s.server, served, pod)
+		c.Inspected[pod.ID] = s.server.listsOwnModels()
 		c.Pods = append(c.Pods, pod)
 	}
-	c.Synonyms = synonyms.unambiguous()
 	for i := range c.Pods {
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return c.Adapters[m.Name].Base != "" })
 	}

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -104,20 +106,31 @@ func TestSGLangInfoPath(t *testing.T) {
 	}
 }
 
+// spellings returns the model that each short name of a catalog means.
+func spellings(c Catalog) map[regions.ModelName]regions.ModelName {
+	means := map[regions.ModelName]regions.ModelName{}
+	for _, e := range names.Of("eu", slices.Collect(maps.Values(c.Described))...).Entries() {
+		for _, short := range e.Spellings {
+			means[short] = e.Name
+		}
+	}
+	return means
+}
+
 func TestSGLangAdapterNames(t *testing.T) {
 	f := inspected(t, network{openaiPort: {"/v1/models": sglangModels}}, regions.Pod{OpenAI: openaiPort})
 	want := func(when, want string) {
 		t.Helper()
 		c := f.Catalog(nil, &Catalog{})
-		if got := fmt.Sprint(c.Pods[0].Models, c.Adapters, c.Synonyms); got != want {
+		if got := fmt.Sprint(c.Pods[0].Models, c.Adapters, spellings(c)); got != want {
 			t.Errorf("%s: got %s, want %s", when, got, want)
 		}
 	}
 	const served = "[{m 0}] map[m:sql:{m [p]}] map[sql:m:sql]"
 	want("discovered", served)
-	for _, names := range [][]regions.ModelName{{"m", "sql"}, {"m", "m:sql"}, {"m", "sql", "m:sql"}} {
-		f.configure(names...)
-		want(fmt.Sprint("configured as ", names), served)
+	for _, configured := range [][]regions.ModelName{{"m", "sql"}, {"m", "m:sql"}, {"m", "sql", "m:sql"}} {
+		f.configure(configured...)
+		want(fmt.Sprint("configured as ", configured), served)
 	}
 	f.configure("m")
 	want("not configured", "[{m 0}] map[] map[]")
@@ -140,7 +153,7 @@ func TestSynonymsAreUnambiguous(t *testing.T) {
 		"a model of the short name": {[]state{ollama, pod(engine.VLLM, engine.Model{Name: "m"}), ollama}, 0},
 		"an engine without tags":    {[]state{pod(engine.VLLM, engine.Model{Name: "m:latest"})}, 0},
 	} {
-		if got := resolve(c.pods, nil, nil).Synonyms; len(got) != c.want {
+		if got := spellings(resolve(c.pods, nil, nil)); len(got) != c.want {
 			t.Errorf("%s: synonyms %v, want %d", name, got, c.want)
 		}
 	}
@@ -156,12 +169,12 @@ func TestOllama(t *testing.T) {
 	f.round(t)
 	f.wantSights(t, "discovered", "acme/tuned:latest:ready smol:135m:ready smol:latest:ready")
 	want := map[regions.ModelName]regions.ModelName{"smol": "smol:latest", "acme/tuned": "acme/tuned:latest"}
-	if got := f.Catalog(nil, &Catalog{}).Synonyms; !maps.Equal(got, want) {
+	if got := spellings(f.Catalog(nil, &Catalog{})); !maps.Equal(got, want) {
 		t.Errorf("synonyms %v, want %v", got, want)
 	}
 	f.configure("smol", "smol:1b")
 	f.wantSights(t, "configured", "smol:ready smol:1b:not-ready")
-	if got := f.Catalog(nil, &Catalog{}).Synonyms; len(got) != 0 {
+	if got := spellings(f.Catalog(nil, &Catalog{})); len(got) != 0 {
 		t.Errorf("a configured name is a synonym: %v", got)
 	}
 	if _, err := f.Fingerprint(t.Context(), openaiPort, "smol"); err != nil {

@@ -1,8 +1,6 @@
 // Package ollama describes Ollama's own API, which the gateway passes to Ollama pods without translation.
 package ollama
 
-import "github.com/rhumb-lb/rhumb/internal/shortname"
-
 // The paths that go to one pod. OldEmbedPath takes a single text.
 const (
 	ChatPath     = "/api/chat"
@@ -21,9 +19,6 @@ const (
 
 // StreamType is the media type of a stream, which has one JSON object a line.
 const StreamType = "application/x-ndjson"
-
-// DefaultTag is the tag of a model whose name has none.
-const DefaultTag = shortname.DefaultTag
 
 // Generates reports whether a path generates text. It streams unless the request says otherwise.
 func Generates(path string) bool { return path == ChatPath || path == GeneratePath }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -18,14 +17,6 @@ type Model map[string]json.RawMessage
 func (m Model) Name() (name regions.ModelName) {
 	_ = json.Unmarshal(m["name"], &name) // an entry without a name matches no model
 	return name
-}
-
-// WithTag returns the name under which Ollama lists the model that it runs for the given name.
-func WithTag(name regions.ModelName) regions.ModelName {
-	if strings.Contains(path.Base(string(name)), ":") { // a registry's port is no tag
-		return name
-	}
-	return name + DefaultTag
 }
 
 // Named returns a copy of the entry under another name.

@@ -16,6 +16,9 @@ type Optional interface {
 	HasTarget(now time.Time, req regions.Request) bool
 	HasWorkingTarget(now time.Time, req regions.Request) bool
 	HealthOf(region regions.ID, model regions.ModelName) evict.Health
+	IsElsewhere(req *regions.Request) bool
+	NoLarger(now time.Time, req *regions.Request, at regions.ID) []regions.ID
+	Searched(now time.Time, req *regions.Request, at regions.ID) []regions.ID
 	Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool)
 	Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool)
 }

@@ -2,21 +2,41 @@ package place
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// HasLargerContext reports whether a pod in rotation may hold the request, if that is too long for the pod at.
-func (s *Search) HasLargerContext(at Place) bool { return s.noLarger(at) != nil }
+// HasLargerContext reports whether a pod in rotation, in any region, may hold the request, if that is too long for at.
+func (s *Search) HasLargerContext(at Place) bool {
+	return s.noLarger(at) != nil || s.noLargerRegions(at) != nil
+}
 
-// NeedLargerContext rules out the pod at, for which the request is too long, and all that are no larger. It reports
-// false, and does nothing, if that would leave no pod.
+// NeedLargerContext rules out the destination at, for which the request is too long, and all that are no larger. It
+// reports false, and does nothing, if that would leave no pod.
 func (s *Search) NeedLargerContext(at Place) bool {
-	pods := s.noLarger(at)
-	if pods != nil {
+	if pods := s.noLarger(at); pods != nil {
 		s.shunPods(pods...)
+		return true
 	}
-	return pods != nil
+	smaller := s.noLargerRegions(at)
+	for _, region := range smaller {
+		s.Exclude(region)
+	}
+	return smaller != nil
+}
+
+func (s *Search) noLargerRegions(at Place) []regions.ID {
+	switch d, ok := s.directory(); {
+	case !ok:
+		return nil
+	case at.Pod != nil:
+		return d.NoLarger(s.begun, s.Request, "")
+	default:
+		return d.NoLarger(s.begun, s.Request, at.Region.Region())
+	}
 }
 
 // noLarger counts a larger pod even if it has failed the request, because a smaller pod's error would hide that failure.
 func (s *Search) noLarger(at Place) []regions.PodID {
+	if at.Pod == nil {
+		return nil
+	}
 	req := *s.Request
 	req.Tried = nil
 	if s.shunned != nil {

@@ -17,6 +17,9 @@ func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	} else {
 		req.MaxWait = max(s.deadline.Sub(now), time.Nanosecond) // at least 1 ns, since zero selects the default
 	}
+	if s.takesTurn() {
+		req.From = ""
+	}
 	if s.BusyWait > 0 {
 		req.Patience = (*patience)(s)
 	}
@@ -42,11 +45,19 @@ func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 		return s.deadline, false
 	}
 	busy := judge.LastBusy(now, s.local())
-	if more := min(busy.Add(s.limit).Sub(s.deadline), s.BusyWait-s.limit-s.extended); more > 0 {
+	if busy.Before(now) && s.expectsRegion(now) {
+		busy = now
+	}
+	s.postpone(busy.Add(s.limit).Sub(s.deadline))
+	return s.deadline, !busy.Before(now)
+}
+
+// postpone moves the deadline, within BusyWait.
+func (s *Search) postpone(by time.Duration) {
+	if more := min(by, s.BusyWait-s.limit-s.extended); more > 0 {
 		s.deadline = s.deadline.Add(more)
 		s.extended += more
 	}
-	return s.deadline, !busy.Before(now)
 }
 
 // inOvertime reports whether the request still waits only because its deadline was extended.

@@ -32,6 +32,9 @@ func (s *Search) local() regions.Request {
 	if s.shunned != nil {
 		req.Tried = slices.Concat(req.Tried, *s.shunned)
 	}
+	if s.isElsewhere() {
+		req.Pods = []regions.PodID{}
+	}
 	return req
 }
 

@@ -66,6 +66,7 @@ type Search struct {
 	limit    time.Duration // from which deadline was set
 	extended time.Duration // how far Extend has moved it
 	failover
+	forwarding
 	resortState
 
 	// State of the current attempt.
@@ -79,6 +80,7 @@ type Search struct {
 
 // Begin begins the search for the next attempt.
 func (s *Search) Begin(now time.Time) {
+	s.returned(now)
 	s.begun, s.found, s.refusal, s.tried, s.none = now, Place{}, pool.Claimed, false, false
 }
 
@@ -111,13 +113,11 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	switch {
 	case refusal == pool.PinnedOut, refusal == pool.UnknownModel && pool.Pinned(*req):
 		return s.refuse(refusal)
-	case req.From != "":
-		// Reject a request that spilled over from another region instead of queueing it. That
-		// region has its own queue, and can also try other peers.
+	case req.From != "" && s.handsBack(now, refusal):
 		return s.refuse(refusal)
 	case (refusal != pool.Full || line.Overflow) && s.resort(now):
 		return admit.Done
-	case s.spillable(now, refusal, line) && s.spill(now, refusal != pool.Full):
+	case s.spillable(now, refusal, line) && s.leave(now, refusal):
 		return admit.Done
 	case refusal == pool.Full && !line.Overflow && s.spillIfSooner(now, line):
 		return admit.Done
@@ -125,7 +125,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Pass
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
 		return s.refuse(refusal)
-	case refusal == pool.NoPort && !s.CanSpill(now):
+	case refusal == pool.NoPort && !s.CanSpill(now) && !s.hasPortElsewhere():
 		return s.refuse(refusal)
 	case s.claimSilentPod(now):
 		return admit.Done
@@ -148,7 +148,7 @@ func (s *Search) takesAnyPod() bool {
 
 // Futile reports whether no pod of this region could serve the request however long it
 // waited. Such a request is tried without queueing behind others.
-func (s *Search) Futile() bool { return s.check() != pool.Claimed }
+func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhere() }
 
 // Inlined, its copies of the request would add a kilobyte to the deepest stack of a request.
 //
@@ -204,7 +204,7 @@ func (s *Search) claim(now time.Time) pool.Refusal {
 // spillable reports whether the request may spill over, because no local pod can serve it or
 // the queue overflows.
 func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line) bool {
-	if s.Places.Spill == nil || pool.Pinned(*s.Request) {
+	if s.Places.Spill == nil || s.Request.From != "" || pool.Pinned(*s.Request) {
 		return false
 	}
 	isNeeded := refusal != pool.Full || line.Overflow
@@ -228,12 +228,15 @@ func (s *Search) spillTo(now time.Time, must, back bool) bool {
 // leaseRegion tries to lease one of the regions that req allows.
 func (s *Search) leaseRegion(now time.Time, req regions.Request, must bool) bool {
 	lease, ok := s.Places.Spill.Spill(now, req, must)
-	if !ok {
-		return false
+	if ok {
+		s.leased(now, lease)
 	}
+	return ok
+}
+
+func (s *Search) leased(now time.Time, lease SpillLease) {
 	s.known, s.found = true, Place{Region: lease}
 	s.spills, s.lastSpill = s.spills+1, now
-	return true
 }
 
 // refuse ends the search without a destination. A model that another region has is reported as

@@ -1,0 +1,67 @@
+// Package listing describes the models of one region. An agent sends its listing to the fleet in its roster, and package
+// names combines those of all regions.
+package listing
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Listing is what an agent knows of its models. It does not change with load or health.
+type Listing struct {
+	Models []Model `json:"models,omitempty"`
+	// Engines holds the names of the pods' engines, including those without a model.
+	Engines []string `json:"engines,omitempty"`
+	// Removed holds the latest models that were taken off servers which go on running.
+	Removed []regions.ModelName `json:"removed,omitempty"`
+}
+
+// Model describes a model or a LoRA adapter on all pods of a region.
+type Model struct {
+	Name regions.ModelName `json:"name"`
+	// Short is the other name by which its engine's clients know it.
+	Short regions.ModelName `json:"short,omitempty"`
+	// Base is the model whose slots an adapter uses.
+	Base regions.ModelName `json:"base,omitempty"`
+	// APIs holds the names of the pods' ports and engines. It is empty unless a pod is known to have the model.
+	APIs []string `json:"apis,omitempty"`
+	// Versions holds Triton's loaded versions, and Contexts the context sizes in tokens. Both are sorted, and have
+	// [Unknown] for a pod that does not say.
+	Versions []int64 `json:"versions,omitempty"`
+	Contexts []int64 `json:"contexts,omitempty"`
+	Details  Details `json:"details,omitzero"`
+	// NeedsMaxTokens means that an engine ignores max_completion_tokens.
+	NeedsMaxTokens bool `json:"needs_max_tokens,omitempty"`
+}
+
+// Unknown stands for a version or a context size that a pod does not report.
+const Unknown int64 = 0
+
+// IsOnPods reports whether a pod, healthy or not, is known to have the model.
+func (m *Model) IsOnPods() bool { return len(m.APIs) > 0 }
+
+// Merge returns the description of the pods of both m and other.
+func (m Model) Merge(other Model) Model {
+	return Model{
+		Name:           cmp.Or(m.Name, other.Name),
+		Short:          cmp.Or(m.Short, other.Short),
+		Base:           cmp.Or(m.Base, other.Base),
+		APIs:           union(m.APIs, other.APIs),
+		Versions:       union(m.Versions, other.Versions),
+		Contexts:       union(m.Contexts, other.Contexts),
+		Details:        m.Details.Merge(other.Details),
+		NeedsMaxTokens: m.NeedsMaxTokens || other.NeedsMaxTokens,
+	}
+}
+
+// union merges two sorted lists. The result may be one of them.
+func union[T cmp.Ordered](a, b []T) []T {
+	if len(a) == 0 || slices.Equal(a, b) {
+		return b
+	}
+	all := slices.Concat(a, b)
+	slices.Sort(all)
+	return slices.Compact(all)
+}

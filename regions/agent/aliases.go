@@ -1,0 +1,84 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+)
+
+// statusFinder returns the status of one of the region's models or adapters, or nil.
+type statusFinder func(regions.ModelName) *regions.ModelStatus
+
+// withAliases adds a status for each route and spelling, so that directors give it a DNS name and redirect its requests.
+// As for a LoRA adapter, the status describes the pods of another model and reports no requests of its own.
+// If a route is named after a model, the model keeps its own status while it has pods or is the main target.
+func withAliases(table *names.Table, own *listing.Listing, models []regions.ModelStatus, adapters *adapterStatuses) []regions.ModelStatus {
+	find := func(name regions.ModelName) *regions.ModelStatus {
+		adapter, _ := adapters.find(name)
+		return cmp.Or(roster.FindEntry(models, name), adapter)
+	}
+	targets := aliasTargets(table, own, find)
+	if len(targets) == 0 {
+		return models
+	}
+	out := slices.Clone(models)
+	for name, base := range targets {
+		namesake := find(name)
+		served := namesake != nil && namesake.Pods.Taking() > 0
+		if base == nil || base.Name == name || served {
+			continue
+		}
+		status := regions.ModelStatus{
+			Name: name, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
+			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
+			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, AliasOf: base.Name,
+		}
+		if route := table.Routes()[name]; route != nil && route.Name == name {
+			status.Host = route.Host
+		}
+		if namesake != nil {
+			status.Host = namesake.Host
+		}
+		if replaced := roster.FindEntry(out[:len(models)], name); replaced != nil {
+			*replaced = status
+		} else {
+			out = append(out, status)
+		}
+	}
+	roster.SortEntries(out)
+	return out
+}
+
+// aliasTargets returns the status that each route and spelling stands for, which is nil if the region has none.
+func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder) map[regions.ModelName]*regions.ModelStatus {
+	targets := map[regions.ModelName]*regions.ModelStatus{}
+	for i := range own.Models {
+		if m := &own.Models[i]; m.Short != "" && table.Canonical(m.Short) == m.Name {
+			targets[m.Short] = find(m.Name)
+		}
+	}
+	for name, route := range table.Routes() {
+		targets[name] = cmp.Or(mainTarget(table, route, find), targets[name])
+	}
+	return targets
+}
+
+// mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
+// The fallback counts only if no region does, so that directors prefer those that can serve the route without it.
+func mainTarget(table *names.Table, r *modelroute.Route, find statusFinder) (best *regions.ModelStatus) {
+	if !slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return table.Model(t.Model) != nil }) {
+		return find(r.Fallback)
+	}
+	weight := 0
+	for _, t := range r.Targets {
+		if m := find(t.Model); m != nil && t.Weight > weight {
+			best, weight = m, t.Weight
+		}
+	}
+	return best
+}

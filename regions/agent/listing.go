@@ -1,0 +1,58 @@
+package agent
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// maxRemoved bounds [listing.Listing.Removed]. Other members need each name only until they have seen it leave.
+const maxRemoved = 1024
+
+// takenOff returns the models that pods had in the last catalog, and no longer have although they still run.
+func (c *catalog) takenOff(last *catalog) map[regions.ModelName]bool {
+	taken := map[regions.ModelName]bool{}
+	for _, p := range last.Pods {
+		for _, m := range p.Models {
+			if _, remains := c.Described[m.Name]; !remains && c.Inspected[p.ID] {
+				taken[m.Name] = true
+			}
+		}
+	}
+	return taken
+}
+
+// newListing describes the catalog's names. It returns the last catalog's listing if that is the same. unconfigured holds
+// the models that reloads have removed.
+func (c *catalog) newListing(last *catalog, engines map[regions.PodID]string, unconfigured map[regions.ModelName]bool) *listing.Listing {
+	l := &listing.Listing{Removed: slices.Clone(last.listing.Removed)}
+	l.Engines = slices.Compact(slices.Sorted(maps.Values(engines)))
+	taken := c.takenOff(last)
+	shortNames := map[regions.ModelName]regions.ModelName{}
+	for _, m := range last.listing.Models {
+		shortNames[m.Name] = m.Short
+		if taken[m.Name] || unconfigured[m.Name] {
+			l.Removed = append(l.Removed, m.Name)
+		}
+	}
+	l.Removed = slices.DeleteFunc(l.Removed, func(name regions.ModelName) bool {
+		_, isListed := slices.BinarySearch(c.names, name)
+		return isListed
+	})
+	l.Removed = l.Removed[max(0, len(l.Removed)-maxRemoved):]
+	for _, name := range c.names {
+		m, onPods := c.Described[name]
+		if !onPods {
+			m = listing.Model{Name: name, Short: shortNames[name]}
+		}
+		m.Base = c.Adapters[name].Base
+		l.Models = append(l.Models, m)
+	}
+	if reflect.DeepEqual(l, last.listing) {
+		return last.listing
+	}
+	return l
+}

@@ -1,0 +1,96 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+)
+
+// ollamaPods is a Forwarder that can ask the fleet's Ollama pods, as the agent's can.
+type ollamaPods interface {
+	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
+}
+
+// describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because
+// applications use them to recognize Ollama.
+func (g *Gateway) describeOllama(v *requestState, r *http.Request) error {
+	path, from := v.route.fixed, g.ollamaRegions(v)
+	switch {
+	case len(from) > 0:
+	case path == "/":
+		v.route.name = routeNone
+		return notFound()
+	default:
+		v.route.name = routeNone
+		return g.unlessLoading(&refusal{status: http.StatusNotFound, text: "no pod runs Ollama; use the OpenAI API under /v1"})
+	}
+	if path == "/" {
+		writeBody(v, http.StatusOK, "text/plain; charset=utf-8", []byte("Ollama is running"))
+		return nil
+	}
+	pages, err := g.opts.Forward.(ollamaPods).OllamaPages(r.Context(), path, from, g.request(v, r))
+	switch {
+	case err != nil:
+		return &refusal{status: http.StatusServiceUnavailable, reason: "no-pod", text: err.Error(), retry: 1}
+	case path == ollama.VersionPath:
+		writeBody(v, http.StatusOK, "application/json", ollama.Oldest(pages))
+	default:
+		writeJSON(v, ollama.List{Models: g.usableEntries(v, ollama.Union(pages))})
+	}
+	return nil
+}
+
+// ollamaRegions returns the regions whose Ollama pods may serve a request. Another region asks only about this one.
+func (g *Gateway) ollamaRegions(v *requestState) []regions.ID {
+	if _, ok := g.opts.Forward.(ollamaPods); !ok {
+		return nil
+	}
+	found := v.names.RegionsWith(engine.Ollama, g.scopeOf(v))
+	return slices.DeleteFunc(found, func(region regions.ID) bool { return v.spilled.From != "" && region != g.opts.Region })
+}
+
+// usableEntries returns an entry for each name that the request's key may use, in the order of the pods' entries.
+func (g *Gateway) usableEntries(v *requestState, entries []ollama.Model) []ollama.Model {
+	namesOf := g.namesByModel(v)
+	usable := []ollama.Model{}
+	for _, entry := range entries {
+		for _, name := range slices.Concat(namesOf[entry.Name()], namesOf[engine.OllamaShortName(entry.Name())]) {
+			usable = append(usable, entry.Named(name))
+		}
+	}
+	return usable
+}
+
+// namesByModel returns the names to list for each Ollama model, in one spelling each. A route counts for its heaviest
+// target. Another region gets the models' own names, and applies the routes itself.
+func (g *Gateway) namesByModel(v *requestState) map[regions.ModelName][]regions.ModelName {
+	namesOf, rights := map[regions.ModelName][]regions.ModelName{}, v.rights()
+	add := func(model, name regions.ModelName) {
+		if described, _ := g.lookUp(v, model); slices.Contains(described.APIs, engine.Ollama) {
+			namesOf[model] = append(namesOf[model], name)
+		}
+	}
+	if v.spilled.From != "" {
+		for _, model := range g.fleetModels(v) {
+			if rights.Reaches(model) {
+				add(model, model)
+			}
+		}
+		return namesOf
+	}
+	for _, name := range g.usableNames(v) {
+		switch route, model := rights.Route(name), v.names.Canonical(name); {
+		case name != rights.Spelling(name):
+		case route == nil:
+			add(model, name)
+		default:
+			target, _ := route.Heaviest(rights.Via(route)) // a usable route has one
+			add(target.Model, name)
+		}
+	}
+	return namesOf
+}

@@ -1,0 +1,35 @@
+package place
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// directory is a Spiller that knows how the regions' copies of a model differ.
+type directory interface {
+	IsElsewhere(req *regions.Request) bool
+	NoLarger(now time.Time, req *regions.Request, at regions.ID) []regions.ID
+}
+
+// directory returns the directory for a request that may leave this region.
+func (s *Search) directory() (directory, bool) {
+	d, ok := s.Places.Spill.(directory)
+	return d, ok && s.Request.From == "" && !pool.Pinned(*s.Request)
+}
+
+// isElsewhere reports whether the local pods would accept the request and fail it, although another region can serve it.
+func (s *Search) isElsewhere() bool {
+	if s.Request.Version == 0 && len(s.Request.Not) == 0 {
+		return false
+	}
+	d, ok := s.directory()
+	return ok && d.IsElsewhere(s.Request)
+}
+
+// hasPortElsewhere reports whether another region has the API that the local pods lack, and is worth waiting for.
+func (s *Search) hasPortElsewhere() bool {
+	d, ok := s.directory()
+	return ok && len(s.Request.Not) == 0 && d.IsElsewhere(s.Request)
+}

@@ -1,0 +1,74 @@
+package place
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// A request that no local pod can serve is forwarded: unlike overflow, it joins the other region's queue. That region
+// never sends it on, but hands it back if a third could serve it sooner.
+
+type forwarder = spilling.Forwarder[SpillLease]
+
+// forwarding is the state of a forwarded request, in its own region or in the other.
+type forwarding struct {
+	forwarded  time.Time // when it left for its latest attempt
+	staysUntil time.Time // see TakeTurn; zero for overflow
+}
+
+// leave tries to lease another region for a request that the pool has refused. One with a last resort waits here for that.
+func (s *Search) leave(now time.Time, refusal pool.Refusal) bool {
+	peers, forwards := s.Places.Spill.(forwarder)
+	hasPods := refusal == pool.Full || refusal == pool.AllTried
+	if !forwards || hasPods || s.Request.LastResort != nil {
+		return s.spill(now, refusal != pool.Full)
+	}
+	lease, ok := peers.Forward(now, *s.Request)
+	if ok {
+		s.forwarded = now
+		s.leased(now, lease)
+	}
+	return ok
+}
+
+// returned extends the deadline by the time that the request has spent in another region's queue, which would have ended
+// the wait if its pods had not been working.
+func (s *Search) returned(now time.Time) {
+	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= spilling.MinStay {
+		s.postpone(stay)
+	}
+	s.forwarded = time.Time{}
+}
+
+// expectsRegion reports whether a request without local pods waits for a region that will take it.
+func (s *Search) expectsRegion(now time.Time) bool {
+	peers, ok := s.Places.Spill.(forwarder)
+	return ok && s.Request.From == "" && s.Podless() && peers.Expects(now, *s.Request)
+}
+
+// TakeTurn lets a request from another region wait in the queue. It has already waited for the given time elsewhere.
+func (s *Search) TakeTurn(now time.Time, waited time.Duration) {
+	s.staysUntil = now.Add(max(spilling.MinStay, waited/4)) // which bounds how often its body is sent
+}
+
+func (s *Search) takesTurn() bool { return !s.staysUntil.IsZero() }
+
+// handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
+func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
+	req := s.Request
+	peers, forwards := s.Places.Spill.(forwarder)
+	targets, checks := s.Places.Spill.(targetChecker)
+	switch {
+	case !s.takesTurn(), !forwards, !checks, refusal == pool.UnknownModel, refusal == pool.NoPort:
+		return true
+	case refusal != pool.Full:
+		return targets.HasTarget(now, *req)
+	case spilling.HasState(req), spilling.IsDuplex(req), req.Same != regions.Fingerprint{}:
+		return false
+	default:
+		return !now.Before(s.staysUntil) && peers.HasRoom(now, *req)
+	}
+}

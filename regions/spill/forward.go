@@ -1,0 +1,181 @@
+package spill
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+)
+
+// turn says whether a request may wait in its region's queue.
+type turn uint8
+
+const (
+	noTurn      turn = iota // it is refused unless a slot is free
+	turnAtOnce              // it may wait, but a slot seems to be free
+	turnInQueue             // it will probably wait
+)
+
+// Turn reports whether the request may wait in the region's queue, and whether the region seems to be full.
+func (l *Lease) Turn() (mayWait, isFull bool) { return l.turn != noTurn, l.turn == turnInQueue }
+
+// uniqueRounds is how many requests per slot a region is sent, if those cannot be sent again and another region could
+// serve them. The others wait here, where the loss of that region does not fail them.
+const uniqueRounds = 2
+
+// Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
+// free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
+func (s *Spiller) Forward(now time.Time, req regions.Request) (*Lease, bool) {
+	scope := s.scopeOf(&req)
+	scope.forwards = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	to, turn := s.forwardLocked(now, scope)
+	if to.Region == "" {
+		return nil, false
+	}
+	lease := s.claimLocked(now, &to, scope)
+	if slices.Contains(scope.able, to.Region) && !req.Aside {
+		lease.turn = turn
+	}
+	return lease, true
+}
+
+// forwardLocked returns the target for [Spiller.Forward], or the zero value.
+func (s *Spiller) forwardLocked(now time.Time, scope scope) (regions.SpillTarget, turn) {
+	req, queues := scope.req, s.queuesLocked(now, scope)
+	if len(queues) == 0 {
+		return s.chooseLocked(now, scope, true), turnInQueue
+	}
+	if spilling.HasState(req) { // the choice must not depend on load
+		return slices.MinFunc(queues, func(a, b regions.SpillTarget) int {
+			return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
+		}), turnAtOnce
+	}
+	if free := s.chooseLocked(now, scope, false); free.Region != "" {
+		return free, turnAtOnce
+	}
+	if s.holdsBackLocked(req, queues) {
+		return regions.SpillTarget{}, noTurn
+	}
+	cost := func(t regions.SpillTarget) int {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(req))).hasJustRefused(now) {
+			return math.MaxInt // it would otherwise look idle
+		}
+		return s.roundsLocked(req, t.Region)
+	}
+	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), turnInQueue
+}
+
+// distance orders regions by their locations, which unlike measured round trips do not vary.
+func (s *Spiller) distance(to regions.ID) regions.Micros {
+	fleet := s.opts.Snapshot()
+	here, there := fleet.Region(s.opts.Region), fleet.Region(to)
+	if here == nil || there == nil {
+		return 0
+	}
+	return latency.Estimate(here.Location, there.Location)
+}
+
+// roundsLocked returns how many times over this agent's requests fill a region's slots, without those that req would pass.
+func (s *Spiller) roundsLocked(req *regions.Request, region regions.ID) int {
+	used := s.usageLocked(s.budgetOf(region, nameOf(req)))
+	ahead, slots := used.inFlight, regions.Slots(1)
+	if req.Class >= regions.ClassNormal {
+		ahead -= used.lowInFlight
+	}
+	if m := s.entryIn(region, nameOf(req)); m != nil {
+		slots = max(slots, m.Slots)
+	}
+	return int(ahead / slots)
+}
+
+// holdsBackLocked applies [uniqueRounds].
+func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
+	if req.Replayable || req.Aside || spilling.IsDuplex(req) || len(queues) < 2 {
+		return false
+	}
+	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
+		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < uniqueRounds
+	})
+}
+
+func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
+	m := s.entryIn(region, nameOf(req))
+	return m != nil && m.Pods.Taking() > 0
+}
+
+// queuesLocked returns the regions in which a request could wait: the directors' targets, or else the last copies.
+func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget {
+	req, same := scope.req, s.sameAs(*scope.req)
+	row, isPlanned := s.rowLocked(now, nameOf(req))
+	var targets, serving, podless []regions.SpillTarget
+	for _, t := range scope.targets(&row) {
+		if same(t.Region) && !s.failedLocked(t.Region, now) {
+			targets = append(targets, t)
+		}
+	}
+	if len(targets) > 0 {
+		return slices.DeleteFunc(targets, func(t regions.SpillTarget) bool { return !slices.Contains(scope.able, t.Region) })
+	}
+	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
+	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
+	for peer := range s.holdersOf(now, scope) {
+		switch t := (regions.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
+		case !same(peer.ID), s.failedLocked(peer.ID, now):
+		case !s.hasPods(peer.ID, req):
+			podless = append(podless, t)
+		case peer.Draining, peer.Stopping, !planFindsNone: // otherwise the directors have lost it
+			serving = append(serving, t)
+		}
+	}
+	mayFallBack := spilling.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
+	awaitsPodsHere := slices.Contains(scope.able, s.opts.Region) || mayFallBack
+	if len(serving) > 0 || awaitsPodsHere || req.Aside {
+		return serving
+	}
+	return podless
+}
+
+// holdersOf yields the other regions that can serve a request, unless they are ruled out or have long been silent.
+func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region] {
+	return func(yield func(*regions.Region) bool) {
+		for _, id := range scope.able {
+			peer := scope.fleet.Region(id)
+			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && spilling.MayBeUp(peer, now) && !yield(peer) {
+				return
+			}
+		}
+	}
+}
+
+// Expects reports whether [Spiller.Forward] will have a region for a request that it has none for now: one is working
+// through earlier requests, or its agent is restarting.
+func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
+	scope := s.scopeOf(&req)
+	scope.forwards = true
+	for peer := range s.holdersOf(now, scope) {
+		if peer.Stopping && s.hasPods(peer.ID, &req) {
+			return true
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.holdsBackLocked(&req, s.queuesLocked(now, scope))
+}
+
+// HasRoom reports whether a target has a free slot for the request.
+func (s *Spiller) HasRoom(now time.Time, req regions.Request) bool {
+	row, _ := s.Row(now, nameOf(&req))
+	for _, t := range s.scopeOf(&req).targets(&row) {
+		if t.Budget > 0 {
+			return true
+		}
+	}
+	return false
+}
