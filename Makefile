@@ -20,7 +20,7 @@ PACKAGES ?= ./...
 # The groups of make help, as TITLE:PATTERN. A target is listed in the first group whose pattern matches its name.
 HELP_GROUPS := \
 	'Build and run:help|build|release|demo.*' \
-	'Check:check|test|race|lint.*|compat|fuzz' \
+	'Check:check|test|race.*|lint.*|compat|fuzz' \
 	'Regenerate:docs|dashboard|manifests|geodata|tidy' \
 	'Test with real programs:test-.*' \
 	'Run drills and inject faults:drill-.*|hunt|attrition|abuse' \
@@ -372,19 +372,9 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 
 # The race detector runs only on packages whose files match CONCURRENT. Of those it skips the ones in
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
-# without it. It also skips the tests in NO_RACE_TESTS, which are long computations in one goroutine,
-# or long runs of whole daemons whose code shorter tests run under it.
+# without it. Single tests opt out with racetest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|virtualtime|AfterFunc
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
-NO_RACE_TESTS := TestIncrementalSumMatchesFull TestTrialShareIsBounded TestReplayMatchesDrill TestReplayWithExploration \
-	TestMeasurementsDoNotCauseFlapping TestAnswersMatchDecide TestLimitSurvivesFullTable TestMislocatedNetworkIsRelocated \
-	TestNetworksRerouteWithinCountry TestNetworkReroutingUnderDisruption \
-	TestHandoverContinuesLikeProbesInOneRequest TestCutAtEveryEvent TestCutTwice TestStopsExhaustively TestCutAnyByte \
-	TestUntunedPoolKeepsUp TestFullPodIsFound TestFloodsAreLimited TestScopesOfRandomClients TestDrillRunAsJSON TestAllDrills \
-	TestLaterAttemptNoticesASilentPeer TestRequestKillsTwoPodsAcrossSpillover TestThirdRegionServesWhileTwoReturnErrors \
-	TestRequestsSurviveTheDeathOfTheirSpilloverTarget TestDeadEngineOfAPeerIsNotTheClientsFault TestStreamPausesOnceWhenAllPodsStall \
-	TestHealthyEnginesLoseNoRequest TestReserveOnUntunedPods TestOneSenderCannotEvictOtherConversations TestDrillFuzz \
-	TestRestartsUnderLoadLoseNothing TestInstallationTable TestManualExamplesKeepKeys TestBudgetsOverTwoMonths TestFailoverTimes
 # The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
 RACE_ORDER := ./simulations/world ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)' | \
@@ -393,12 +383,18 @@ RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}'
 # These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
 UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards25519/... nistec/... bigmod)
 
+RACE_TIMEOUT := 10m
+
 # By default, every test binary built with -race sleeps for a second before it exits.
 .PHONY: race
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off -p $(JOBS) \
-		-skip "^($$(echo $(NO_RACE_TESTS) | tr ' ' '|'))$$" $$($(RACE_PACKAGES))
+		-timeout $(RACE_TIMEOUT) $$($(RACE_PACKAGES))
+
+.PHONY: race-all
+race-all: ## like race, with the slow tests that it skips; run it before a release
+	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m CONCURRENT='$(CONCURRENT)|racetest'
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz

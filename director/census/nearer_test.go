@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -77,6 +78,7 @@ func TestTrials(t *testing.T) {
 // TestTrialShareIsBounded checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
 // that results persist.
 func TestTrialShareIsBounded(t *testing.T) {
+	racetest.SkipSlow(t, "it computes at length in one goroutine")
 	t.Parallel()
 	const cells, each = 100, 200
 	c := New()

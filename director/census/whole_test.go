@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
@@ -190,6 +191,7 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 // TestIncrementalSumMatchesFull compares incremental and full aggregation under agent churn, shared networks, decay, expiry
 // and map changes.
 func TestIncrementalSumMatchesFull(t *testing.T) {
+	racetest.SkipSlow(t, "it computes at length in one goroutine")
 	t.Parallel()
 	agents := []struct {
 		name   string

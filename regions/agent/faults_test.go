@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
@@ -142,6 +143,7 @@ func (g *faultyFleet) expectServed(n int, form bool, delay time.Duration, fault 
 }
 
 func TestRequestsSurviveTheDeathOfTheirSpilloverTarget(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
 		g.emptyHome()
 		g.expectServed(12, unstreamed, 3*time.Second, func() { g.loseBusyPeer(2*time.Second, (*site).Kill) })
@@ -184,6 +186,7 @@ func TestCopyAvoidsAPodThatHasJustFrozen(t *testing.T) {
 
 // Triton reports a dead engine with status 400.
 func TestDeadEngineOfAPeerIsNotTheClientsFault(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{1, 2, 1}, func(g *faultyFleet) {
 		g.emptyHome()
 		for _, p := range g.peers[0].pods {
@@ -197,6 +200,7 @@ func TestDeadEngineOfAPeerIsNotTheClientsFault(t *testing.T) {
 }
 
 func TestStreamPausesOnceWhenAllPodsStall(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{3, 1}, func(g *faultyFleet) {
 		var client sync.WaitGroup
 		began := time.Now()
@@ -213,6 +217,7 @@ func TestStreamPausesOnceWhenAllPodsStall(t *testing.T) {
 }
 
 func TestThirdRegionServesWhileTwoReturnErrors(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{2, 2, 1}, func(g *faultyFleet) {
 		for _, p := range g.pods[:4] {
 			p.ErrorRate(1000)
@@ -262,6 +267,7 @@ func TestThirdRegionServesWhileEnginesOfTwoAreBroken(t *testing.T) {
 // TestLaterAttemptNoticesASilentPeer lets one attempt fail, and then silences the peer that runs the next. Only a stream
 // survives two losses, because other requests have one replay.
 func TestLaterAttemptNoticesASilentPeer(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	const noticed = 5 * time.Second // by pings
 	t.Run("after an error", func(t *testing.T) {
 		withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
@@ -291,6 +297,7 @@ func TestLaterAttemptNoticesASilentPeer(t *testing.T) {
 
 // TestRequestKillsTwoPodsAcrossSpillover crashes every pod soon after it has begun the request.
 func TestRequestKillsTwoPodsAcrossSpillover(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, form := range []bool{streamed, unstreamed} {
 		withFaultyFleet(t, []int{1, 3}, func(g *faultyFleet) {
 			var client sync.WaitGroup

@@ -18,6 +18,7 @@ import (
 
 	gossipwire "github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -30,6 +31,7 @@ import (
 // Each day has some seconds of traffic and one disturbance. The team's budget rises daily, so that most disturbances meet
 // a budget that is about to run out.
 func TestBudgetsOverTwoMonths(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for seed := range uint64(2) {
 		dir := t.TempDir()
 		virtualtime.Test(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -41,6 +42,7 @@ func drawWorkload(seed uint64) (engines []engineSpec, phases []phase) {
 
 // TestUntunedPoolKeepsUp checks that no limit that the pool finds leaves engines idle, also when the workload changes.
 func TestUntunedPoolKeepsUp(t *testing.T) {
+	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
 	for seed := range *paritySeeds {
 		engines, phases := drawWorkload(seed)
 		pooled, plain := newLoadSim(seed, engines...), newLoadSim(seed, engines...)
@@ -53,6 +55,7 @@ func TestUntunedPoolKeepsUp(t *testing.T) {
 
 // TestFullPodIsFound checks that the queue moves from a pod without metrics to the gateway, and stays there.
 func TestFullPodIsFound(t *testing.T) {
+	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		engine   engineSpec

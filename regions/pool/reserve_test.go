@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -128,6 +129,7 @@ func (s *loadSim) runBacklog(job phase) (loads []int) {
 }
 
 func TestReserveOnUntunedPods(t *testing.T) {
+	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
 	for name, tells := range map[string]disclosure{"nothing": tellsNothing, "gauges": tellsGauges, "config": tellsConfig, "pending": tellsPending} {
 		for slots, least := range map[int]int{4: 3, 16: 11, 64: 45} {
 			for _, job := range []phase{{}, {Sigma: 0.2}, {Sigma: 0.4}, {Sigma: 0.8}, {Streamed: true}, {Sigma: 0.8, Streamed: true}} {

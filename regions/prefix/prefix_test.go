@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -105,6 +106,7 @@ func TestFindReportsAges(t *testing.T) {
 }
 
 func TestOneSenderCannotEvictOtherConversations(t *testing.T) {
+	racetest.SkipSlow(t, "it computes at length in one goroutine")
 	var x prefix.Index
 	rng := rand.New(rand.NewPCG(1, 2))
 	flood := func(now time.Time, tables int) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
@@ -55,6 +56,7 @@ func TestTour(t *testing.T) {
 
 // TestFailoverTimes puts a generous bound on the times that "make failover" measures.
 func TestFailoverTimes(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	t.Parallel()
 	const bound = 10 * time.Second
 	for _, x := range scenarios {
