@@ -152,6 +152,8 @@ type Observation struct {
 // falls by a sixteenth if half indicate fewer, and then stays below its old
 // value for [Policy.Hold]. It ranges from half the prior to twice the prior, or
 // to [Policy.Most] if the prior was assumed.
+//
+// Deprecated: Use [Limit], which follows the pod's queue and KV cache.
 func (p Policy) Step(s State, obs Observation, now time.Time) State {
 	ttft := obs.Outcome.TTFT
 	if ttft <= 0 || obs.InFlight < 1 || obs.Outcome.End != regions.EndServed && obs.Outcome.End != regions.EndClientGone {

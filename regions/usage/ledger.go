@@ -56,6 +56,8 @@ type entry struct {
 }
 
 // NewLedger returns an empty ledger with the given ID, or with a random one if id is empty.
+//
+// Deprecated: Daemons keep their totals on disk. To sum records, use [Record.Row] and [Query.Sum].
 func NewLedger(id string) *Ledger {
 	return &Ledger{id: cmp.Or(id, rand.Text()), run: rand.Text(), days: map[string]map[group]*entry{}}
 }

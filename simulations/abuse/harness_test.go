@@ -112,7 +112,7 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	watch.Attach(server.Config)
 	v.addr = server.Listener.Addr().String()
 	watched, ended := watch.Listen(server.Listener), make(chan error, 1)
-	go func() { ended <- server.Config.Serve(heads.Listen(watched)) }()
+	go func() { ended <- server.Config.Serve(heads.Listen(watched)) }() //nolint:staticcheck // net/http serves every connection here
 	t.Cleanup(func() {
 		_ = server.Config.Close()
 		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {

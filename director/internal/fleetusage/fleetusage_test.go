@@ -108,7 +108,8 @@ func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
 		w.agents = []*testAgent{old}
 		w.want(0, "does not count usage")
 
-		ledger := usage.NewLedger("")
+		newLedger := usage.NewLedger //nolint:staticcheck // agents of 0.4.0 use it
+		ledger := newLedger("")
 		routes.HandleFunc(usage.PagePath, func(out http.ResponseWriter, r *http.Request) {
 			version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64)
 			_ = json.NewEncoder(out).Encode(ledger.Since(r.FormValue("run"), version))
@@ -118,7 +119,7 @@ func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
 		}
 		serve("former-name")
 		w.want(1, "")
-		ledger = usage.NewLedger("") // a restart without a file
+		ledger = newLedger("") // a restart without a file
 		serve("former-name")
 		serve("eu")
 		w.want(3, "no final count")

@@ -18,6 +18,8 @@ import (
 
 // Listen wraps a plain HTTP listener with the check. HTTP/2 with prior knowledge passes
 // unchanged.
+//
+// Deprecated: Call [Check] for each connection that net/http is to serve.
 func Listen(l net.Listener) net.Listener { return &listener{l} }
 
 type listener struct{ net.Listener }
