@@ -85,6 +85,33 @@ func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
 	}
 }
 
+func TestConversationLeavesASlowPod(t *testing.T) {
+	const usual = 4 * time.Second
+	for atHome, wantStay := range map[time.Duration]bool{usual: true, usual * 5 / 4: true, usual * 3: false} {
+		p := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8")
+		now := epoch
+		for range 200 {
+			now = now.Add(100 * time.Millisecond)
+			for _, pod := range []regions.PodID{"a", "b", "c"} {
+				out := regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: usual, Parts: true}
+				if pod == "a" {
+					out.Took = atHome
+				}
+				l, refusal := p.Claim(now, regions.Request{Model: "llama", Streams: true, Pods: []regions.PodID{pod}})
+				if refusal != pool.Claimed {
+					t.Fatalf("claim of %s: %v", pod, refusal)
+				}
+				l.Began(now, out.TTFT, 0)
+				l.Done(now, out)
+			}
+		}
+		complete(t, p, now, turn(1, 1), 0, "a")
+		if got := complete(t, p, now, turn(1, 2), 0); (got == "a") != wantStay {
+			t.Errorf("pod a takes %v and the others %v: its conversation went to %s", atHome, usual, got)
+		}
+	}
+}
+
 func TestOneKeyCannotMoveAnothersConversation(t *testing.T) {
 	p := following(new(prefix.Index), "a=llama:8 b=llama:8")
 	complete(t, p, epoch, turn(2, 1), 0, "b")
