@@ -10,7 +10,7 @@ import subprocess
 from harness.fleet import Failure, Fleet
 from harness.machines import MACHINES, ZONE, build_network, shell
 from harness.pages import Step, Terminal
-from tutorials.three_machines import eventually
+from harness.retrying import eventually
 
 LOCATIONS = {"us-east": "aws/us-east-1", "eu-west": "aws/eu-west-1", "tokyo": "aws/ap-northeast-1"}
 DIRECTORS = {"us-east": "ns1", "eu-west": "ns2"}

@@ -43,3 +43,29 @@ def build_network(fleet: Fleet, machines: Mapping[str, str] = MACHINES) -> None:
             ip -n {name} link set lo up
             ip -n {name} link set eth0 up
             ip -n {name} route add default via {router}""")
+
+
+def start_resolver(fleet: Fleet, delegation: str, port: int = 53) -> str:
+    """Starts unbound with a root zone that holds the parent's records, and returns the process's name."""
+    root = f". 60 IN SOA root. root. 1 60 60 60 60\n. 60 IN NS root.\nacme.example.com. 60 IN A {SERVICES}\n"
+    name = f"unbound-{port}"
+    (fleet.folder / f"{name}.zone").write_text(root + delegation)
+    (fleet.folder / f"{name}.conf").write_text(f"""
+server:
+  interface: {SERVICES}@{port}
+  access-control: 0.0.0.0/0 allow
+  do-ip6: no
+  incoming-num-tcp: 100  # pebble opens three connections for each name
+  module-config: iterator
+  directory: "{fleet.folder}"
+  chroot: ""
+  username: ""
+  pidfile: ""
+  use-syslog: no
+auth-zone:
+  name: .
+  zonefile: {name}.zone
+  for-downstream: no
+""")
+    fleet.start(name, "unbound", "-d", "-c", f"{name}.conf")
+    return name

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.fleet import ROOT, Failure, open_fleet
 from harness.joined import Machines
 from harness.machines import MACHINES, isolate
-from tutorials.three_machines import eventually
+from harness.retrying import eventually
 
 REVOCATION_SECONDS = 2
 HEALING_SECONDS = 5

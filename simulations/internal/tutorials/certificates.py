@@ -21,9 +21,10 @@ import dns.rdatatype
 import dns.rrset
 
 from harness.fleet import ROOT, Failure, Fleet, open_fleet
-from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
+from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell, start_resolver
 from harness.pages import Step, Terminal
-from tutorials.three_machines import eventually, serials, start_authority, start_resolver
+from harness.retrying import eventually
+from tutorials.three_machines import serials, start_authority
 
 VALIDATOR_PORT = 5300
 PERSPECTIVES = range(5301, 5305)  # each is the port of an unbound with its own cache

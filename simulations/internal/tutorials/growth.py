@@ -15,7 +15,7 @@ from pathlib import Path
 from harness.fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
 from harness.machines import MACHINES, ZONE, build_network, shell
 from harness.pages import Step, Terminal
-from tutorials.three_machines import eventually
+from harness.retrying import eventually
 
 FIRST = "us-east"
 STATE = "/var/lib/rhumb"

@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.fleet import ROOT, Failure, open_fleet
 from harness.joined import Machines
-from harness.machines import ZONE, isolate
+from harness.machines import ZONE, isolate, start_resolver
 from harness.pages import Step, read_steps
-from tutorials.three_machines import eventually, start_resolver
+from harness.retrying import eventually
 
 PAGES = [ROOT / "docs/models.md", ROOT / "docs/operating.md", ROOT / "docs/keys.md"]
 FIRST_REGIONS = ["us-east", "eu-west"]

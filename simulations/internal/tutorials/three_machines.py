@@ -13,35 +13,20 @@ import ssl
 import sys
 import time
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import openai
 
-from harness.fleet import ROOT, STARTUP_SECONDS, TOOLS, Failure, Fleet, open_fleet
-from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
+from harness.machines import MACHINES, SERVICES, ZONE, build_network, isolate, shell, start_resolver
 from harness.pages import Step, Terminal, read_steps
+from harness.retrying import eventually
 from tutorials.scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
 MOST_COMMANDS = 9
 CERTIFICATE_SECONDS = 90
 FAILOVER_SECONDS = 30
-
-T = TypeVar("T")
-
-
-def eventually(fleet: Fleet, attempt: Callable[[], T], seconds: float = STARTUP_SECONDS) -> T:
-    deadline = time.monotonic() + seconds
-    while True:
-        fleet.check_running()
-        try:
-            return attempt()
-        except (Failure, OSError, openai.APIError) as error:
-            if time.monotonic() > deadline:
-                raise Failure(f"still failing after {seconds} s: {error}") from error
-        time.sleep(1)
 
 
 def start_authority(fleet: Fleet, dns_port: int = 53, **overrides: object) -> Path:
@@ -67,32 +52,6 @@ def start_authority(fleet: Fleet, dns_port: int = 53, **overrides: object) -> Pa
     bundle = fleet.folder / "bundle.pem"
     bundle.write_bytes(trusted.read_bytes() + root)
     return bundle
-
-
-def start_resolver(fleet: Fleet, delegation: str, port: int = 53) -> str:
-    """Starts unbound with a root zone that holds the parent's records, and returns the process's name."""
-    root = f". 60 IN SOA root. root. 1 60 60 60 60\n. 60 IN NS root.\nacme.example.com. 60 IN A {SERVICES}\n"
-    name = f"unbound-{port}"
-    (fleet.folder / f"{name}.zone").write_text(root + delegation)
-    (fleet.folder / f"{name}.conf").write_text(f"""
-server:
-  interface: {SERVICES}@{port}
-  access-control: 0.0.0.0/0 allow
-  do-ip6: no
-  incoming-num-tcp: 100  # pebble opens three connections for each name
-  module-config: iterator
-  directory: "{fleet.folder}"
-  chroot: ""
-  username: ""
-  pidfile: ""
-  use-syslog: no
-auth-zone:
-  name: .
-  zonefile: {name}.zone
-  for-downstream: no
-""")
-    fleet.start(name, "unbound", "-d", "-c", f"{name}.conf")
-    return name
 
 
 def follow_page(fleet: Fleet, terminals: dict[str, Terminal]) -> None:

@@ -11,7 +11,7 @@ import openai
 from harness.fleet import ROOT, TOOLS, Failure, Fleet, open_fleet
 from harness.machines import isolate, shell
 from harness.pages import Step, Terminal, read_steps
-from tutorials.three_machines import eventually
+from harness.retrying import eventually
 
 PAGE = ROOT / "docs/engines.md"
 GATEWAY_NAME, GATEWAY, GPU = "gateway.example.com", "192.0.2.1", "192.0.2.2"
