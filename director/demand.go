@@ -13,9 +13,11 @@ func (d Demand) Sane() bool {
 	for _, n := range d.Mix {
 		ok = ok && n >= 0
 	}
-	for _, cells := range d.Cells {
-		for _, n := range cells {
-			ok = ok && n >= 0
+	for _, byModel := range []map[regions.ModelName]map[regions.CellID]int64{d.Cells, d.Uses} {
+		for _, cells := range byModel {
+			for _, n := range cells {
+				ok = ok && n >= 0
+			}
 		}
 	}
 	for _, part := range d.Hosts {
@@ -54,14 +56,12 @@ func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regi
 	return out
 }
 
-// minMixSamples is the number of requests needed before the per-model request counts (Demand.Mix) affect the routing of
-// the zone apex. With fewer, a model's share of 10% is uncertain by 6 percentage points or more, and one request could
-// change which regions all apex clients are sent to.
+// minMixSamples is the number of requests needed before the per-model request counts (Demand.Mix) decide which models
+// are common. With fewer, a model's share of 10% is uncertain by 6 percentage points or more.
 const minMixSamples = 100
 
-// Apex traffic prefers regions that serve all common models. A model becomes common when its share
-// of requests reaches commonAbove, and stays common until the share falls below commonBelow. The
-// hysteresis matters because each change can reroute whole continents.
+// A model becomes common ([Shared.Common]) when its share of requests reaches commonAbove, and stays common until the
+// share falls below commonBelow.
 const (
 	commonAbove regions.Permille = 120
 	commonBelow regions.Permille = 80

@@ -36,6 +36,10 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "all regions are drained"
 	case s.AllLost:
 		return "no region is healthy; this is a best guess"
+	case r.moved != nil && r.moved.service != nil:
+		return drawReason(t, r.moved.service, r.moved.row, first)
+	case r.moved != nil && r.moved.from != int(first):
+		return fmt.Sprintf("most requests from this location are for models that %s cannot serve", t.Regions[r.moved.from].ID)
 	case s.pinned >= 0:
 		return "the model is pinned here " + t.Orders.Pinned(s.Model).By()
 	case s.failsEverywhere():

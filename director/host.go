@@ -42,6 +42,15 @@ func (h *Host) Residency(all []Host, m regions.ModelName) regions.Residency {
 // which is a directory name and never does.
 func (h *Host) Key() regions.ModelName { return regions.ModelName("/" + h.Label) }
 
+// demandKey returns the key of the counts that locate a host's clients of model m. Agents do not count requests by
+// host, so those are its lookups. The zone's own name is everyone's, and has the model's requests.
+func (in *Inputs) demandKey(h *Host, m regions.ModelName) regions.ModelName {
+	if h.Label == "@" && !in.SummedApex {
+		return m
+	}
+	return h.Key()
+}
+
 func (s *Service) hasPolicy() bool { return s.host != nil && s.host.Policy != nil }
 
 // At returns the table for a host, which is t itself if the host has no rules.
@@ -106,7 +115,7 @@ func (p *planner) finishTables(t *Table) {
 	for i := range p.in.Hosts {
 		h := &p.in.Hosts[i]
 		if h.Model == regions.Apex && t.Services[regions.Apex] != nil {
-			t.hosts[h.Label].Services[regions.Apex] = p.service(regions.Apex, p.restrict(h, p.apex(t)), h)
+			t.hosts[h.Label].Services[regions.Apex] = p.apexService(t, h)
 		}
 		if h.Speaks {
 			t.primaryHosts[h.Model] = h.Label

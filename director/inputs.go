@@ -40,6 +40,9 @@ type Inputs struct {
 	// Calm leaves chance fluctuations of load to spillover. Directors set it. The plans that releases up to 0.3.0 have
 	// recorded lack it, and so replay as they were made.
 	Calm bool
+	// SummedApex plans the apex as one model with the slots of all, and rotates no answers for clients of unknown location.
+	// It reproduces the plans that releases up to 0.5.0 have recorded.
+	SummedApex bool `json:",omitempty"`
 }
 
 // Latency estimates RTTs between clients and regions.
@@ -101,14 +104,16 @@ func closest(cost [][]regions.Micros) []int {
 type Demand struct {
 	// Cells counts recent decisions per model and cell.
 	Cells map[regions.ModelName]map[regions.CellID]int64
-	// Mix counts recent requests per model in all regions. It determines the common models: the popular ones that a
-	// region needs in order to serve the apex.
+	// Mix counts recent requests per model in all regions.
 	Mix map[regions.ModelName]int64
 	// Hosts maps each host with rules to its share of a model's queries, in millionths. Its per-cell counts are in
 	// Cells under [Host.Key].
 	Hosts map[string]int64
 	// Came counts recent requests per model and region, excluding spillover.
 	Came map[regions.ModelName]map[regions.ID]int64
+	// Uses says which models each cell uses, and so routes the apex. It counts recent requests per model and cell, in
+	// thousandths and with a limit for each client prefix, and never lookups.
+	Uses map[regions.ModelName]map[regions.CellID]int64 `json:",omitempty"`
 }
 
 // Sight is a peer director's view of region health.

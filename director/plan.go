@@ -12,6 +12,7 @@ import (
 // Plan computes the routing table and the planner state for the next round.
 func Plan(in Inputs, now time.Time) (*Table, Control) {
 	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), overrides: override.Stand(in.Overrides, now), hostLoad: map[regions.ModelName][]regions.MilliSlots{}}
+	p.flows = map[*Service]*flow{}
 	t := &Table{
 		Made: now, TTL: in.answerLifetime(), Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
 		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[regions.ModelName]string{},
@@ -61,7 +62,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	slices.SortFunc(p.control.Landings, Landing.compare)
 	p.control.Landed = now
 	if len(t.Services) > 0 {
-		t.Services[regions.Apex] = p.service(regions.Apex, p.apex(t), nil)
+		t.Services[regions.Apex] = p.apexService(t, nil)
 	}
 	p.finishTables(t)
 	slices.SortFunc(p.control.Short, ShortTTL.compare)
@@ -85,6 +86,7 @@ type planner struct {
 	weights   []regions.Permille // per region, from operator overrides
 	bounds    [][]regions.Micros // per cell and region: lower bound on rtt; nil if unknown
 	ranked    ranking            // failover order of the previous service, for reuse
+	flows     map[*Service]*flow // the solved splits, from which the apex is planned
 	// hostLoad is the load, per model and region, assigned by hosts that have rules.
 	hostLoad map[regions.ModelName][]regions.MilliSlots
 }
@@ -189,76 +191,12 @@ func tier(v Verdict, pods bool) Tier {
 	}
 }
 
-// apex returns each region's supply summed over its models. The region gets the best tier that it has for any model. A
-// region that lacks one of the popular models ([Shared.Common]) is demoted to [Shaky] if another region has them all.
-func (p *planner) apex(t *Table) []Supply {
-	out := make([]Supply, len(p.regions))
-	lacks := make([]bool, len(p.regions))
-	all := false // some region has all common models
-	for i := range out {
-		out[i] = p.apexOf(t, i)
-		for _, m := range p.control.Common {
-			s := t.Services[m]
-			if s != nil {
-				lacks[i] = lacks[i] || s.Supply[i].Tier != Fit
-				out[i].Failing = max(out[i].Failing, s.Supply[i].Failing)
-			}
-		}
-		all = all || !lacks[i] && out[i].Tier == Fit
-	}
-	for i := range out {
-		if all && lacks[i] && out[i].Tier == Fit {
-			out[i].Tier = Shaky
-		}
-	}
-	return out
-}
-
-// apexOf sums a region's models. Slots of a pool that serves several models count once. Times to first token
-// are averaged over the fleet's mix of requests.
-func (p *planner) apexOf(t *Table, i int) Supply {
-	out := Supply{Tier: Absent}
-	pools := map[uint64]regions.MilliSlots{}
-	var requests int64
-	for _, m := range t.Models() {
-		requests += min(p.base.Demand.Mix[m], maxCellCount)
-	}
-	for _, m := range t.Models() {
-		have := t.Services[m].Supply[i]
-		weight := min(p.base.Demand.Mix[m], maxCellCount)
-		out.TTFT += regions.Micros(mulDiv(int64(have.TTFT), weight, max(1, requests)))
-		out.Slowdown += regions.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
-		out.Tier = min(out.Tier, have.Tier)
-		out.Load += have.Load
-		out.Lasting += have.Lasting
-		out.lull += have.lull
-		out.Wait = max(out.Wait, have.Wait)
-		out.Residence = max(out.Residence, have.Residence)
-		if ms := p.regions[i].Model(m); ms != nil && have.Capacity > pools[ms.PoolID] {
-			out.Capacity += have.Capacity - pools[ms.PoolID]
-			pools[ms.PoolID] = have.Capacity
-		}
-	}
-	return out
-}
-
 // service splits a model's load over the regions and builds each cell's row: its assignment of hash buckets to regions
 // and its failover order. h is the host whose rules apply, or nil.
 func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
 	demoteFailing(supply)
-	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
-	if h != nil {
-		s.Residency = h.Residency(p.in.Hosts, m)
-	}
+	s := p.newService(m, supply, h)
 	best := s.best()
-	if pin := p.overrides.Pinned(m); pin != nil && best <= Shaky {
-		if i := indexOf(p.places, pin.Region); i >= 0 && supply[i].Tier == best {
-			s.pinned = i
-		}
-	}
-	s.AllLost = best == Empty || best == Silent || best < Silent && keepsLastView(p.places)
-	s.Barred = best == Closed
-	s.rows = make([]row, len(p.in.Cells))
 	if best == Absent {
 		return s
 	}
@@ -282,16 +220,45 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	s.ttl = p.chooseTTLs(s)
 	ranked := p.rank(s, f.cost)
 	for c := range p.in.Cells {
-		b := p.divide(f.x[c])
-		s.rows[c] = row{buckets: b.draw, sum: b.sum, ranked: ranked[c], rtt: p.rtt[c], pure: b.turns == nil}
-		// Let the answers of resolvers without a client subnet rotate among the cell's regions. A cell of unknown
-		// location is split only because its RTTs tie, so its answers need not rotate.
-		if p.in.Cells[c].Known {
-			s.rows[c].turns = b.turns
-		}
+		s.rows[c] = p.newRow(s, c, f.x[c], &f, ranked[c])
 	}
 	p.planExploration(s, &f)
+	p.flows[s] = &f
 	return s
+}
+
+// newService returns a service whose rows are still empty.
+func (p *planner) newService(m regions.ModelName, supply []Supply, h *Host) *Service {
+	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
+	if h != nil {
+		s.Residency = h.Residency(p.in.Hosts, m)
+	}
+	best := s.best()
+	if pin := p.overrides.Pinned(m); pin != nil && best <= Shaky {
+		if i := indexOf(p.places, pin.Region); i >= 0 && supply[i].Tier == best {
+			s.pinned = i
+		}
+	}
+	s.AllLost = best == Empty || best == Silent || best < Silent && keepsLastView(p.places)
+	s.Barred = best == Closed
+	s.rows = make([]row, len(p.in.Cells))
+	return s
+}
+
+// newRow returns the row of cell c for a split over the regions.
+func (p *planner) newRow(s *Service, c int, parts []part, f *flow, ranked []uint16) row {
+	b := p.divide(parts)
+	r := row{buckets: b.draw, sum: b.sum, ranked: ranked, rtt: p.rtt[c], pure: b.turns == nil}
+	// Let the answers of resolvers without a client subnet rotate among the cell's regions. A cell of unknown location
+	// is split even without cause, because its RTTs tie, so its answers rotate only to keep weights.
+	switch {
+	case p.in.Cells[c].Known:
+		r.turns = b.turns
+	case !r.pure && !p.in.SummedApex && p.isWeighted(s, c, f):
+		r.turns = b.turns
+		r.sum = ^b.sum // the answers differ from those of a steady row, so the table's hash must too
+	}
+	return r
 }
 
 // divide converts a cell's per-region load into hash buckets, which assign each client to one region.
@@ -337,7 +304,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		if s.hasPolicy() {
 			p.applyPolicy(h, &f, slowdowns)
 		}
-		f.demand = p.base.Demand.spread(h.Key(), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
+		f.demand = p.base.Demand.spread(p.in.demandKey(h, s.Model), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
 	} else {
 		p.setDefaultDemand(s, &f, total)
 	}

@@ -134,33 +134,6 @@ func TestOnlyTheExcessMoves(t *testing.T) {
 	}
 }
 
-func TestApexFollowsTheMix(t *testing.T) {
-	now := epoch.Add(wellHeard)
-	w := three()
-	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 10, "mistral": 10}
-	if got := first(w.plan(now), regions.Apex, client(9, 1)); got != "ap" {
-		t.Errorf("with too little measured: got %s, want ap", got)
-	}
-	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 800, "mistral": 80}
-	if got := first(w.plan(now), regions.Apex, client(9, 1)); got != "ap" {
-		t.Errorf("mistral is rare: got %s, want ap", got)
-	}
-	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 800, "mistral": 200}
-	if got := first(w.plan(now), regions.Apex, client(9, 1)); got != "eu" {
-		t.Errorf("mistral is common and ap has none: got %s, want eu", got)
-	}
-	for _, mistral := range []int64{99, 91, 88} { // around a tenth
-		w.in.Demand.Mix["mistral"] = mistral
-		if got := first(w.plan(now), regions.Apex, client(9, 1)); got != "eu" {
-			t.Errorf("mistral wavers at %d of %d: got %s, want eu still", mistral, mistral+800, got)
-		}
-	}
-	w.in.Demand.Mix["mistral"] = 60
-	if got := first(w.plan(now), regions.Apex, client(9, 1)); got != "ap" {
-		t.Errorf("mistral has become rare: got %s, want ap", got)
-	}
-}
-
 // TestABacklogDoesNotHoldRoomElsewhere covers a backlog in one region that exceeds total capacity while the others
 // are half empty.
 func TestABacklogDoesNotHoldRoomElsewhere(t *testing.T) {

@@ -2,8 +2,10 @@ package director
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -34,6 +36,38 @@ func rotationOrder(n counts) *buckets {
 	}
 	return &out
 }
+
+// isWeighted reports whether an operator's weight or the host's policy divides a cell in set proportions.
+func (p *planner) isWeighted(s *Service, cell int, f *flow) bool {
+	var weights []regions.Permille
+	for r, weight := range p.weights {
+		if f.usable[r] && weight > 0 {
+			weights = append(weights, weight)
+		}
+	}
+	if len(slices.Compact(weights)) > 1 {
+		return true
+	}
+	if !s.hasPolicy() {
+		return false
+	}
+	// A policy that divides the cell although no two regions are equally far does so by weight.
+	parts := s.host.Policy.Choose(&policy.Asker{
+		Cell: p.in.Cells[cell].ID,
+		Left: func(id regions.ID) bool {
+			r := indexOf(p.places, id)
+			return r >= 0 && f.usable[r]
+		},
+		Away: func(id regions.ID) regions.Micros {
+			r := indexOf(p.places, id)
+			return p.rtt[cell][r] + tieBreak*regions.Micros(r)
+		},
+	})
+	return len(slices.DeleteFunc(parts, func(x policy.Part) bool { return x.Share == 0 })) > 1
+}
+
+// tieBreak is the smallest difference between two RTTs that no policy's bias rounds away.
+const tieBreak regions.Micros = 100
 
 // Turn returns the number of the rotation interval that contains now, starting at 1.
 func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64(TurnEvery)) }

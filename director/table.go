@@ -104,6 +104,8 @@ type Supply struct {
 	lull regions.MilliSlots
 	// backlog means that requests of low priority are queued. They may spill over to distant regions too.
 	backlog bool
+	// hasTroubledModel means, for the apex, that one of the region's models is full, slow or failing.
+	hasTroubledModel bool
 }
 
 // Target returns the load at which clients start to overflow to other regions.
@@ -112,7 +114,9 @@ func (s *Supply) Target() regions.MilliSlots {
 }
 
 // untroubled reports whether the region has room, and is neither slow nor failing.
-func (s *Supply) untroubled() bool { return s.Load < s.Target() && s.Failing == 0 && s.Slowdown == 0 }
+func (s *Supply) untroubled() bool {
+	return s.Load < s.Target() && s.Failing == 0 && s.Slowdown == 0 && !s.hasTroubledModel
+}
 
 // row is one cell's split and failover order.
 type row struct {
@@ -125,6 +129,7 @@ type row struct {
 	// exploreTo is one more than the index of the region to which a few clients are sent to measure its RTT, or 0
 	// for none.
 	exploreTo uint16
+	moved     *move // for the apex, why clients are not where an idle fleet sends them; may be nil
 }
 
 // addressable reports whether the region has an IP address to return.

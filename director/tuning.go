@@ -45,6 +45,21 @@ const (
 	countLifetime = 29 * time.Second
 )
 
+// The apex. Shares are in millionths.
+const (
+	// minCellRequests is the number of recent requests, in thousandths, from which a cell's own counts alone say which
+	// models it uses. That is about one in 3 s. A few stray requests therefore move no one.
+	minCellRequests = 10_000
+
+	// A cell's clients begin to go directly to another region when that saves a hop for directFrom of their requests, and
+	// all do at directAll. Below a half, the move would lengthen more requests than it shortens.
+	directFrom, directAll = 500_000, 650_000
+
+	// A full, slow or failing model moves none of a cell's clients if it has ignoredUse of the requests and work of the
+	// cell's main model, and leaves its requests to spillover. From fullUse, it moves as many as its own name does.
+	ignoredUse, fullUse = 60_000, 120_000
+)
+
 // Load shedding.
 const (
 	// shedWithin is the width of the ramp: the range of excess load over which a region's share of new clients falls to

@@ -27,6 +27,11 @@ const (
 	// minBlocks is the number of measured address blocks needed for a country's RTT, since a single one may be
 	// mislocated or on a slow link. Operator-defined cells may have fewer.
 	minBlocks = 3
+	// maxPrefixUse is the most that one client prefix adds to [Result.Uses] at one agent, in thousandths of a request. It is
+	// the count of a request every 3 s, so a caller in a tight loop weighs no more than a neighbor who chats.
+	maxPrefixUse = 10_000
+	// maxCellUse keeps a false count within the range that directors accept from each other.
+	maxCellUse = 1 << 36
 )
 
 // Result is a snapshot of the client statistics.
@@ -36,6 +41,9 @@ type Result struct {
 	Arrivals map[regions.ModelName]map[regions.CellID]int64
 	// Came holds the same counts as Arrivals, by model and by the region that received the requests.
 	Came map[regions.ModelName]map[regions.ID]int64
+	// Uses holds request counts like Arrivals, but in thousandths and with a limit for each client prefix. Stale data
+	// does not void it, because only the proportions within a cell matter.
+	Uses map[regions.ModelName]map[regions.CellID]int64
 	// Reaches are the cell-to-region RTTs, sorted by cell and region.
 	Reaches []regions.Reach
 	// Unread lists the agents whose data is missing or stale.
@@ -60,7 +68,7 @@ type Census struct {
 	by       Map // nil until the first aggregation
 	networks interner[networkKey, site]
 	paths    interner[pair, pathStats]
-	sources  interner[source, int64] // request counts from the last Sum, in thousandths
+	sources  interner[source, requestCounts]
 	// units counts the individually tracked client prefixes in each cell.
 	units     map[regions.CellID]int
 	stale     []uint32 // paths whose medians must be recomputed
@@ -84,6 +92,12 @@ type pair struct {
 type source struct {
 	model regions.ModelName
 	path  uint32
+}
+
+// requestCounts holds a source's request counts from the last Sum, in thousandths.
+type requestCounts struct {
+	requests int64
+	uses     int64 // with each client prefix limited to maxPrefixUse
 }
 
 // site is a network's location.

@@ -47,6 +47,21 @@ func page(load int64, rtt regions.Micros, units ...string) clients.Page {
 	return p
 }
 
+// TestUsesLimitEachPrefix has one caller in a tight loop beside two ordinary ones, while another agent cannot be read.
+func TestUsesLimitEachPrefix(t *testing.T) {
+	c := New()
+	p := page(8000, 0, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24")
+	p.Models = append(p.Models, "small")
+	p.Blocks[0].Loads = []int64{640_000, 1_920_000}
+	c.Take(noon, "eu/a", "eu", p)
+	for passed, want := range map[time.Duration][2]int64{0: {18_500, 7500}, clients.HalfLife: {9250, 3750}} {
+		uses := c.Sum(noon.Add(passed), []string{"eu/a", "us/a"}, home).Uses
+		if got := [2]int64{uses["llama"]["c1"], uses["small"]["c1"]}; got != want {
+			t.Errorf("after %v: got %v, want %v", passed, got, want)
+		}
+	}
+}
+
 func TestSum(t *testing.T) {
 	c := New()
 	said := page(64_000, 20_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24", "10.2.0.0/24", "10.3.0.0/16", "0.0.0.0/0", "0.0.0.0/0")
@@ -60,6 +75,7 @@ func TestSum(t *testing.T) {
 	want := Result{
 		Arrivals: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 4 * 64, "c2": 64, "c3": 64, "DE": 64, regions.UnknownCell: 64}},
 		Came:     map[regions.ModelName]map[regions.ID]int64{"llama": {"eu": 7 * 64, "us": 64}},
+		Uses:     map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 4 * maxPrefixUse, "c2": maxPrefixUse, "c3": 64_000, "DE": 64_000, regions.UnknownCell: 64_000}},
 		Reaches:  []regions.Reach{{Cell: "c1", Region: "eu", RTT: 20_000, Blocks: 2}, {Cell: "c2", Region: "eu", RTT: 20_000, Blocks: 1}},
 	}
 	if r := c.Sum(noon, both, home); !reflect.DeepEqual(r, want) {

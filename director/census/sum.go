@@ -37,7 +37,7 @@ func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 	}
 	c.sources.sweep()
 	for i := range c.sources.rows {
-		c.sources.rows[i].value = 0
+		c.sources.rows[i].value = requestCounts{}
 	}
 	c.sums++
 	scouts := map[regions.CellID]int{}
@@ -49,10 +49,9 @@ func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 	}
 	c.measure()
 	r.Reaches = c.reaches(now, scouts)
+	c.gather(&r)
 	if len(r.Unread) > 0 || len(live) == 0 {
 		r.Arrivals, r.Came = nil, nil
-	} else {
-		c.gather(&r)
 	}
 	c.paths.sweep()
 	c.networks.sweep()
@@ -70,13 +69,7 @@ func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[regions.Ce
 			if by == 0 || b.at != at {
 				at, by = b.at, clients.Left(now.Sub(b.at))
 			}
-			sum := int64(0)
-			for _, l := range b.loads {
-				n := int64(float64(l.requests) * by)
-				sum += n
-				c.sources.rows[l.source].value += n
-			}
-			if sum < idleThreshold {
+			if c.addLoads(b, by) < idleThreshold {
 				c.markIdle(b)
 			}
 		}
@@ -94,8 +87,27 @@ func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[regions.Ce
 	}
 }
 
+// addLoads adds a block's counts, decayed by a factor, to their sources, and returns their sum.
+func (c *Census) addLoads(b *block, by float64) (sum int64) {
+	var reported int64
+	for _, l := range b.loads {
+		n := int64(float64(l.requests) * by)
+		sum += n
+		reported += l.requests
+		c.sources.rows[l.source].value.requests += n
+	}
+	if b.unit && reported > maxPrefixUse {
+		by *= maxPrefixUse / float64(reported)
+	}
+	for _, l := range b.loads {
+		c.sources.rows[l.source].value.uses += int64(float64(l.requests) * by)
+	}
+	return sum
+}
+
 // gather totals requests by cell and by region.
 func (c *Census) gather(to *Result) {
+	to.Uses = map[regions.ModelName]map[regions.CellID]int64{}
 	for i := range c.sources.rows {
 		s := &c.sources.rows[i]
 		if s.refs == gone {
@@ -104,9 +116,11 @@ func (c *Census) gather(to *Result) {
 		at := c.paths.rows[s.key.path].key
 		if to.Arrivals[s.key.model] == nil {
 			to.Arrivals[s.key.model], to.Came[s.key.model] = map[regions.CellID]int64{}, map[regions.ID]int64{}
+			to.Uses[s.key.model] = map[regions.CellID]int64{}
 		}
-		to.Arrivals[s.key.model][at.cell] += s.value
-		to.Came[s.key.model][at.region] += s.value
+		to.Arrivals[s.key.model][at.cell] += s.value.requests
+		to.Came[s.key.model][at.region] += s.value.requests
+		to.Uses[s.key.model][at.cell] = min(to.Uses[s.key.model][at.cell]+s.value.uses, maxCellUse)
 	}
 	round(to.Arrivals)
 	round(to.Came)

@@ -65,6 +65,7 @@ type tally struct {
 
 func (w *whole) sum(now time.Time, there []string, by Map) Result {
 	r := Result{Arrivals: map[regions.ModelName]map[regions.CellID]int64{}, Came: map[regions.ModelName]map[regions.ID]int64{}}
+	r.Uses = map[regions.ModelName]map[regions.CellID]int64{}
 	t := tally{map[pair]map[netip.Prefix]regions.Micros{}, map[pair]int{}, map[regions.CellID]map[netip.Prefix]bool{}, map[regions.CellID]map[netip.Prefix]bool{}}
 	for _, name := range there {
 		if a := w.agents[name]; a == nil || now.Sub(a.read) > maxReadAge {
@@ -98,12 +99,22 @@ func (w *whole) sum(now time.Time, there []string, by Map) Result {
 // add counts a block and reports whether to keep it.
 func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r *Result, t *tally) bool {
 	by, sum := math.Exp2(-max(0, now.Sub(b.at)).Seconds()/clients.HalfLife.Seconds()), int64(0)
+	var reported int64
+	for _, load := range b.loads {
+		reported += load
+	}
+	limited := by
+	if clients.IsUnit(network) {
+		limited *= min(1, maxPrefixUse/float64(reported))
+	}
 	for model, load := range b.loads {
 		n := int64(float64(load) * by)
 		sum += n
 		if r.Arrivals[model] == nil {
 			r.Arrivals[model], r.Came[model] = map[regions.CellID]int64{}, map[regions.ID]int64{}
+			r.Uses[model] = map[regions.CellID]int64{}
 		}
+		r.Uses[model][at.cell] += int64(float64(load) * limited)
 		r.Arrivals[model][at.cell] += n
 		r.Came[model][at.region] += n
 	}

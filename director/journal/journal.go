@@ -37,9 +37,11 @@ func (p *Plan) Again() (*director.Table, error) {
 	m.Reached(p.Reaches)
 	p.In.Latency = m
 	t, _ := director.Plan(p.In, p.Made)
-	if t.Hash != p.Table { // an earlier release may have recorded it
-		p.In.Undamped = true
-		t, _ = director.Plan(p.In, p.Made)
+	for _, earlierRule := range []*bool{&p.In.SummedApex, &p.In.Undamped} {
+		if t.Hash != p.Table { // an earlier release may have recorded it
+			*earlierRule = true
+			t, _ = director.Plan(p.In, p.Made)
+		}
 	}
 	if t.Hash != p.Table {
 		return t, fmt.Errorf("replay of plan %016x produced %016x; it may have been recorded by another version", p.Table, t.Hash)

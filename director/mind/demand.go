@@ -47,8 +47,8 @@ func newDemand() *demand {
 	}
 }
 
-// arrivalWeight returns countScale, less the part of a model's load that has low priority. A job must not make its
-// model one that the fleet's name has to offer.
+// arrivalWeight returns countScale, less the part of a model's load that has low priority. A job must not
+// move other clients.
 func arrivalWeight(m *regions.ModelStatus) int64 {
 	all := int64(m.InFlight) + int64(m.Queued)
 	low := min(all, int64(m.LowInFlight)+int64(m.LowQueued))
@@ -101,6 +101,9 @@ func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regi
 			out.Hosts[h.Label] = min(million, all.sum(h.Key())*million/asked)
 		}
 	}
+	if arrivals == nil {
+		d.attributeApexLookups(all)
+	}
 	for m, cells := range all {
 		out.Cells[m] = make(map[regions.CellID]int64, len(cells))
 		for c, n := range cells {
@@ -114,6 +117,21 @@ func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regi
 		out.Mix[m] = n / countScale
 	}
 	return out
+}
+
+// attributeApexLookups adds the lookups of the apex to those of the models, in proportion to the mix. Without the agents'
+// counts, nothing else locates the clients of that name.
+func (d *demand) attributeApexLookups(all counts) {
+	var requests int64
+	for _, n := range d.mix {
+		requests += n
+	}
+	for m, n := range d.mix {
+		share := float64(n) / float64(max(1, requests))
+		for cell, lookups := range all[regions.Apex] {
+			all.add(m, cell, int64(float64(lookups)*share))
+		}
+	}
 }
 
 // million is 100% of a host's share.

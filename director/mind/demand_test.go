@@ -187,3 +187,15 @@ func TestDemandSources(t *testing.T) {
 		t.Errorf("an hour later %v is known", d.others)
 	}
 }
+
+func TestApexLookupsCountOnlyWithoutRequestCounts(t *testing.T) {
+	d := newDemand()
+	d.setMix(map[regions.ModelName]int64{"llama": 3000, "mistral": 1000})
+	d.decided.add(regions.Apex, "JP", 100)
+	if got := d.estimate(epoch, nil, nil).Cells; got["llama"]["JP"] != 75 || got["mistral"]["JP"] != 25 {
+		t.Errorf("without the agents' counts: %v", got)
+	}
+	if got := d.estimate(epoch, counts{"llama": {"US": 5}}, nil).Cells; got["llama"]["JP"] != 0 {
+		t.Errorf("with the agents' counts: %v", got)
+	}
+}

@@ -96,6 +96,8 @@ type Measured struct {
 	Arrivals map[regions.ModelName]map[regions.CellID]int64
 	// Came holds the same counts as Arrivals, by model and by the region that received the requests.
 	Came map[regions.ModelName]map[regions.ID]int64
+	// Uses is [census.Result.Uses].
+	Uses map[regions.ModelName]map[regions.CellID]int64
 }
 
 // New returns a controller that resumes from the given planner state.
@@ -182,6 +184,7 @@ func (m *Mind) Step(now time.Time, snapshot regions.Snapshot, probes []director.
 	m.demand.countArrivals(in.Snapshot)
 	in.Demand = m.Demand(now)
 	in.Demand.Came = m.measured.Came
+	in.Demand.Uses = m.measured.Uses
 	table, control := director.Plan(in, now)
 	m.rehomer.Observe(table)
 	control.By, control.Asked = m.set.Name, m.demand.snapshot()

@@ -12,7 +12,7 @@ import (
 
 // MeasuredFrom combines client statistics with the region-to-region RTTs.
 func MeasuredFrom(r *census.Result, trips []regions.Trip) Measured {
-	return Measured{Trips: trips, Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came}
+	return Measured{Trips: trips, Reaches: r.Reaches, Arrivals: r.Arrivals, Came: r.Came, Uses: r.Uses}
 }
 
 // Moves returns the corrections to the GeoIP map that the client statistics call for, sorted by address, and whether

@@ -39,6 +39,24 @@ func TestPlannerStateRoundTrip(t *testing.T) {
 	}
 }
 
+// TestFrozenUsesReachPeers checks that a frozen apex is shared, and survives the lead of a director of 0.5.0.
+func TestFrozenUsesReachPeers(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	uses := map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}
+	sent := encodeControl(&director.Shared{Plan: 7, Basis: &director.Basis{Demand: director.Demand{Uses: uses}}}, now, true)
+	control, _ := director.Control{}.Adopt(decodeControl(sent, "ns1", now))
+	sent.Basis.Asked.Uses[0].Cell++
+	if _, err := wire.EncodeControl(sent); err == nil {
+		t.Error("a count for an unlisted cell was accepted")
+	}
+	sent.Plan++
+	sent.Basis.Asked.Uses = nil
+	control, leads := control.Adopt(decodeControl(sent, "ns2", now))
+	if !leads || !reflect.DeepEqual(control.Basis.Demand.Uses, uses) {
+		t.Errorf("got %v, want %v", control.Basis.Demand.Uses, uses)
+	}
+}
+
 // encodeAndDecode encodes s at sent and decodes it at came.
 func encodeAndDecode(t *testing.T, s *director.Shared, sent, came time.Time) director.Shared {
 	t.Helper()

@@ -95,21 +95,13 @@ func (x *nameTables) basis(b *director.Basis) *wire.Basis {
 	return out
 }
 
-// maxCellCounts limits the number of per-cell query counts in a message, so that they take at most about 30 KB. The
+// maxCellCounts limits the number of per-cell counts in a message, so that they take at most about 30 KB. The
 // smallest counts are dropped.
 const maxCellCounts = 2500
 
 func (x *nameTables) demand(d *director.Demand) *wire.Asked {
-	out := &wire.Asked{}
-	for _, m := range slices.Sorted(maps.Keys(d.Cells)) {
-		for _, cell := range slices.Sorted(maps.Keys(d.Cells[m])) {
-			out.Cells = append(out.Cells, &wire.Times{Model: x.models.number(m), Cell: x.cells.number(cell), Times: uint64(d.Cells[m][cell])})
-		}
-	}
-	if len(out.GetCells()) > maxCellCounts {
-		slices.SortStableFunc(out.GetCells(), func(a, b *wire.Times) int { return cmp.Compare(b.GetTimes(), a.GetTimes()) })
-		out.Cells = out.GetCells()[:maxCellCounts]
-	}
+	out := &wire.Asked{Uses: x.cellCounts(d.Uses, maxCellCounts/2)}
+	out.Cells = x.cellCounts(d.Cells, maxCellCounts-len(out.GetUses()))
 	for _, host := range slices.Sorted(maps.Keys(d.Hosts)) {
 		out.Hosts = append(out.Hosts, &wire.Part{Host: host, Millionths: uint32(d.Hosts[host])})
 	}
@@ -119,21 +111,44 @@ func (x *nameTables) demand(d *director.Demand) *wire.Asked {
 	return out
 }
 
+// cellCounts encodes counts by model and cell. Beyond the limit, it keeps the largest.
+func (x *nameTables) cellCounts(counts map[regions.ModelName]map[regions.CellID]int64, limit int) (out []*wire.Times) {
+	for _, m := range slices.Sorted(maps.Keys(counts)) {
+		for _, cell := range slices.Sorted(maps.Keys(counts[m])) {
+			out = append(out, &wire.Times{Model: x.models.number(m), Cell: x.cells.number(cell), Times: uint64(counts[m][cell])})
+		}
+	}
+	if len(out) > limit {
+		slices.SortStableFunc(out, func(a, b *wire.Times) int { return cmp.Compare(b.GetTimes(), a.GetTimes()) })
+		out = out[:limit]
+	}
+	return out
+}
+
+// decodeCellCounts converts some of c's counts by model and cell from their wire form.
+func decodeCellCounts(c *wire.Control, counts []*wire.Times) map[regions.ModelName]map[regions.CellID]int64 {
+	out := map[regions.ModelName]map[regions.CellID]int64{}
+	for _, t := range counts {
+		m := regions.ModelName(c.GetModels()[t.GetModel()])
+		if out[m] == nil {
+			out[m] = map[regions.CellID]int64{}
+		}
+		out[m][regions.CellID(c.GetCells()[t.GetCell()])] = int64(t.GetTimes())
+	}
+	return out
+}
+
 // decodeControl converts a peer's planner state from its wire form.
 func decodeControl(c *wire.Control, by string, now time.Time) director.Shared {
 	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
 	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
 	asked := func(a *wire.Asked) director.Demand {
-		d := director.Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{}, Mix: map[regions.ModelName]int64{}, Hosts: map[string]int64{}}
+		d := director.Demand{Cells: decodeCellCounts(c, a.GetCells()), Mix: map[regions.ModelName]int64{}, Hosts: map[string]int64{}}
 		for _, p := range a.GetHosts() {
 			d.Hosts[p.GetHost()] = int64(p.GetMillionths())
 		}
-		for _, t := range a.GetCells() {
-			m := model(t.GetModel())
-			if d.Cells[m] == nil {
-				d.Cells[m] = map[regions.CellID]int64{}
-			}
-			d.Cells[m][regions.CellID(c.GetCells()[t.GetCell()])] = int64(t.GetTimes())
+		if len(a.GetUses()) > 0 {
+			d.Uses = decodeCellCounts(c, a.GetUses())
 		}
 		for _, t := range a.GetMix() {
 			d.Mix[model(t.GetModel())] = int64(t.GetTimes())

@@ -142,3 +142,16 @@ func TestRetiringAFollower(t *testing.T) {
 		}
 	}
 }
+
+func TestApexFollowsRequestsForAdapters(t *testing.T) {
+	r := three(t)
+	r.loadAdapters("ap-northeast", 8, "ap")
+	r.measured = func() mind.Measured {
+		return mind.Measured{Uses: map[regions.ModelName]map[regions.CellID]int64{"ap-3": {"GB": 9000}, "ap-5": {"GB": 9000}, "llama": {"GB": 9000}}}
+	}
+	r.after(time.Second)
+	d, err := r.answers().Decide("", regions.Apex, british.Addr())
+	if err != nil || d.Candidates[0].Region != "ap-northeast" {
+		t.Errorf("got %+v, %v", d, err)
+	}
+}

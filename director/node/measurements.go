@@ -1,17 +1,49 @@
 package node
 
 import (
+	"maps"
+
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // measured returns the current measurements for the controller.
 func (n *Node) measured() mind.Measured {
 	return mind.MeasuredFrom(n.census.Result(), n.gossip.Trips())
+}
+
+// byPlan returns the measurements with each follower's requests counted for the model whose plan it shares.
+func byPlan(m mind.Measured, view *roster.View) mind.Measured {
+	m.Arrivals = sumByPlan(m.Arrivals, view)
+	m.Came = sumByPlan(m.Came, view)
+	m.Uses = sumByPlan(m.Uses, view)
+	return m
+}
+
+func sumByPlan[K comparable](byName map[regions.ModelName]map[K]int64, view *roster.View) map[regions.ModelName]map[K]int64 {
+	sharers := map[regions.ModelName][]regions.ModelName{}
+	for name := range byName {
+		if plan := view.Plan(name); plan != name {
+			sharers[plan] = append(sharers[plan], name)
+		}
+	}
+	out := maps.Clone(byName)
+	for plan, names := range sharers {
+		sum := map[K]int64{}
+		for _, name := range append(names, plan) {
+			for key, n := range byName[name] {
+				sum[key] += n
+			}
+			delete(out, name)
+		}
+		out[plan] = sum
+	}
+	return out
 }
 
 // rttsIgnored reports whether plans ignore a region's client RTTs.

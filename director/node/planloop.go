@@ -141,7 +141,7 @@ func (l *planLoop) step(now time.Time) {
 		l.controller.Heard(now, other)
 		l.peerList.hear(&other, now)
 	}
-	l.controller.Measured(l.measured())
+	l.controller.Measured(byPlan(l.measured(), view))
 	change, planned := l.controller.Step(now, snapshot, l.probes(), overrides)
 	if !planned {
 		return

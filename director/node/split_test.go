@@ -180,7 +180,7 @@ func advanceTime(d time.Duration) {
 }
 
 // TestPlansAfterSplit checks that directors converge within five seconds after a two-minute partition. The sides
-// disagree on whether a model is common, and its share lies within the hysteresis band.
+// see different mixes of models.
 func TestPlansAfterSplit(t *testing.T) {
 	inHalves(t, func(h *halves) {
 		ns1, ns2, ns3 := h.director("ns1"), h.director("ns2"), h.director("ns3")

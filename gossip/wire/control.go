@@ -79,13 +79,13 @@ func (c *Control) checkEntries() error {
 		all = all && good(f.GetRegion(), f.GetModel(), f.GetCapacity(), f.GetLoad(), f.GetWait(), f.GetResidence(), f.GetSlowdown()) && f.GetStray() >= -1_000_000 && f.GetStray() <= 1_000_000
 	}
 	for _, asked := range []*Asked{c.GetAsked(), c.GetBasis().GetAsked()} {
-		for _, a := range slices.Concat(asked.GetCells(), asked.GetMix()) {
+		for _, a := range slices.Concat(asked.GetCells(), asked.GetMix(), asked.GetUses()) {
 			all = all && a.GetModel() < models && a.GetCell() <= cells && a.GetTimes() < maxDemand
 		}
 		for _, h := range asked.GetHosts() {
 			all = all && h.GetMillionths() <= 1_000_000 && checkText("host", h.GetHost()) == nil
 		}
-		for _, a := range asked.GetCells() {
+		for _, a := range slices.Concat(asked.GetCells(), asked.GetUses()) {
 			all = all && a.GetCell() < cells
 		}
 	}

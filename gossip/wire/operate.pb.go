@@ -637,6 +637,7 @@ type Asked struct {
 	Cells         []*Times               `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
 	Mix           []*Times               `protobuf:"bytes,2,rep,name=mix,proto3" json:"mix,omitempty"` // cell is unused
 	Hosts         []*Part                `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	Uses          []*Times               `protobuf:"bytes,4,rep,name=uses,proto3" json:"uses,omitempty"` // requests per cell and model; only in a Basis
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -688,6 +689,13 @@ func (x *Asked) GetMix() []*Times {
 func (x *Asked) GetHosts() []*Part {
 	if x != nil {
 		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Asked) GetUses() []*Times {
+	if x != nil {
+		return x.Uses
 	}
 	return nil
 }
@@ -865,11 +873,12 @@ const file_operate_proto_rawDesc = "" +
 	"\x04wait\x18\x05 \x01(\x04R\x04wait\x12\x1c\n" +
 	"\tresidence\x18\x06 \x01(\x04R\tresidence\x12\x14\n" +
 	"\x05stray\x18\a \x01(\x12R\x05stray\x12\x1a\n" +
-	"\bslowdown\x18\b \x01(\x04R\bslowdown\"\x8c\x01\n" +
+	"\bslowdown\x18\b \x01(\x04R\bslowdown\"\xb8\x01\n" +
 	"\x05Asked\x12,\n" +
 	"\x05cells\x18\x01 \x03(\v2\x16.rhumb.gossip.v1.TimesR\x05cells\x12(\n" +
 	"\x03mix\x18\x02 \x03(\v2\x16.rhumb.gossip.v1.TimesR\x03mix\x12+\n" +
-	"\x05hosts\x18\x03 \x03(\v2\x15.rhumb.gossip.v1.PartR\x05hosts\":\n" +
+	"\x05hosts\x18\x03 \x03(\v2\x15.rhumb.gossip.v1.PartR\x05hosts\x12*\n" +
+	"\x04uses\x18\x04 \x03(\v2\x16.rhumb.gossip.v1.TimesR\x04uses\":\n" +
 	"\x04Part\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1e\n" +
 	"\n" +
@@ -916,11 +925,12 @@ var file_operate_proto_depIdxs = []int32{
 	9,  // 7: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
 	9,  // 8: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
 	8,  // 9: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 10: rhumb.gossip.v1.Asked.uses:type_name -> rhumb.gossip.v1.Times
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_operate_proto_init() }

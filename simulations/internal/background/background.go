@@ -20,8 +20,7 @@ const (
 	interval = 200 * time.Millisecond
 	tokens   = 100
 
-	// One request in mistralEvery is for mistral. That is below the share at which a model counts as common, so the zone
-	// apex still routes to ap-northeast, which lacks it. Its responses are longer, so that one is always running.
+	// One request in mistralEvery is for mistral. Its responses are longer, so that one is always running.
 	mistralEvery  = 16
 	mistralTokens = 300
 
