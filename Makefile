@@ -111,6 +111,11 @@ balance: ## compare balancing algorithms in virtual time
 balance-sweep: ## compare the default balancer with round-robin from 8 to 512 slots, in virtual time; SEEDS=3
 	go test -count=1 -timeout 30m -v -run TestDefaultKeepsUp ./simulations/engine -args -sweep $(SEEDS) | grep -E 'balance_test|FAIL|^ok'
 
+.PHONY: drill-zone
+drill-zone: SEEDS = 5
+drill-zone: ## compare the zone's own name with the models' names in every drill, in virtual time; SEEDS=5
+	go test -count=1 -timeout 60m -v -run TestZoneName ./simulations/engine -args -zone-seeds $(SEEDS) | grep -E 'zone_test|FAIL|^ok'
+
 # DATA names a folder of real data: traces/azure-llm-2023-conv.csv and latency/azure-rtt.csv.
 DATA ?=
 COMPARED := region-loss region-flap drain-under-load flash-crowd big-resolver gpu-preemption-wave gossip-partition director-loss everything-at-once \

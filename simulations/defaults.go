@@ -83,7 +83,8 @@ func defaultResolvers() []Resolver {
 // timeout.
 func defaultSDK() SDK {
 	return SDK{
-		By: "dns",
+		By:   "dns",
+		Name: "model",
 		// A typical idle timeout (nginx 75 s, Envoy and ALB 60 s).
 		Reuse:   time.Minute,
 		Retries: 1,

@@ -173,6 +173,8 @@ type SDK struct {
 	// By is how clients find a region: "dns", "redirect", "route" (GET /v1/route) or
 	// "connect" (through rhumb connect, in virtual time only).
 	By string `yaml:"by"`
+	// Name is the name that clients look up in DNS: "zone" for the zone's own name, or else "model" or empty.
+	Name string `yaml:"name"`
 	// Reuse is the idle timeout of keep-alive connections. Zero disables keep-alive.
 	Reuse time.Duration `yaml:"reuse"`
 	// Retries is the number of retries after an error or a lost connection. Backoff is the

@@ -180,6 +180,9 @@ func (c *checker) clients() {
 	c.require(total == regions.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
 	sdk := clients.SDK
 	c.oneOf("clients.sdk.by", sdk.By, []string{"dns", "redirect", "route", "connect"})
+	if sdk.Name != "" {
+		c.oneOf("clients.sdk.name", sdk.Name, []string{"model", "zone"})
+	}
 	c.between("clients.sdk.retries", sdk.Retries, 0, 100)
 	c.duration("clients.sdk.reuse", sdk.Reuse)
 	c.duration("clients.sdk.backoff", sdk.Backoff)

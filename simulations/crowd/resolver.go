@@ -47,7 +47,7 @@ func newResolver(c *Crowd, spec *simulations.Resolver, p *place, prefix netip.Pr
 
 var errResolve = errors.New("no name server answered")
 
-// resolve looks up a model's name for a client network.
+// resolve looks up a model's name, or the zone's, for a client network.
 func (r *resolver) resolve(ctx context.Context, network netip.Prefix, model regions.ModelName) ([]netip.Addr, error) {
 	if r.down.Load() {
 		client.Pause(ctx, simulations.StubTimeout)
@@ -60,7 +60,11 @@ func (r *resolver) resolve(ctx context.Context, network netip.Prefix, model regi
 	if r.spec.ECS {
 		subnet = network
 	}
-	name, now := fmt.Sprintf("%s.%s", model, r.crowd.opts.Zone), time.Now()
+	name := r.crowd.opts.Zone
+	if r.crowd.opts.Drill.Clients.SDK.Name != "zone" {
+		name = fmt.Sprintf("%s.%s", model, name)
+	}
+	now := time.Now()
 	if r.server.IsValid() {
 		return r.relay(ctx, name, subnet)
 	}

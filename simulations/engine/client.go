@@ -103,13 +103,13 @@ func (q *request) after(d time.Duration, do func()) {
 func (q *request) lookup() (Answer, time.Duration, bool) {
 	switch q.w.drill.Clients.SDK.By {
 	case "redirect":
-		return q.w.queryRedirector(q.client, nameOf(q.load.spec))
+		return q.w.queryRedirector(q.client, q.w.nameOf(q.load.spec))
 	case "route":
 		now := q.w.clock.Now()
 		if r := q.host.route; r != nil && now < r.ends {
 			return r.Answer, 0, true
 		}
-		a, took, ok := q.w.queryRedirector(q.client, nameOf(q.load.spec))
+		a, took, ok := q.w.queryRedirector(q.client, q.w.nameOf(q.load.spec))
 		if r := q.host.route; !ok && r != nil {
 			return r.Answer, took, true // fall back to the expired route
 		} else if ok {
@@ -117,7 +117,7 @@ func (q *request) lookup() (Answer, time.Duration, bool) {
 		}
 		return a, took, ok
 	default:
-		return q.w.resolve(q.client, nameOf(q.load.spec))
+		return q.w.resolve(q.client, q.w.nameOf(q.load.spec))
 	}
 }
 
@@ -142,8 +142,8 @@ func (q *request) connect() {
 			return
 		}
 		q.after(took, func() {
-			q.host.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now()}
-			r.accept(q.model, &q.host.conn)
+			q.host.conn = conn{region: int16(q.region), opened: w.clock.Now(), used: w.clock.Now(), model: q.model}
+			r.accept(&q.host.conn)
 			q.send()
 		})
 	}
@@ -220,6 +220,7 @@ func (q *request) reuse() {
 		return
 	}
 	c.used = w.clock.Now()
+	c.model = q.model
 	q.send()
 }
 

@@ -78,7 +78,7 @@ func (q *request) endRelay() {
 // route, which a proxy fetches when it starts, is taken to rank the regions as the model's does.
 func (q *request) fetchRoute() time.Duration {
 	w, p := q.w, q.relay.connectProxy
-	a, took, ok := w.queryRedirector(q.client, nameOf(q.load.spec))
+	a, took, ok := w.queryRedirector(q.client, w.nameOf(q.load.spec))
 	p.routeDue = w.clock.Now() + took + max(a.TTL, time.Second)
 	if ok {
 		if p.route == nil && !slices.ContainsFunc(w.regions, func(r *region) bool { return len(r.spec.Geographies) > 0 }) {

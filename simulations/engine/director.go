@@ -81,7 +81,7 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
 	d.controller = mind.New(mind.Settings{
-		Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold, Hosts: boundHosts(d.w.drill),
+		Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold, Hosts: d.w.boundHosts(),
 	}, control)
 	if d.changed {
 		d.step()

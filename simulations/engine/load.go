@@ -41,7 +41,7 @@ func (w *World) newLoad(f *Files, i int) (*load, error) {
 	spec := &w.drill.Load[i]
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), maxFactor: workload.MaxFactor(w.drill, spec)}
 	l.class, _ = regions.ParseClass(spec.Priority) // normal if empty
-	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return nameOf(&x) == nameOf(spec) })
+	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return w.nameOf(&x) == w.nameOf(spec) })
 	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
 	var err error
 	if spec.Shape == "trace" {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Question is a DNS query for a model's name.
+// Question is a DNS query for a model's name, or for the zone's own ([regions.Apex]).
 type Question struct {
 	Model regions.ModelName
 	// Host is the name's label if the name is bound to a geography. Only Rhumb applies it.

@@ -34,7 +34,7 @@ type client struct {
 	hosts  []hostState // indexed by load.name
 }
 
-// hostState is a client's state for one DNS name. Each model has its own name.
+// hostState is a client's state for one DNS name.
 type hostState struct {
 	conn  conn
 	route *route        // cached response of GET /v1/route, if used
@@ -46,7 +46,8 @@ type conn struct {
 	region   int16 // -1 for none
 	opened   time.Duration
 	used     time.Duration
-	schedule *guard.Schedule // when the gateway closes it; nil if never
+	model    regions.ModelName // of the latest request
+	schedule *guard.Schedule   // when the gateway closes it; nil if never
 }
 
 // blockBits is the prefix length of simulated GeoIP entries. A /20 is typical of real

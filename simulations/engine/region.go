@@ -39,13 +39,13 @@ type region struct {
 	slotFactor  float64 // ratio of reported to true slots
 	rttFactor   float64 // ratio of reported to true RTTs
 	made        int     // pods created so far
-	shedding    map[regions.ModelName]shedding
+	shedding    shedding
 }
 
 func (w *World) newRegion(i int, spec *simulations.Region, at regions.Location) *region {
 	addr := netip.AddrFrom4([4]byte{203, byte(i >> 8), byte(i), 1})
 	return &region{
-		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: map[regions.ModelName]shedding{},
+		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: shedding{share: map[regions.ModelName]regions.Permille{}},
 		endpoint: regions.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
 	}
 }

@@ -14,20 +14,31 @@ type serviceName struct {
 	host  string // label of the name if it is bound to a geography, or else empty
 }
 
-func nameOf(l *simulations.Load) serviceName {
-	if l.Geography == "" {
-		return serviceName{model: l.Model}
+func (w *World) nameOf(l *simulations.Load) serviceName {
+	name := serviceName{model: l.Model}
+	if w.usesZoneName() {
+		name.model = regions.Apex
 	}
-	return serviceName{l.Model, l.Geography + "." + string(l.Model)}
+	if l.Geography != "" {
+		name.host = l.Geography + "." + string(name.model)
+	}
+	return name
+}
+
+// usesZoneName reports whether clients look up one name for all models. The redirector and rhumb connect see each
+// request's model, whatever the name.
+func (w *World) usesZoneName() bool {
+	sdk := &w.drill.Clients.SDK
+	return sdk.Name == "zone" && sdk.By == "dns" && w.native() && !w.usesConnect()
 }
 
 // boundHosts returns the directors' rules for the names of the loads that have a geography.
-func boundHosts(d *simulations.Drill) (hosts []director.Host) {
-	for i := range d.Load {
-		l := &d.Load[i]
-		label := nameOf(l).host
-		if label != "" && !slices.ContainsFunc(hosts, func(h director.Host) bool { return h.Label == label }) {
-			hosts = append(hosts, director.Host{Label: label, Model: l.Model, Geographies: []string{l.Geography}})
+func (w *World) boundHosts() (hosts []director.Host) {
+	for i := range w.drill.Load {
+		l := &w.drill.Load[i]
+		name := w.nameOf(l)
+		if name.host != "" && !slices.ContainsFunc(hosts, func(h director.Host) bool { return h.Label == name.host }) {
+			hosts = append(hosts, director.Host{Label: name.host, Model: name.model, Geographies: []string{l.Geography}})
 		}
 	}
 	return hosts

@@ -70,6 +70,9 @@ func (o Options) validateThirdParty(d *simulations.Drill) error {
 	if d.Clients.SDK.By != "dns" {
 		refuse("clients.sdk.by must be dns")
 	}
+	if d.Clients.SDK.Name == "zone" {
+		refuse("clients.sdk.name must be model")
+	}
 	return errors.Join(errs...)
 }
 
