@@ -69,7 +69,7 @@ func newAgent(r *region, i int) *agent {
 	r.setSelector(&o)
 	a.pool = pool.New(o)
 	a.spill = spill.New(spill.Options{
-		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes,
+		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Holders: r.w.holders,
 		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
 	})
 	a.places = place.Places{Pool: a.pool, Guests: &a.guests}

@@ -210,7 +210,7 @@ func (s *exchange) arrive(to *region) {
 		rest.prompt, rest.answer = rest.prompt+s.delivered, max(1, rest.answer-s.delivered)
 		rest.killed = s.policy.Wary()
 		h := &spillCaller{origin: s, at: to, lease: s.spillLease}
-		h.remote = to.nextAgent().enter(req, rest, h)
+		h.remote = to.nextAgent().enter(req, rest, h, s.askForTurn())
 		if !h.remote.over {
 			s.remote = h.remote
 		}
@@ -261,6 +261,11 @@ func (h *spillCaller) first() {
 func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
 		s := h.origin
+		if how == busy && h.remote.turn.over { // the queue's refusal is the client's
+			s.abandon(regions.EndNotStarted)
+			s.reject()
+			return
+		}
 		if how == busy {
 			s.spillFailed(retry.NoRoom)
 			return

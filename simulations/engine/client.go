@@ -279,7 +279,7 @@ func (q *request) arrive() {
 	s := a.enter(regions.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
 		Residency: regions.Residency(q.load.spec.Geography), Class: class,
-	}, q.remaining(), q)
+	}, q.remaining(), q, guestTurn{})
 	if !s.over {
 		q.exchange = s
 	}

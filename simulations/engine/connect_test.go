@@ -88,6 +88,8 @@ func TestRegionLossWithConnect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A proxy renews its route only after a request, so each needs several to notice the region's return.
+	d.Clients.Prefixes = 500
 	r := run(t, d, &Rhumb{Connect: true})
 	if r.Totals.Errors > 0 || r.Totals.Cut > 0 || r.Verdict(d) != simulations.Held {
 		t.Errorf("got %+v and %+v, want no failed or cut request", r.Totals, r.Checks)

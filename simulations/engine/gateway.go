@@ -60,6 +60,7 @@ type exchange struct {
 	policy  retry.Policy
 	resumes resume.Resumes
 	resort  resort
+	turn    guestTurn
 	ticket  *admit.Ticket
 	over    bool
 	slot    int // index in agent.exchanges
@@ -115,9 +116,17 @@ type overflow struct {
 // Spill implements place.Spiller.
 func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
 	lease, ok := o.Spiller.Spill(now, req, must)
+	if !ok {
+		return nil, false
+	}
+	return o.watch(now, &req, lease, must), true
+}
+
+// watch reports a lease, and later its end, to the observer.
+func (o overflow) watch(now time.Time, req *regions.Request, lease *spill.Lease, must bool) place.SpillLease {
 	notify := o.agent.w.observer.Spilled
-	if !ok || notify == nil {
-		return lease, ok
+	if notify == nil {
+		return lease
 	}
 	out := Spill{Process: o.agent.process(), Source: o.agent.region.spec.Name, To: lease.Region(), Model: req.Model, Guest: req.From != "", Must: must, Counted: o.agent.budgetedAt}
 	row, _ := o.Row(now, req.Model)
@@ -126,32 +135,36 @@ func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 			out.Budget = t.Budget
 		}
 	}
-	return &watchedLease{lease, notify(out)}, true
+	return &watchedLease{lease, notify(out)}
 }
 
 // watchedLease calls ended when the lease is released.
 type watchedLease struct {
-	place.SpillLease
+	*spill.Lease
 	ended func()
 }
 
 // Done implements place.SpillLease.
 func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
-	l.SpillLease.Done(now, out)
+	l.Lease.Done(now, out)
 	l.ended()
 }
 
 // enter starts a request at the agent. req.From is set for a spilled request.
-func (a *agent) enter(req regions.Request, k work, g caller) *exchange {
+func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
 	req.Blocks, req.Turns = k.blocks(), k.turns()
 	if a.region.balance(req.Model) == balance.CacheAwareName {
 		req.Prefix = req.Blocks
 	}
-	s := &exchange{agent: a, caller: g, req: req, work: k, begun: a.w.clock.Time()}
+	s := &exchange{agent: a, caller: g, req: req, work: k, turn: turn, begun: a.w.clock.Time()}
 	s.offerProviders()
 	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
+	if turn.granted {
+		s.req.MaxWait = turn.maxWait
+		s.search.TakeTurn(s.begun, turn.age)
+	}
 	a.pool.Arrive(req.Model)
 	s.register(limits.Replays)
 	s.acquire()
@@ -249,8 +262,8 @@ func (s *exchange) acquire() {
 	s.dropCopy()
 	now, a := s.now(), s.agent
 	s.search.Begin(now)
-	s.search.BusyWait = a.admit.BusyWaitLimit(s.req)
-	ticket, err := a.queues.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun, s.search.Try, func(_ time.Time, err error) {
+	s.search.BusyWait = s.busyWait()
+	ticket, err := a.queues.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun.Add(-s.turn.age), s.search.Try, func(_ time.Time, err error) {
 		s.ticket = nil
 		s.after(0, func() { s.dispatch(err) }) // do not re-enter the queue from its callback
 	})
@@ -287,6 +300,7 @@ func (s *exchange) dispatch(err error) {
 		s.send(to)
 		return
 	}
+	s.turn.over = s.turn.granted && err != nil
 	s.reject()
 }
 

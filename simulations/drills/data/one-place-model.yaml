@@ -12,7 +12,7 @@ world:
   regions:
     - {name: eu-west, at: aws/eu-west-1, models: [{name: llama, pods: 4, slots: 24}]}
     - {name: us-east, at: aws/us-east-1, models: [{name: llama, pods: 6, slots: 24}]}
-    - {name: ap-northeast, at: aws/ap-northeast-1, models: [{name: llama, pods: 1, slots: 24}, {name: small, pods: 2, slots: 16}]}
+    - {name: ap-northeast, at: aws/ap-northeast-1, models: [{name: llama, pods: 2, slots: 16}, {name: small, pods: 3, slots: 16}]}
 clients:
   places: [{at: GB, weight: 3}, {at: DE, weight: 3}, {at: US, weight: 8}, {at: BR, weight: 1}, {at: JP, weight: 2}]
   sdk: {name: zone}
