@@ -3,10 +3,10 @@ package main
 import (
 	"fmt"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 // restore merges the prevailing changes of a backup into the fleet's, and waits for the agents. It signs them again, so

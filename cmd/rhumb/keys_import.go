@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 func newKeysImport(t *keyTarget) *cobra.Command {

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 // RemoveKey revokes a key through the other members if the usual one is unavailable, unless --admin has chosen that. Their

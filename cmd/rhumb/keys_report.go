@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 )
 
 // keyChange is the output of rhumb keys revoke, expire and limit.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 )
 
 func newKeysRotate(t *keyTarget) *cobra.Command {

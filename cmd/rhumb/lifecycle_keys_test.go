@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/operatorport"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 )
 

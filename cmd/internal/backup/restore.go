@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )

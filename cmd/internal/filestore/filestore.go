@@ -13,13 +13,13 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )

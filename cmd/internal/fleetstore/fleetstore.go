@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/access"
 )
 
 const (

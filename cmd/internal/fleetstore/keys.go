@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )

@@ -12,12 +12,12 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/operatorport"
 )
 
