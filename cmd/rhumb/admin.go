@@ -86,11 +86,11 @@ func regionLoad(r *adminapi.Region) (requests int, slots float64) {
 	return requests, slots
 }
 
-// fetchRegion returns the latest status of a region. It fails if the status is stale.
-func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*adminapi.Region, error) {
+// fetchRegion returns the latest status of a region, and of all. It fails if the status is stale.
+func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*adminapi.Region, []adminapi.Region, error) {
 	all, err := c.Regions(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i := range all {
 		r := &all[i]
@@ -98,11 +98,11 @@ func fetchRegion(ctx context.Context, c *adminclient.Client, region string) (*ad
 			continue
 		}
 		if age := time.Duration(r.StatusAge * float64(time.Millisecond)); age > maxStatusAge {
-			return r, fmt.Errorf("%s has sent no status for %s", region, age.Round(time.Second))
+			return r, all, fmt.Errorf("%s has sent no status for %s", region, age.Round(time.Second))
 		}
-		return r, nil
+		return r, all, nil
 	}
-	return nil, fmt.Errorf("unknown region %s", region)
+	return nil, nil, fmt.Errorf("unknown region %s", region)
 }
 
 // drainEstimate formats when the region's last request should finish, or returns "" if unknown.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,7 @@ yet. Exits with 1 if any request fails, or is answered by another region.`,
 	cmd.Flags().StringVar(&dir, "dir", "", fleetDirHelp)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "repeat the check for up to this `duration` until it passes")
 	cmd.Flags().StringArrayVar(&c.models, "model", nil, "a `model` to test, if rhumb init has recorded none; can be repeated")
+	cmd.Flags().StringVar(&c.region, "region", "", "test only the region with this `name`, as for a model that others lack")
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with an API key (default: keys/api.token in --dir)")
 	cmd.Flags().Uint16Var(&c.options.Port, "port", 443, "`port` of the gateways")
 	cmd.Flags().Uint16Var(&c.dnsPort, "dns-port", 53, "DNS `port` of the directors")
@@ -59,6 +61,7 @@ yet. Exits with 1 if any request fails, or is answered by another region.`,
 type fleetCheck struct {
 	spec    scaffold.Spec
 	models  []string
+	region  string // empty for all
 	options smoketest.Options
 	dnsPort uint16
 }
@@ -78,6 +81,12 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	}
 	for _, name := range c.models {
 		c.spec.Models = append(c.spec.Models, scaffold.Model{Name: name})
+	}
+	if c.region != "" {
+		c.spec.Regions = slices.DeleteFunc(c.spec.Regions, func(r scaffold.Region) bool { return r.Name != c.region })
+		if len(c.spec.Regions) == 0 {
+			return fmt.Errorf("--region %s: rhumb init has recorded no such region in %s", c.region, dir)
+		}
 	}
 	c.options.Zone = c.spec.Zone
 	if c.options.Key, err = userfile.ReadLine(cmp.Or(keyFile, filepath.Join(dir, scaffold.TokenFile))); err != nil {
@@ -119,7 +128,7 @@ func (c *fleetCheck) run(ctx context.Context) fleetResults {
 				o.Resolver, o.Roots = resolver, o.Roots.Clone() // net/http modifies the TLS configuration
 				results[i] = o.Check(ctx, r.Region, r.Model)
 				if by := results[i].ServedBy; results[i].Spilled() {
-					results[i].Failed = "spilled over to " + by + ": the region has no free pod for the model, or its pods serve other APIs than those there"
+					results[i].Failed = "spilled over to " + by + ": the region has no free pod for the model, or its pods serve other APIs than those there; if that is intended, use --region"
 				}
 				return nil
 			})

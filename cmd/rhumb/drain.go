@@ -22,9 +22,10 @@ func newDrain() *cobra.Command {
 	var over, by time.Duration
 	cmd, op := newOverrideCommand("drain REGION", "Stop routing new clients to a region",
 		`Stop routing new clients to a region. Running requests finish, and clients with
-cached DNS answers are still served. --over reduces traffic gradually. --wait
-blocks until the region is idle, or fails after its time; the region stays
-drained either way.
+cached DNS answers are still served, as are requests that no other region can
+serve. --over reduces traffic gradually. --wait blocks until the region is idle,
+or fails after its time and names the busy models; the region stays drained
+either way.
 
 --by moves the streams that are still running to other regions, so that the pods
 are idle after that time, and waits for it. It fails if requests could not move.
@@ -142,11 +143,11 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 	}()
 	for range wakeup.Every(ctx, drainPollInterval) {
 		var active override.Standing
-		status, err := fetchRegion(ctx, c, region)
+		status, all, err := fetchRegion(ctx, c, region)
 		if err == nil {
 			left, _ = regionLoad(status)
 			relayed = forwarded(status)
-			ends = drainEstimate(status, time.Now())
+			ends = drainEstimate(status, time.Now()) + busyModels(status, all)
 			err = c.Get(ctx, overridesPath, &active)
 		}
 		if ramp := active.Weighed(regions.ID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // a gradual drain (--over) is still in progress

@@ -31,6 +31,7 @@ type unlikePod struct {
 	adapter string // without the base model; may be empty
 	version string
 	context int
+	delay   time.Duration // added to each request of a client
 
 	unloaded, gone atomic.Bool
 	stored         sync.Map // IDs of responses
@@ -76,7 +77,7 @@ func (p *unlikePod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	status, ran, content := respond(r, body)
 	if takes, err := time.ParseDuration(r.Header.Get("X-Takes")); err == nil {
-		<-time.After(takes)
+		<-time.After(takes + p.delay)
 	}
 	w.Header().Set(ranHeader, ran)
 	text, _ := json.Marshal(content)

@@ -60,7 +60,7 @@ type entrance struct {
 	tokens    map[string]string // by key
 }
 
-func newComparison(t *testing.T, seed uint64) *comparison {
+func newComparison(t *testing.T, seed uint64, size int) *comparison {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	l := &lifecycle{t: t, random: rand.New(rand.NewPCG(seed, 0)), network: newVirtualNetwork(t)}
@@ -71,14 +71,14 @@ func newComparison(t *testing.T, seed uint64) *comparison {
 		{region: "eu", location: "aws/eu-west-1", addr: netip.MustParseAddr("198.51.100.10")},
 		{region: "jp", location: "aws/ap-northeast-1", addr: netip.MustParseAddr("203.0.113.10")},
 		{region: "br", location: "aws/sa-east-1", addr: netip.MustParseAddr("203.0.113.20")},
-	}[:2+c.random.IntN(3)]
+	}[:size]
 	c.members = append(slices.Clone(c.machines), c.single)
 	for _, m := range c.members {
 		m.home = filepath.Join(dir, m.region)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("repeat with -oneserver.first %d -oneserver.seeds 1:\n%s", seed, strings.Join(c.journal, "\n"))
+			t.Log(strings.Join(c.journal, "\n"))
 		}
 		c.processes.Wait() // the test's context has ended
 		for _, m := range c.members {
@@ -153,7 +153,7 @@ func (c *comparison) open(settings []string) {
 	dial := c.byName(c.network.dialerOf(c.single.addr))
 	anyServer := &tls.Config{InsecureSkipVerify: true}
 	transport := &http.Transport{DialContext: dial, TLSClientConfig: anyServer.Clone(), ForceAttemptHTTP2: true, MaxConnsPerHost: 64}
-	c.client = &http.Client{Transport: transport, Timeout: time.Minute}
+	c.client = &http.Client{Transport: transport, Timeout: 3 * time.Minute}
 	target, err := connect.ParseURL(redirectorURL)
 	c.must(err)
 	beside := connect.New(connect.Options{URL: target, TLS: anyServer, Dial: dial, Resolve: c.resolve, Egress: new(httpproxy.Config).ProxyFunc()})
@@ -191,18 +191,27 @@ type callResult struct {
 	id, body string
 }
 
-// call sends a request, which keeps a pod busy for the given time.
-func (c *comparison) call(e entrance, o clientCall, takes time.Duration) callResult {
+// call sends a request, which keeps a pod busy for the given time. headers are pairs of names and values.
+func (c *comparison) call(e entrance, o clientCall, takes time.Duration, headers ...string) callResult {
+	return c.callUntil(c.t.Context(), e, o, takes, headers...)
+}
+
+func (c *comparison) callUntil(ctx context.Context, e entrance, o clientCall, takes time.Duration, headers ...string) callResult {
 	method, id := http.MethodPost, fmt.Sprint("call-", c.requests.Add(1))
 	if o.body == "" {
 		method = http.MethodGet
 	}
-	req, _ := http.NewRequestWithContext(c.t.Context(), method, e.url+o.path, strings.NewReader(o.body))
+	req, _ := http.NewRequestWithContext(ctx, method, e.url+o.path, strings.NewReader(o.body))
 	req.Header = http.Header{"X-Api-Key": {e.tokens[o.key]}, "Content-Type": {"application/json"}, usage.IDHeader: {id}, "X-Takes": {takes.String()}}
+	for pair := range slices.Chunk(headers, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
 	res, err := c.client.Do(req)
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		c.t.Errorf("%v at %s: %v", o, e.name, err)
-		return callResult{}
+	}
+	if err != nil {
+		return callResult{id: id}
 	}
 	defer res.Body.Close()
 	body, _ := io.ReadAll(res.Body)

@@ -57,7 +57,7 @@ func TestFleetEqualsOneServer(t *testing.T) {
 	for seed := *oneServerFirst; seed < *oneServerFirst+seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
-				c := newComparison(t, seed)
+				c := newComparison(t, seed, 2+int(seed%3))
 				c.generatePods()
 				c.boot()
 				c.open(c.generateSettings())

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -87,7 +90,19 @@ func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params 
 	if _, err := usage.ParseFilter(params); err != nil {
 		return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 	}
-	return describeOldDaemon(c.Get(cmd.Context(), path+"?"+params.Encode(), out))
+	return describeOldDaemon(getForModel(cmd.Context(), c, path, params, out))
+}
+
+// getForModel reads a route whose parameter "model" may have any spelling.
+func getForModel(ctx context.Context, c *adminclient.Client, path string, params url.Values, out any) error {
+	if params.Has("model") {
+		table, err := access.ReadNames(ctx, c.Get)
+		if err != nil {
+			return err
+		}
+		params.Set("model", string(table.Canonical(regions.ModelName(params.Get("model")))))
+	}
+	return c.Get(ctx, path+"?"+params.Encode(), out)
 }
 
 // describeOldDaemon replaces the error for a missing route with errOldDaemon.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
@@ -18,7 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
@@ -203,9 +203,11 @@ func (r *retirement) retireModel(name string) error {
 	if len(r.seen.NameServers) == 0 {
 		return errOldDirector
 	}
-	if err := r.checkRoutes(regions.ModelName(name)); err != nil {
+	name, err := r.resolveModel(regions.ModelName(name))
+	if err != nil {
 		return err
 	}
+	r.out.Name = name
 	change := scaffold.RetireModel(name)
 	described, err := r.checkDescription(change)
 	if err != nil {
@@ -235,25 +237,29 @@ func (r *retirement) retireModel(name string) error {
 	return err
 }
 
-// checkRoutes refuses, unless forced, to retire a model to which one of the operators' routes sends requests.
-func (r *retirement) checkRoutes(model regions.ModelName) error {
-	if r.force {
-		return nil
+// resolveModel returns the model or alias that a name means. Unless forced, it refuses a model to which one of the
+// operators' routes sends requests.
+func (r *retirement) resolveModel(model regions.ModelName) (string, error) {
+	table, err := access.ReadNames(r.cmd.Context(), r.client.Get)
+	if err != nil {
+		return "", err
+	}
+	if r.force && table.Canonical(model) == model {
+		return string(model), nil
 	}
 	all, err := (&fleetstore.Store{Client: r.client}).Records(r.cmd.Context(), gossip.RouteChange)
 	if err != nil {
-		return err
+		return "", err
 	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		var route modelroute.Route
-		if change := all[name]; change.ReadRecord(&route) != nil {
-			continue
-		}
-		if slices.Contains(usedModels(&route), model) {
-			return fmt.Errorf("retiring %s would strand the clients of the route %s; change that with rhumb routes set or remove, or use --force", model, name)
+	if table = table.WithRoutes(readableRoutes(all)); !table.IsAlias(model) {
+		model = table.Canonical(model)
+	}
+	for _, name := range slices.Sorted(maps.Keys(table.Routes())) {
+		if route := table.Routes()[name]; !r.force && slices.Contains(usedModels(route), model) {
+			return "", fmt.Errorf("retiring %s would strand the clients of the route %s; change that with rhumb routes set or remove, or use --force", model, route.Name)
 		}
 	}
-	return nil
+	return string(model), nil
 }
 
 func (r *retirement) restoreModel(name string) error {

@@ -140,9 +140,13 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 	if err != nil {
 		return err
 	}
+	table, err := access.ReadNames(ctx, s.Fetch)
+	if err != nil && !force {
+		return err
+	}
+	table = table.WithRoutes(readableRoutes(others))
 	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback}) {
-		var other modelroute.Route
-		if current, isRoute := others[string(t.Model)]; isRoute && current.ReadRecord(&other) == nil && !other.Leads(t.Model) {
+		if table.IsAlias(t.Model) {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
 		}
 	}
@@ -168,7 +172,7 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 		}
 	}
 	for _, model := range usedModels(r) {
-		if slices.Contains(served, string(model)) {
+		if slices.Contains(served, string(table.Canonical(model))) {
 			continue
 		}
 		remedy := "start some first, or use --force"
@@ -178,6 +182,18 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 		return fmt.Errorf("no region has pods for %q, so its requests would fail; %s", model, remedy)
 	}
 	return nil
+}
+
+// readableRoutes returns the routes among records that this release can read.
+func readableRoutes(records access.Records) (routes []modelroute.Route) {
+	for name, change := range records {
+		var route modelroute.Route
+		if change.ReadRecord(&route) == nil {
+			route.Name = regions.ModelName(name)
+			routes = append(routes, route)
+		}
+	}
+	return routes
 }
 
 // usedModels returns the models to which a route sends requests.

@@ -108,7 +108,7 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 	}
 	err = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		sayTarget(cmd, cmp.Or(name, "the daemon at "+admin.Address))
-		return c.Get(cmd.Context(), "/api/v1/usage?"+params.Encode(), &report)
+		return getForModel(cmd.Context(), c, "/api/v1/usage", params, &report)
 	})(cmd, nil)
 	if t.Kind == home.Fleet && !t.isExplicit && errors.As(err, new(*url.Error)) {
 		err = fmt.Errorf("%w%s", err, savedTotalsHint())

@@ -30,6 +30,7 @@ func (n *Node) adminMux() *admin.Mux {
 	n.mountDashboard(m)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) { return n.adminPlan().Services, nil })
+	m.Handle("GET /api/v1/names", func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil })
 	m.Handle("GET /api/v1/plan", func(*http.Request) (any, error) { return n.adminPlan(), nil })
 	m.Handle("GET /api/v1/explain", n.adminExplain)
 	m.Handle("GET /api/v1/decisions/{id}", n.adminReplay)

@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -61,6 +62,7 @@ var operations = []operation{
 		summary: "Receive an Overview every second, as a server-sent event named overview"},
 	{pattern: "GET /api/v1/regions", id: "listRegions", summary: "List regions with their health and load", response: []adminapi.Region{}},
 	{pattern: "GET /api/v1/models", id: "listModels", summary: "List each model's capacity and planned load", response: []adminapi.Service{}},
+	{pattern: "GET /api/v1/names", id: "listNames", summary: "List models and adapters with their spellings and regions", response: []names.Summary{}},
 	{pattern: "GET /api/v1/plan", id: "getPlan", summary: "Get the current plan", response: adminapi.Plan{}},
 	{pattern: "GET /api/v1/warnings", id: "listWarnings", summary: "List problems that no region's state shows", response: []string{}},
 	{pattern: "GET /api/v1/history", id: "getHistory", summary: "Get the last hour of a model in a region", response: adminapi.History{},

@@ -22,7 +22,7 @@ func (r Rights) Model(model regions.ModelName) bool {
 		return true
 	}
 	e := r.table.Model(model)
-	return e != nil && slices.ContainsFunc(e.Spellings, func(name regions.ModelName) bool { return r.lists(name) && !r.table.isAlias(name) })
+	return e != nil && slices.ContainsFunc(e.Spellings, func(name regions.ModelName) bool { return r.lists(name) && !r.table.IsAlias(name) })
 }
 
 // Via returns the argument for the methods of a route. Only the operator's own spelling of an alias grants its targets.

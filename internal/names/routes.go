@@ -69,8 +69,8 @@ func (t *Table) resolveTargets(r modelroute.Route) *modelroute.Route {
 // Routes returns the routes under each spelling of their names. The result must not be modified.
 func (t *Table) Routes() modelroute.Table { return t.routes }
 
-// isAlias reports whether the operator has given exactly this name to a route that leads only to other models.
-func (t *Table) isAlias(name regions.ModelName) bool {
+// IsAlias reports whether the operator has given exactly this name to a route that leads only to other models.
+func (t *Table) IsAlias(name regions.ModelName) bool {
 	r := t.routes[name]
 	return r != nil && r.Name == name && !r.Leads(t.Canonical(name))
 }

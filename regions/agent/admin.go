@@ -122,6 +122,7 @@ func (a *Agent) adminMux() *admin.Mux {
 		}
 		return out, nil
 	})
+	m.Handle("GET /api/v1/names", func(*http.Request) (any, error) { return a.names.table.Load().Summaries(), nil })
 	m.Handle("GET /api/v1/usage", a.adminUsage)
 	a.mountRecent(m.Handle)
 	if a.gossip != nil {

@@ -2,11 +2,15 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
@@ -81,4 +85,31 @@ func mainTarget(table *names.Table, r *modelroute.Route, find statusFinder) (bes
 		}
 	}
 	return best
+}
+
+// namesSettle is how long a new agent may take to learn the models of its pods and of other regions.
+const namesSettle = 30 * time.Second
+
+// reportDanglingRoutes records the routes that lead to no model as this agent's problem.
+func (a *Agent) reportDanglingRoutes(now time.Time) {
+	var dangling []regions.ModelName
+	table := a.names.table.Load()
+	isMissing := func(model regions.ModelName) bool {
+		isHosted := func(b backends.Backend) bool { return b.Model == string(model) }
+		return model != "" && !table.Has(model) && !slices.ContainsFunc(a.providers.Backends(), isHosted)
+	}
+	for _, r := range a.access.Load().policy.Routes {
+		for _, t := range append(slices.Clip(r.Targets), modelroute.Target{Model: r.Fallback, Weight: 1}) {
+			if t.Weight > 0 && isMissing(t.Model) {
+				dangling = append(dangling, t.Model+" of the route "+r.Name)
+			}
+		}
+	}
+	var err error
+	if len(dangling) > 0 && now.Sub(a.created) >= namesSettle {
+		err = fmt.Errorf("no pod or provider has the model %s", roster.Summary(dangling))
+	}
+	trouble.Set(a.log, "route targets", trouble.Problem{
+		Kind: trouble.Other, Title: "A route leads to an unknown model", Remedy: "Start the model, or change the route with rhumb routes set or in agent.routes.",
+	}, err)
 }

@@ -99,6 +99,7 @@ func (a *Agent) publish(ctx context.Context) error {
 			a.forgetPeers(now)
 		}
 		a.health.Store(a.health.Load().next(now, status.Models, adapters))
+		a.reportDanglingRoutes(now)
 		a.watchdog.Advance()
 		if changed {
 			a.coalesce(ctx)

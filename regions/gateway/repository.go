@@ -1,6 +1,9 @@
 package gateway
 
 import (
+	"io"
+	"net/http"
+
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
@@ -20,8 +23,16 @@ func (g *Gateway) index(v *requestState) []indexEntry {
 	return entries
 }
 
-// repositoryIndex serves POST /v2/repository/index.
-func (g *Gateway) repositoryIndex(v *requestState) { writeJSON(v, g.index(v)) }
+// maxIndexRequest is far more than Triton's only option, "ready", takes.
+const maxIndexRequest = 4 << 10
+
+// repositoryIndex serves POST /v2/repository/index. It waits for the body, because an earlier response resets an HTTP/2
+// stream, which some clients report as a failure.
+func (g *Gateway) repositoryIndex(v *requestState, r *http.Request) error {
+	_, _ = io.CopyN(io.Discard, r.Body, maxIndexRequest) // the response does not depend on it
+	writeJSON(v, g.index(v))
+	return nil
+}
 
 // indexCall serves RepositoryIndex.
 func (g *Gateway) indexCall(v *requestState) {

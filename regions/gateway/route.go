@@ -95,7 +95,7 @@ type route struct {
 	fixed    string            // upstream path, if it does not contain the model
 	response string            // ID of the stored response that the path names
 	engine   string            // the kind of server that the pod must be; empty for any
-	// serve is set for routes that the gateway serves itself, and gather for those that it answers after asking the pods.
+	// serve is set for routes that the gateway serves itself, and gather for those that first read a body or ask the pods.
 	serve  func(*Gateway, *requestState)
 	gather func(*Gateway, *requestState, *http.Request) error
 }
@@ -199,7 +199,7 @@ func find(path string) (r route, allow string, ok bool) {
 	case "/v2/health/ready":
 		return route{name: routeHealth, serve: (*Gateway).ready}, http.MethodGet, true
 	case "/v2/repository/index":
-		return route{name: routeList, serve: (*Gateway).repositoryIndex}, http.MethodPost, true
+		return route{name: routeList, gather: (*Gateway).repositoryIndex}, http.MethodPost, true
 	case "/v1/models":
 		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
 	case healthPath:

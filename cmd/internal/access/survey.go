@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -31,6 +32,7 @@ type survey struct {
 	book     budget.Book
 	onlyKeys bool               // the book is not known
 	overview *adminapi.Overview // nil if no gateway can be asked
+	names    *names.Table       // likewise
 	warnings []string
 }
 
@@ -49,6 +51,9 @@ func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 		return nil, cmp.Or(bookErr, errors.New("nothing was changed, because the members' releases could not be checked: "+err.Error()))
 	}
 	v.overview = o
+	if v.names, err = ReadNames(ctx, s.Fetch); err != nil {
+		return nil, err
+	}
 	older, down := withoutVersion(o)
 	// Once teams or prices are in use, an outage must not keep an operator from changing them.
 	isFirstUse := len(book.Teams)+len(book.Prices) == 0
@@ -122,11 +127,12 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 	if v.overview == nil {
 		return []string{"no running gateway can list the models; under a budget, any without a price gets 403" + remedy}
 	}
-	names := map[string]bool{}
+	lacking := map[string]bool{}
 	check := func(model, provider string) {
-		_, priced := v.book.PriceOf(provider, regions.ModelName(model), regions.ModelName(v.overview.Aliases[model]))
-		if !priced && k.Allows(regions.ModelName(model)) {
-			names[model] = true
+		asked := regions.ModelName(model)
+		_, priced := v.names.PriceOf(&v.book, provider, cmp.Or(regions.ModelName(v.overview.Aliases[model]), asked), asked)
+		if !priced && v.names.RightsOf(k.Allows).MaySend(asked) {
+			lacking[model] = true
 		}
 	}
 	for _, r := range v.overview.Regions {
@@ -134,13 +140,16 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 			check(m.Name, "")
 		}
 	}
+	for _, e := range v.names.Entries() { // the overview omits most adapters and idle models
+		check(string(e.Name), "")
+	}
 	for _, hosted := range v.overview.Providers {
 		check(hosted.Model, hosted.Provider)
 	}
-	if len(names) == 0 {
+	if len(lacking) == 0 {
 		return nil
 	}
-	return []string{"under a budget, these models get 403 until they have a price: " + someOf(slices.Sorted(maps.Keys(names))) + remedy}
+	return []string{"under a budget, these models get 403 until they have a price: " + someOf(slices.Sorted(maps.Keys(lacking))) + remedy}
 }
 
 // someOf lists the first names, and counts the rest.

@@ -1,0 +1,21 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/internal/names"
+)
+
+// ReadNames returns a daemon's table of models, without routes. fetch reads a path of its admin API. The table is empty
+// for release 0.5.0 or earlier, so that each name means itself, as it does to that daemon.
+func ReadNames(ctx context.Context, fetch func(ctx context.Context, path string, out any) error) (*names.Table, error) {
+	var all []names.Summary
+	err := fetch(ctx, names.Path, &all)
+	if errors.Is(err, ErrNoGateway) || adminclient.HasStatus(err, http.StatusNotFound) {
+		err = nil
+	}
+	return names.FromSummaries(all), err
+}
