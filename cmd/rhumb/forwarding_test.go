@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net/http"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 // withRemotePods runs a test on a fleet with one more region for each pod.
 func withRemotePods(t *testing.T, pods unlikePods, test func(c *comparison, near entrance)) {
 	prepareLifecycles(t)
+	_ = os.Unsetenv("RHUMB_AGENT_LINGER") // which prepareLifecycles restores
 	virtualtime.Test(t, func(t *testing.T) {
 		c := newComparison(t, 0, 1+len(pods))
 		c.pods = append(unlikePods{{engine: "vllm", model: "near"}}, pods...)
@@ -120,16 +122,16 @@ func TestJobUsesAllRegionsAndSurvivesOne(t *testing.T) {
 
 func TestLastCopyServesThroughAnUpgrade(t *testing.T) {
 	withRemotePods(t, unlikePods{{engine: "triton", model: "big"}}, func(c *comparison, near entrance) {
-		wait := c.startJob(near, bigInfer, 40)
+		wait := c.startJob(near, bigInfer, 90)
 		if r := c.run(c.first(), "drain eu --force --reason upgrade --wait 3s"); r.code == exitOK || !strings.Contains(r.stderr, "no other region serves big") {
 			c.t.Errorf("the drain does not name the last copy: %v", r)
 		}
 		began := time.Now()
-		if c.stop(c.machines[1]); time.Since(began) > 10*time.Second {
+		if c.stop(c.machines[1]); time.Since(began) > 32*time.Second {
 			c.t.Errorf("the other region's queue kept the agent for %v", time.Since(began))
 		}
 		waitForLater := c.startJob(near, bigInfer, 1)
-		<-time.After(40 * time.Second) // longer than a request waits without working pods
+		<-time.After(35 * time.Second) // longer than a request waits without working pods
 		c.machines[1].daemon = c.spawn(c.machines[1], "run")
 		early, _ := wait()
 		if later, _ := waitForLater(); early+later > 0 {

@@ -27,6 +27,8 @@ type Model struct {
 	Base regions.ModelName `json:"base,omitempty"`
 	// APIs holds the names of the pods' ports and engines. It is empty unless a pod is known to have the model.
 	APIs []string `json:"apis,omitempty"`
+	// HadPods means that a configured model has lost its pods. Its name must not come to mean another model meanwhile.
+	HadPods bool `json:"had_pods,omitempty"`
 	// Versions holds Triton's loaded versions, and Contexts the context sizes in tokens. Both are sorted, and have
 	// [Unknown] for a pod that does not say.
 	Versions []int64 `json:"versions,omitempty"`
@@ -49,6 +51,7 @@ func (m Model) Merge(other Model) Model {
 		Short:          cmp.Or(m.Short, other.Short),
 		Base:           cmp.Or(m.Base, other.Base),
 		APIs:           union(m.APIs, other.APIs),
+		HadPods:        m.HadPods || other.HadPods,
 		Versions:       union(m.Versions, other.Versions),
 		Contexts:       union(m.Contexts, other.Contexts),
 		Details:        m.Details.Merge(other.Details),

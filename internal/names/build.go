@@ -150,14 +150,14 @@ const (
 	absent     presence = iota
 	remembered          // its pods are gone
 	named               // by a configuration, or by an earlier release, which also names its spellings
-	onPods
+	onPods              // or scaled to zero
 )
 
 func (e *Entry) presence() presence {
 	switch {
 	case e == nil:
 		return absent
-	case e.isOnPods():
+	case e.isOnPods(), slices.ContainsFunc(e.Holders, func(h Holder) bool { return h.HadPods }):
 		return onPods
 	case len(e.Holders) > 0:
 		return named

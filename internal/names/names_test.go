@@ -39,6 +39,7 @@ func TestSpellingsAcrossRegions(t *testing.T) {
 		"a replica":            {onPod("a:sql", "sql", "a"), "a:sql"},
 		"a model of that name": {onPod("sql", "", ""), "sql"},
 		"a name without pods":  {listing.Model{Name: "sql"}, "a:sql"},
+		"one scaled to zero":   {listing.Model{Name: "sql", HadPods: true}, "sql"},
 		"a second meaning":     {onPod("b:sql", "sql", "b"), ""},
 		"one that has no pods": {listing.Model{Name: "b:sql", Short: "sql"}, "a:sql"},
 	} {

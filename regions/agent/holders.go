@@ -81,6 +81,7 @@ func (s spillover) anyServes(now time.Time, req *regions.Request, among []region
 			return false
 		}
 		m := fleet.Followers().Entry(region, peer.Models, cmp.Or(req.Adapter, req.Model))
-		return m != nil && m.Pods.Taking() > 0
+		hasPods := m != nil && m.Pods.Taking() > 0
+		return hasPods || req.Aside // which does not wait, and may find a pod that has just started
 	})
 }

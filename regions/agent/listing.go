@@ -31,9 +31,9 @@ func (c *catalog) newListing(last *catalog, engines map[regions.PodID]string, un
 	l := &listing.Listing{Removed: slices.Clone(last.listing.Removed)}
 	l.Engines = slices.Compact(slices.Sorted(maps.Values(engines)))
 	taken := c.takenOff(last)
-	shortNames := map[regions.ModelName]regions.ModelName{}
+	before := map[regions.ModelName]listing.Model{}
 	for _, m := range last.listing.Models {
-		shortNames[m.Name] = m.Short
+		before[m.Name] = m
 		if taken[m.Name] || unconfigured[m.Name] {
 			l.Removed = append(l.Removed, m.Name)
 		}
@@ -45,8 +45,8 @@ func (c *catalog) newListing(last *catalog, engines map[regions.PodID]string, un
 	l.Removed = l.Removed[max(0, len(l.Removed)-maxRemoved):]
 	for _, name := range c.names {
 		m, onPods := c.Described[name]
-		if !onPods {
-			m = listing.Model{Name: name, Short: shortNames[name]}
+		if was := before[name]; !onPods {
+			m = listing.Model{Name: name, Short: was.Short, HadPods: was.HadPods || was.IsOnPods()}
 		}
 		m.Base = c.Adapters[name].Base
 		l.Models = append(l.Models, m)

@@ -57,7 +57,7 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (regions.SpillTarget
 			return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
 		}), turnAtOnce
 	}
-	if free := s.chooseLocked(now, scope, false); free.Region != "" {
+	if free := s.chooseLocked(now, scope, false); free.Region != "" && !s.onlyReplacesLocked(scope, free) {
 		return free, turnAtOnce
 	}
 	if s.holdsBackLocked(req, queues) {
@@ -70,6 +70,11 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (regions.SpillTarget
 		return s.roundsLocked(req, t.Region)
 	}
 	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), turnInQueue
+}
+
+// onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
+func (s *Spiller) onlyReplacesLocked(scope scope, t regions.SpillTarget) bool {
+	return t.Budget == 0 && slices.Contains(scope.able, t.Region) && s.roundsLocked(scope.req, t.Region) > 0
 }
 
 // distance orders regions by their locations, which unlike measured round trips do not vary.
@@ -136,7 +141,8 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 	}
 	mayFallBack := spilling.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
 	awaitsPodsHere := slices.Contains(scope.able, s.opts.Region) || mayFallBack
-	if len(serving) > 0 || awaitsPodsHere || req.Aside {
+	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
+	if len(serving) > 0 || skipsPodless {
 		return serving
 	}
 	return podless

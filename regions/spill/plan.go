@@ -41,14 +41,27 @@ func (s *Spiller) Divide(now time.Time) {
 // rows from directors have expired. Call it periodically, off the request path.
 func (s *Spiller) Replan(now time.Time) {
 	if !s.stale(now) {
+		s.forgetOwnPlan(now)
 		return
 	}
 	own := s.plan(now)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fallback = own
+	s.fallback, s.planned = own, now
 	for _, row := range own {
 		s.countLocked(now, row)
+	}
+}
+
+// ownPlanKept is how long the local rows fill the gaps in those from directors, which send each within 7 s.
+const ownPlanKept = 8 * director.SpillEvery
+
+// forgetOwnPlan drops the local rows once directors have replaced them. They would keep a removed name alive.
+func (s *Spiller) forgetOwnPlan(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Sub(s.planned) >= ownPlanKept {
+		s.fallback = nil
 	}
 }
 

@@ -47,6 +47,7 @@ type Spiller struct {
 	rows      map[regions.ModelName]receivedRow
 	heard     time.Time                              // when the latest row arrived, which confirms the others
 	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
+	planned   time.Time                              // when those were computed
 	failed    map[regions.ID]time.Time               // latest connection failure
 	usage     map[target]*usage
 	retention map[target]*kvcache.Retention
