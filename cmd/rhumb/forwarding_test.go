@@ -142,7 +142,7 @@ func TestLastCopyServesThroughAnUpgrade(t *testing.T) {
 
 func TestWaitForALostModelEnds(t *testing.T) {
 	racetest.SkipSlow(t, "it runs a fleet for minutes of virtual time")
-	withRemotePods(t, unlikePods{{engine: "vllm", model: "big"}, {engine: "vllm", model: "unconfigured"}}, func(c *comparison, near entrance) {
+	withRemotePods(t, unlikePods{{engine: "vllm", model: "big", adapter: "sql"}, {engine: "vllm", model: "unconfigured"}}, func(c *comparison, near entrance) {
 		call := func() callResult { return c.call(near, bigChat, 0) }
 		c.pods[1].gone.Store(true)
 		c.pods[2].gone.Store(true)
@@ -151,8 +151,8 @@ func TestWaitForALostModelEnds(t *testing.T) {
 		c.expectWithin("pods that have left", 2*time.Second, http.StatusServiceUnavailable, func() callResult {
 			return c.call(near, openAICalls[0].on("unconfigured", "all"), 0, "Rhumb-Max-Wait", "1")
 		})
-		c.pods[1].gone.Store(false)
-		c.expectWithin("a new pod", 3*time.Second, http.StatusOK, call)
+		time.AfterFunc(time.Second, func() { c.pods[1].gone.Store(false) })
+		c.expectWithin("an adapter's new pod", 4*time.Second, http.StatusOK, func() callResult { return c.call(near, openAICalls[0].on("sql", "all"), 0) })
 		<-time.After(2 * time.Second)
 		c.isolate(c.machines[1])
 		<-time.After(5 * time.Second)

@@ -173,6 +173,9 @@ func (c *comparison) check(all []*comparedCall) {
 		if x.want.ran != "" {
 			served++
 		}
+		if x.want.status == http.StatusServiceUnavailable && strings.Contains(x.path, "/completions") {
+			c.t.Errorf("%s, %v: one server has not waited for its pod: %s", x.state, x.clientCall, x.want.body)
+		}
 		for i, got := range x.got {
 			isKeyless := c.entrances[i].url == redirectorURL && x.want.status == http.StatusForbidden && got.status == http.StatusNotFound
 			if summary(got) != summary(x.want) && !isKeyless {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/adapterpods"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -18,12 +19,17 @@ func (p forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.R
 		req.Adapter, req.Model = req.Model, adapter.Base
 		if req.Pods == nil {
 			req.Pods = adapter.Pods
+			r = r.WithContext(adapterpods.NewContext(r.Context(), p.agent.podsWith))
 		}
 	}
 	if len(req.Only) > 0 {
 		p.agent.restricted.Store(true)
 	}
 	p.Proxy.Forward(w, r, req)
+}
+
+func (a *Agent) podsWith(adapter regions.ModelName) []regions.PodID {
+	return a.catalog.Load().Adapters[adapter].Pods
 }
 
 // RouteOf tells the gateway how a model recovers from a lost pod. An adapter has its base model's settings.

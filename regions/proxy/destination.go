@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/adapterpods"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -67,6 +68,7 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	if x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced {
 		return admit.Done // its region keeps it while this agent restarts
 	}
+	adapterpods.Refresh(x.ctx, &x.req)
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.markKnown()

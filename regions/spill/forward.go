@@ -166,7 +166,7 @@ func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	for peer := range s.holdersOf(now, scope) {
-		if peer.Stopping && s.hasPods(peer.ID, &req) {
+		if isLeaving := peer.Stopping || peer.Draining; isLeaving && s.hasPods(peer.ID, &req) {
 			return true
 		}
 	}

@@ -31,17 +31,19 @@ func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodMod
 
 // describe adds the models that one pod has to c.Described.
 func (c *Catalog) describe(server *Server, served engine.ByName, pod regions.Pod) {
-	apis, unknown := apisOf(server, pod), []int64{listing.Unknown}
+	apis := apisOf(server, pod)
 	for _, configured := range pod.Models {
 		name := configured.Name
 		m, listed := server.Engine.Find(served, name)
 		if !listed && !server.KServe && !server.unlisted {
 			continue
 		}
-		found := listing.Model{Name: name, APIs: apis, Versions: unknown, Details: m.Details, NeedsMaxTokens: server.Engine.NeedsMaxTokens}
+		found := listing.Model{Name: name, APIs: apis, Details: m.Details, NeedsMaxTokens: server.Engine.NeedsMaxTokens}
 		found.Contexts = []int64{c.Contexts[regions.Seat{Pod: pod.ID, Model: cmp.Or(m.Base, name)}]}
 		if versions := server.versions[name]; versions != nil {
 			found.Versions = slices.Sorted(slices.Values(versions))
+		} else if server.KServe {
+			found.Versions = []int64{listing.Unknown}
 		}
 		if m.Name == name {
 			found.Short = server.Engine.ShortName(m)
