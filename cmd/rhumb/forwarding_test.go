@@ -126,11 +126,14 @@ func TestLastCopyServesThroughAnUpgrade(t *testing.T) {
 		if r := c.run(c.first(), "drain eu --force --reason upgrade --wait 3s"); r.code == exitOK || !strings.Contains(r.stderr, "no other region serves big") {
 			c.t.Errorf("the drain does not name the last copy: %v", r)
 		}
+		if r := c.run(c.first(), "status"); !strings.Contains(r.stdout, "warning: Only drained regions serve big") {
+			c.t.Errorf("rhumb status: %v", r)
+		}
 		began := time.Now()
 		if c.stop(c.machines[1]); time.Since(began) > 32*time.Second {
 			c.t.Errorf("the other region's queue kept the agent for %v", time.Since(began))
 		}
-		waitForLater := c.startJob(near, bigInfer, 1)
+		waitForLater := c.startJob(near, clientCall{key: "all", path: "/v2/models/big/config"}, 1)
 		<-time.After(35 * time.Second) // longer than a request waits without working pods
 		c.machines[1].daemon = c.spawn(c.machines[1], "run")
 		early, _ := wait()

@@ -96,7 +96,7 @@ func (t *Table) entryFor(m *listing.Model) *Entry {
 
 // add adds a holder, or merges it with another agent of its region.
 func (e *Entry) add(h Holder) {
-	at, found := slices.BinarySearchFunc(e.Holders, h, func(a, b Holder) int { return cmp.Compare(a.Region, b.Region) })
+	at, found := findHolder(e.Holders, h.Region)
 	if found {
 		e.Holders[at].Model = new(e.Holders[at].Merge(*h.Model))
 	} else {

@@ -34,7 +34,7 @@ func (t *Table) Holders(req *regions.Request, scope Scope) (able, unable []regio
 	}
 	holders := t.holdersOf(req, scope)
 	for _, region := range t.described {
-		if slices.ContainsFunc(holders, func(h Holder) bool { return h.Region == region }) {
+		if _, holds := findHolder(holders, region); holds {
 			able = append(able, region)
 		} else {
 			unable = append(unable, region)

@@ -13,6 +13,7 @@
 package names
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -43,15 +44,17 @@ type Holder struct {
 	*listing.Model
 }
 
+func findHolder(sorted []Holder, region regions.ID) (at int, found bool) {
+	return slices.BinarySearchFunc(sorted, region, func(h Holder, id regions.ID) int { return cmp.Compare(h.Region, id) })
+}
+
 // In returns a region's description of the entry, or nil. The entry may be nil.
 func (e *Entry) In(region regions.ID) *listing.Model {
 	if e == nil {
 		return nil
 	}
-	for _, h := range e.Holders {
-		if h.Region == region {
-			return h.Model
-		}
+	if at, found := findHolder(e.Holders, region); found {
+		return e.Holders[at].Model
 	}
 	return nil
 }

@@ -60,8 +60,8 @@ func (l *link) Close() error {
 	return l.Conn.Close()
 }
 
-// TestBlackHoledRegionEndsStream checks that a stream from a black-holed region ends within five
-// seconds, while one from a slow region survives.
+// TestBlackHoledRegionEndsStream checks that a stream from a black-holed region ends once the link cannot
+// have been down only briefly, while one from a slow region survives.
 func TestBlackHoledRegionEndsStream(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		door := listenInMemory()
@@ -107,7 +107,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		if text, err := io.ReadAll(res.Body); err == nil {
 			t.Errorf("a stream whose region vanished ended well, with %q", text)
 		}
-		if took := time.Since(at); took > 5*time.Second {
+		if took := time.Since(at); took < 11*time.Second || took > 12*time.Second {
 			t.Errorf("it ended after %v", took)
 		}
 		if end := <-o.Spill.(fakeSpiller).ends; end != regions.EndPodLost {

@@ -140,7 +140,7 @@ func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request
 		models = v.names.Routes().WithModels(models) // Options.Models lacks those of other regions
 	}
 	for _, model := range models {
-		if !v.routing.stored.heldBy(model) || !v.rights().Reaches(model) {
+		if !g.mayHoldResponse(v, model) {
 			continue
 		}
 		v.route.model = model
@@ -152,6 +152,17 @@ func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request
 	v.route.model = ""
 	id := cmp.Or(v.routing.stored.client, v.route.response)
 	return &refusal{status: http.StatusNotFound, text: "no ready pod has the response " + id}
+}
+
+// mayHoldResponse reports whether to ask a model for the stored response that a request names.
+func (g *Gateway) mayHoldResponse(v *requestState, model regions.ModelName) bool {
+	if v.routing.stored.engine != "" {
+		return v.routing.stored.heldBy(model) && v.rights().Reaches(model)
+	}
+	m, _ := g.lookUp(v, model)
+	isAskedAsBase := m.Base != "" && v.rights().Reaches(m.Base)
+	lacksAPI := m.IsOnPods() && !slices.Contains(m.APIs, regions.OpenAI.String())
+	return !isAskedAsBase && !lacksAPI && v.rights().Reaches(model)
 }
 
 // discardNotFound discards the response of a model that does not have a stored response.

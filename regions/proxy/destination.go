@@ -29,8 +29,9 @@ func (x *exchange) choose() (place.Place, error) {
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
 	if x.req.Aside {
-		x.try(now, admit.Line{})
-		return x.found()
+		if x.try(now, admit.Line{}) == admit.Done || !x.awaitsRestart(now) {
+			return x.found()
+		}
 	}
 	queued := x.queued(now)
 	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for it

@@ -37,15 +37,16 @@ type exchange struct {
 	offered   regions.Fingerprint
 	continued offer.Offer
 
-	search  place.Search // chooses destinations for req
-	policy  retry.Policy // decides what follows a failed attempt
-	turn    guestTurn
-	known   bool // some region has the model
-	resumed int  // number of resumptions
-	current *attempt
-	claimed place.Place // destination of the next attempt, if it has been claimed
-	copyOf  *copyRun    // nil unless the exchange is the fork that runs this copy
-	copied  atomic.Bool // the request has a copy, or cannot get one
+	search          place.Search // chooses destinations for req
+	policy          retry.Policy // decides what follows a failed attempt
+	turn            guestTurn
+	outlastsRestart bool // see awaitsRestart
+	known           bool // some region has the model
+	resumed         int  // number of resumptions
+	current         *attempt
+	claimed         place.Place // destination of the next attempt, if it has been claimed
+	copyOf          *copyRun    // nil unless the exchange is the fork that runs this copy
+	copied          atomic.Bool // the request has a copy, or cannot get one
 	// candidates are the untried pods that may hold req.State, such as a stored response.
 	candidates  []regions.PodID
 	stream      *stream // nil unless the response is streamed

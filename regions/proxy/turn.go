@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
 // This file has both ends of a request that waits in another region's queue; see place/forward.go.
@@ -74,6 +75,15 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 		}
 	}
 	return queueError(refused, refused.Reason == 0, x.req.Model)
+}
+
+// awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
+// region that can serve it. It goes on waiting until the new agent has found its pods.
+func (x *exchange) awaitsRestart(now time.Time) bool {
+	if peers, ok := x.proxy.opts.Spill.(spilling.Forwarder[place.SpillLease]); ok && x.req.From == "" && peers.Expects(now, x.req) {
+		x.outlastsRestart = true
+	}
+	return x.outlastsRestart
 }
 
 // guestTurn is the state of a request that waits here for another region.

@@ -131,8 +131,9 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
 	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
 	for peer := range s.holdersOf(now, scope) {
+		isPaused := s.failedLocked(peer.ID, now) && !req.Aside // it may just have restarted
 		switch t := (regions.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
-		case !same(peer.ID), s.failedLocked(peer.ID, now):
+		case !same(peer.ID), isPaused:
 		case !s.hasPods(peer.ID, req):
 			podless = append(podless, t)
 		case peer.Draining, peer.Stopping, !planFindsNone: // otherwise the directors have lost it

@@ -67,6 +67,9 @@ func (c scope) allows(id regions.ID) bool {
 	if len(c.req.Only) > 0 && !slices.Contains(c.req.Only, id) {
 		return false
 	}
+	if c.req.Residency == "" {
+		return true
+	}
 	peer := c.fleet.Region(id)
-	return c.req.Residency == "" || peer != nil && c.req.Residency.Allows(peer.Geographies)
+	return peer != nil && c.req.Residency.Allows(peer.Geographies)
 }

@@ -78,7 +78,7 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 		f.addRegion(o, t, cells, &o.Regions[i])
 	}
 	for i := range o.Models {
-		f.addModel(&o.Models[i], t)
+		f.addModel(o.Regions, &o.Models[i], t)
 	}
 	f = append(f.withoutAliases(o), others...)
 	f = append(f, Providers(o.Providers)...)
@@ -198,7 +198,7 @@ func (f *findings) addErrors(region string, m *adminapi.Model) {
 	}
 }
 
-func (f *findings) addModel(m *adminapi.Traffic, t *director.Table) {
+func (f *findings) addModel(all []adminapi.Region, m *adminapi.Traffic, t *director.Table) {
 	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
 	retire := "If it was removed on purpose, rhumb retire model " + m.Model + " also removes its DNS name."
 	switch {
@@ -206,6 +206,8 @@ func (f *findings) addModel(m *adminapi.Traffic, t *director.Table) {
 		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+m.Model+", which clients were using", "Restore its pods or its entry in agent.models.", retire)
 	case m.Unlisted:
 		f.add(modelUnlisted, adminapi.Info, of, "No region lists "+m.Model, retire)
+	case m.Unavailable && isServedWhileDrained(all, m.Model):
+		f.add(modelUnavailable, adminapi.Warning, of, "Only drained regions serve "+m.Model, "Its requests will fail if you stop their pods.")
 	case m.Unavailable:
 		f.add(modelUnavailable, adminapi.Critical, of, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
 	case s == nil:
@@ -217,6 +219,14 @@ func (f *findings) addModel(m *adminapi.Traffic, t *director.Table) {
 		f.add(fleetOverloaded, adminapi.Critical, of, "The fleet is overloaded for "+m.Model,
 			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. Add pods; rerouting cannot help.", m.Load, m.Capacity))
 	}
+}
+
+// isServedWhileDrained reports whether a drained region is up and has working pods for a model.
+func isServedWhileDrained(all []adminapi.Region, model string) bool {
+	return slices.ContainsFunc(all, func(r adminapi.Region) bool {
+		works := slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.Name == model && m.Pods > 0 && m.Failing < 1 })
+		return works && r.State == director.Draining.String() && r.Heard != "not"
+	})
 }
 
 // isReachable reports whether the director reaches any region that has pods for a service.
