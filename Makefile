@@ -289,6 +289,11 @@ test-tutorials: build ## run the tutorials on llama-server and Triton and the re
 	source .ci/tools/install.sh && once sshd openssh-server unpack_deb openssh-server
 	$(call python,latest) -m tutorials.tunnel_recipe
 
+.PHONY: test-fleet
+test-fleet: build ## use Triton, llama-server and Ollama in three regions as one server, and upgrade them (needs root); ARGS="--step job"
+	.ci/tools/setup fleet
+	$(call python,latest) -m suites.unlike_regions $(ARGS)
+
 .PHONY: test-changes
 test-changes: build ## time key revocations and a rollout on live processes, and one change among 100,000 keys and 200 members
 	.ci/tools/setup demo

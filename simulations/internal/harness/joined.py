@@ -6,6 +6,7 @@ import re
 import socket
 import ssl
 import subprocess
+from collections.abc import Mapping
 
 from harness.fleet import Failure, Fleet
 from harness.machines import MACHINES, ZONE, build_network, shell
@@ -19,11 +20,18 @@ DIRECTORS = {"us-east": "ns1", "eu-west": "ns2"}
 class Machines:
     """The machines of the tutorial. The first runs rhumb init, and the last has no director."""
 
+    addresses: Mapping[str, str] = MACHINES
+    directors: Mapping[str, str] = DIRECTORS
+
     def __init__(self, fleet: Fleet) -> None:
         self.fleet = fleet
-        build_network(fleet)
-        self.terminals = {name: Terminal(fleet, name, ("ip", "netns", "exec", name)) for name in MACHINES}
+        self.connect()
+        self.terminals = {name: Terminal(fleet, name, ("ip", "netns", "exec", name)) for name in self.addresses}
         self.keys = self.terminals["us-east"].home / "fleet/keys"
+
+    def connect(self) -> None:
+        """Creates a named network namespace for each machine."""
+        build_network(self.fleet)
 
     def start_pod(self, machine: str, port: int, *models: str) -> None:
         flags = ("--listen", f"127.0.0.1:{port}", "--metrics-listen", "", "--model", ",".join(models))
@@ -33,8 +41,8 @@ class Machines:
         """Makes a fleet of the named machines, whose pods listen on port 8000, and waits until it serves."""
         command = f"rhumb init --zone {ZONE} --invite {' '.join(init_flags)}"
         for name in names:
-            command += f" --region {name},location={LOCATIONS[name]},address={MACHINES[name]}"
-            command += f" --director {DIRECTORS[name]},region={name}" if name in DIRECTORS else ""
+            command += f" --region {name},location={LOCATIONS[name]},address={self.addresses[name]}"
+            command += f" --director {self.directors[name]},region={name}" if name in self.directors else ""
         invitations = self.terminals["us-east"].run(Step("", command + " &", ["Each works once. …"]))
         for invitation, name in re.findall(r"rhumb join ((\S+)@\S+)", invitations):
             self.rhumb(name, "join", invitation, "--backend", "http://127.0.0.1:8000")
@@ -58,7 +66,7 @@ class Machines:
 
     def wait_until_ready(self, names: list[str]) -> None:
         def check() -> None:
-            for machine in DIRECTORS:
+            for machine in self.directors:
                 status = self.rhumb(machine, "status")
                 if not all(re.search(rf"^{name} +ready ", status, re.MULTILINE) for name in names):
                     raise Failure(status)
@@ -67,7 +75,7 @@ class Machines:
 
     def generate(self, machine: str, token: str, model: str) -> tuple[int, str]:
         """Sends a request to a machine's gateway, and returns the status and the model that served it."""
-        response = self.send(MACHINES[machine], f"{machine}.region.{ZONE}", token, model)
+        response = self.send(self.addresses[machine], f"{machine}.region.{ZONE}", token, model)
         return response.status, response.getheader("Rhumb-Model", model)
 
     def send(self, address: str, host: str, token: str, model: str, prompt: str = "hello") -> http.client.HTTPResponse:
@@ -88,6 +96,6 @@ class Machines:
     def partition(self, machine: str, *, cut: bool) -> None:
         """Silently drops all packets between a machine and the others, or stops doing so. Clients still reach it."""
         verb = "add" if cut else "delete"
-        for other in MACHINES.keys() - {machine}:
-            shell(f"ip rule {verb} iif {machine} to {MACHINES[other]} blackhole")
-            shell(f"ip rule {verb} iif {other} to {MACHINES[machine]} blackhole")
+        for other in self.addresses.keys() - {machine}:
+            shell(f"ip rule {verb} iif {machine} to {self.addresses[other]} blackhole")
+            shell(f"ip rule {verb} iif {other} to {self.addresses[machine]} blackhole")

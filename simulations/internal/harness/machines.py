@@ -24,13 +24,19 @@ def isolate() -> None:
     shell("ip link set lo up")
 
 
-def build_network(fleet: Fleet, machines: Mapping[str, str] = MACHINES) -> None:
-    """Gives each machine a namespace and its address, which must end in .10. This namespace routes between them."""
-    (fleet.folder / "resolv.conf").write_text(f"nameserver {SERVICES}\n")
+def mount_system_files(fleet: Fleet, resolver: str) -> None:
+    """Gives this mount namespace an empty /run, where ip keeps the names of machines, and a resolver."""
+    (fleet.folder / "resolv.conf").write_text(f"nameserver {resolver}\n")
     shell(f"""
         mount -t tmpfs none /run
         [[ -e /etc/resolv.conf ]] || install -D /dev/null "$(readlink -m /etc/resolv.conf)" # it was a link into /run
-        mount --bind {fleet.folder}/resolv.conf /etc/resolv.conf
+        mount --bind {fleet.folder}/resolv.conf /etc/resolv.conf""")
+
+
+def build_network(fleet: Fleet, machines: Mapping[str, str] = MACHINES) -> None:
+    """Gives each machine a namespace and its address, which must end in .10. This namespace routes between them."""
+    mount_system_files(fleet, SERVICES)
+    shell(f"""
         ip address add {SERVICES}/32 dev lo
         echo 1 >/proc/sys/net/ipv4/ip_forward""")
     for name, address in machines.items():
@@ -45,14 +51,14 @@ def build_network(fleet: Fleet, machines: Mapping[str, str] = MACHINES) -> None:
             ip -n {name} route add default via {router}""")
 
 
-def start_resolver(fleet: Fleet, delegation: str, port: int = 53) -> str:
+def start_resolver(fleet: Fleet, delegation: str, port: int = 53, host: str = SERVICES, name: str = "") -> str:
     """Starts unbound with a root zone that holds the parent's records, and returns the process's name."""
     root = f". 60 IN SOA root. root. 1 60 60 60 60\n. 60 IN NS root.\nacme.example.com. 60 IN A {SERVICES}\n"
-    name = f"unbound-{port}"
+    name = name or f"unbound-{port}"
     (fleet.folder / f"{name}.zone").write_text(root + delegation)
     (fleet.folder / f"{name}.conf").write_text(f"""
 server:
-  interface: {SERVICES}@{port}
+  interface: {host}@{port}
   access-control: 0.0.0.0/0 allow
   do-ip6: no
   incoming-num-tcp: 100  # pebble opens three connections for each name

@@ -1,6 +1,7 @@
-"""Three models for Triton's Python backend, selected by the model's name.
+"""Four models for Triton's Python backend, selected by the model's name.
 
 echo     returns its input.
+paced    does the same, and takes 50 ms for each request.
 history  returns all inputs of the request's sequence so far.
 words    streams the words of its input.
 
@@ -33,7 +34,9 @@ class TritonPythonModel:
         self.waiting: set[int] = set()
 
     def execute(self, requests: list[Any]) -> list[Any] | None:
-        if self.name == "echo":
+        if self.name == "paced":
+            time.sleep(0.05 * len(requests))
+        if self.name in ("echo", "paced"):
             return [make_response(read_text(request)) for request in requests]
         if self.name == "history":
             return [make_response(self.extend_history(request)) for request in requests]

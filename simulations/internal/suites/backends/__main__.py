@@ -15,6 +15,7 @@ from suites.backends.healthy import behind_prompt, idle, long_prompt, quick, too
 from suites.backends.ingress import ingress
 from suites.backends.ollama_api import own_api
 from suites.backends.pod import Pod
+from suites.backends.routes import routes
 from suites.backends.sglang_faults import FAULTS
 from suites.backends.sglang_pod import SGLang
 from suites.backends.tenants import other_case, own_request_id
@@ -23,7 +24,7 @@ Step = Callable[[Backends[Any]], str]
 
 COMMON = (idle, quick, long_prompt, unstreamed)
 ENGINES: dict[str, tuple[type[Pod], Sequence[Step]]] = {
-    "ollama": (Ollama, (*COMMON, tool_call, other_case, own_api)),
+    "ollama": (Ollama, (*COMMON, tool_call, other_case, own_api, routes)),
     "llama-server": (LlamaServer, (*COMMON, behind_prompt, ingress)),
     "llama-cpp-python": (LlamaCppPython, COMMON),
     "litellm": (LiteLLM, (*COMMON, behind_prompt)),
