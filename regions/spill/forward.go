@@ -161,18 +161,20 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region
 	}
 }
 
-// Expects reports whether [Spiller.Forward] will have a region for a request that it has none for now: one is working
+// Expects reports whether [Spiller.Forward] will later have a region for a request: one is working
 // through earlier requests, or its agent is restarting.
 func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for peer := range s.holdersOf(now, scope) {
-		if isLeaving := peer.Stopping || peer.Draining; isLeaving && s.hasPods(peer.ID, &req) {
+		isLeaving := peer.Stopping || peer.Draining
+		hasClosed := now.Sub(s.failed[peer.ID]) < spilling.RelayedFor // unlike one that is up, and refuses the request
+		if isLeaving && hasClosed && s.hasPods(peer.ID, &req) {
 			return true
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	return s.holdsBackLocked(&req, s.queuesLocked(now, scope))
 }
 
