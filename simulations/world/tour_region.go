@@ -201,8 +201,13 @@ func (t *smokeTest) drainAllRegions(ctx context.Context) (string, error) {
 	if err := t.forEachRegion(func(region string) error { return t.w.Drain(region, true) }); err != nil {
 		return "", err
 	}
-	took, err := t.waitForRedirects(ctx, func(status int, head http.Header) bool {
-		return status == http.StatusServiceUnavailable && head.Get("Retry-After") != ""
+	took, err := t.waitForRedirects(ctx, func(status int, _ http.Header) bool {
+		for _, n := range t.w.directors {
+			if !n.Table().Services["llama"].Barred {
+				return false
+			}
+		}
+		return status == http.StatusTemporaryRedirect
 	})
 	if err != nil {
 		return "", err
@@ -214,5 +219,5 @@ func (t *smokeTest) drainAllRegions(ctx context.Context) (string, error) {
 	if err := errors.Join(err, t.waitRecovered(ctx)); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("DNS kept answering; redirectors returned 503 with Retry-After after %.2f s; all regions undrained", took.Seconds()), nil
+	return fmt.Sprintf("the drains took effect after %.2f s; DNS and redirectors kept answering; all regions undrained", took.Seconds()), nil
 }
