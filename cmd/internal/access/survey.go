@@ -32,7 +32,7 @@ type survey struct {
 	book     budget.Book
 	onlyKeys bool               // the book is not known
 	overview *adminapi.Overview // nil if no gateway can be asked
-	names    *names.Table       // likewise
+	names    names.Table
 	warnings []string
 }
 
@@ -51,9 +51,8 @@ func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 		return nil, cmp.Or(bookErr, errors.New("nothing was changed, because the members' releases could not be checked: "+err.Error()))
 	}
 	v.overview = o
-	if v.names, err = ReadNames(ctx, s.Fetch); err != nil {
-		return nil, err
-	}
+	table, _ := ReadNames(ctx, s.Fetch) // it only refines warnings, and is empty after an error
+	v.names = *table
 	older, down := withoutVersion(o)
 	// Once teams or prices are in use, an outage must not keep an operator from changing them.
 	isFirstUse := len(book.Teams)+len(book.Prices) == 0
