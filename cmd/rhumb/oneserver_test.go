@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	oneServerSeeds = flag.Uint64("oneserver.seeds", 8, "run TestFleetEqualsOneServer with this `number` of seeds")
+	oneServerSeeds = flag.Uint64("oneserver.seeds", 12, "run TestFleetEqualsOneServer with this `number` of seeds")
 	oneServerFirst = flag.Uint64("oneserver.first", 1, "first `seed` for -oneserver.seeds")
 )
 
@@ -52,7 +52,7 @@ func TestFleetEqualsOneServer(t *testing.T) {
 	prepareLifecycles(t)
 	seeds := *oneServerSeeds
 	if virtualtime.Raced { // the detector makes a seed five times as slow
-		seeds = (seeds + 3) / 4
+		seeds = (seeds + 5) / 6
 	}
 	for seed := *oneServerFirst; seed < *oneServerFirst+seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
