@@ -31,7 +31,7 @@ func (s spillover) Knows(m regions.ModelName) bool {
 	if table.Model(m) != nil {
 		return true
 	}
-	if _, isPlanned := s.Row(a.opts.Now(), m); !isPlanned || table.WasRemoved(m) {
+	if !s.Spiller.Knows(m) || table.WasRemoved(m) {
 		return false
 	}
 	return a.routedNames().Routes()[m] == nil // routes have plans too

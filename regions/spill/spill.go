@@ -222,16 +222,17 @@ func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.Sp
 }
 
 // Knows reports whether any region has or recently had the model. Directors send
-// a row for every model that is not a follower, and an expired row still shows that the model exists.
+// a row for every model that is not a follower, and unlike a withdrawn row, an expired one shows that the model exists.
 func (s *Spiller) Knows(m regions.ModelName) bool {
 	if s.followers().Knows(m) {
 		return true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, heard := s.rows[m]
+	row, heard := s.rows[m]
+	isPlanned := heard && !row.withdrawn
 	_, own := s.fallback[m]
-	return heard || own
+	return isPlanned || own
 }
 
 // Out returns the slots that this agent holds in peer regions, per model, for requests that more local pods could serve.
