@@ -125,8 +125,24 @@ func firstNumber(raw []byte, typed *inferencepb.InferTensorContents) int {
 	return int(n)
 }
 
-// set records a count from the engine. Zero is ignored, because some engines send it as a
-// placeholder.
+// report records a count in a document. A part of the prompt may be 0, and then replaces an earlier value. If all
+// parts are, they are placeholders.
+func (m *Meter) report(f field, n int64) {
+	m.set(f, n)
+	if !f.isOfPrompt() || n > maxCount {
+		return
+	}
+	s := &m.scanner
+	s.zeros[f] = n == 0
+	s.hasPrompt = s.hasPrompt || n > 0
+	for part, isZero := range s.zeros {
+		if isZero && s.hasPrompt {
+			m.counts[part] = 0
+		}
+	}
+}
+
+// set records a count from the engine, unless it is 0 or implausible.
 func (m *Meter) set(f field, n int64) {
 	if n <= 0 || n > maxCount {
 		return
@@ -147,6 +163,11 @@ func (y *tally) reported() usage.Tokens {
 	c := &y.counts
 	// Anthropic's input_tokens leaves out the tokens that were read from or written to the cache.
 	t := usage.Tokens{Input: c[fieldInput] + c[fieldCacheRead] + c[fieldCacheWrite], Output: c[fieldOutput]}
+	if c[fieldPrompt] >= t.Input { // LiteLLM adds Anthropic's fields to OpenAI's
+		t.Input = c[fieldPrompt]
+	} else if c[fieldInput] == 0 {
+		t.Input += c[fieldPrompt]
+	}
 	t.Output = cmp.Or(t.Output, c[fieldPredicted])
 	switch {
 	case t.Input > 0: // Gemini and xAI charge for thinking, but count it only in the total

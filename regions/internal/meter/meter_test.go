@@ -41,6 +41,31 @@ func TestBody(t *testing.T) {
 	}
 }
 
+func TestPartsOfThePrompt(t *testing.T) {
+	for _, events := range [][]string{
+		// Ollama's own API
+		{`{"prompt_eval_count":10,"prompt_eval_cached_count":8}`},
+		// vLLM's Messages, whose prompt fills its last block
+		{`{"message":{"usage":{"input_tokens":10}}}`, `{"usage":{"input_tokens":0,"cache_read_input_tokens":8,"cache_creation_input_tokens":2}}`},
+		// placeholders
+		{`{"usage":{"input_tokens":2,"cache_read_input_tokens":8}}`, `{"usage":{"input_tokens":0,"cache_read_input_tokens":0}}`},
+		// vLLM's chat, canceled before the last chunk repeats the details
+		{`{"usage":{"prompt_tokens":10,"prompt_tokens_details":{"cached_tokens":8}}}`, `{"usage":{"prompt_tokens":10,"prompt_tokens_details":{"cached_tokens":null}}}`},
+		// LiteLLM in front of Anthropic's API
+		{`{"usage":{"prompt_tokens":10,"cache_read_input_tokens":8,"cache_creation_input_tokens":1}}`},
+		// llama.cpp
+		{`{"timings":{"prompt_n":10,"cache_n":0}}`, `{"timings":{"prompt_n":2,"cache_n":8}}`},
+	} {
+		var m Meter
+		for _, event := range events {
+			m.Document([]byte(event))
+		}
+		if got := m.Tokens(); got != (usage.Tokens{Input: 10, Cached: 8}) {
+			t.Errorf("%s: got %+v, want 8 of 10 tokens cached", events, got)
+		}
+	}
+}
+
 func TestOutputAfterAReportIsEstimated(t *testing.T) {
 	var m Meter
 	m.Document([]byte(`{"message":{"usage":{"input_tokens":7,"output_tokens":1}}}`))

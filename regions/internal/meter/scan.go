@@ -15,6 +15,7 @@ type field uint8
 const (
 	noField field = iota
 	fieldInput
+	fieldPrompt // OpenAI's input, which includes the cached tokens
 	fieldOutput
 	fieldTotal
 	fieldCached     // OpenAI's cached tokens, which are part of the input
@@ -25,6 +26,8 @@ const (
 	fieldPredicted  // llama.cpp's output tokens
 	fields
 )
+
+func (f field) isOfPrompt() bool { return f != fieldOutput && f != fieldTotal && f != fieldPredicted }
 
 // scope identifies a JSON object that may hold counts. Counts are accepted only at the paths where
 // engines put them, because other parts of a response, such as the arguments of a tool call, are
@@ -66,9 +69,12 @@ func (s scope) field(key []byte) field {
 }
 
 var fieldNames = [...]map[string]field{
-	inTop: {"num_input_tokens": fieldInput, "num_output_tokens": fieldOutput, "prompt_eval_count": fieldInput, "eval_count": fieldOutput},
+	inTop: {
+		"num_input_tokens": fieldInput, "num_output_tokens": fieldOutput,
+		"prompt_eval_count": fieldInput, "prompt_eval_cached_count": fieldCached, "eval_count": fieldOutput,
+	},
 	inUsage: {
-		"prompt_tokens": fieldInput, "input_tokens": fieldInput, "completion_tokens": fieldOutput, "output_tokens": fieldOutput,
+		"prompt_tokens": fieldPrompt, "input_tokens": fieldInput, "completion_tokens": fieldOutput, "output_tokens": fieldOutput,
 		"total_tokens": fieldTotal, "cache_read_input_tokens": fieldCacheRead, "cache_creation_input_tokens": fieldCacheWrite,
 	},
 	inDetails: {"cached_tokens": fieldCached},
@@ -110,6 +116,8 @@ type scanner struct {
 	number            int64
 	text              int64 // bytes of generated text
 	choices           bodyChoices
+	zeros             [fields]bool // the counts of the prompt that are 0 in this document
+	hasPrompt         bool         // another one is not
 }
 
 // TextSize returns the bytes of generated text in a JSON object.
@@ -217,7 +225,7 @@ func (s *scanner) punctuation(c byte) {
 func (m *Meter) endValue(c byte) {
 	s := &m.scanner
 	if s.field != noField {
-		m.set(s.field, s.number)
+		m.report(s.field, s.number)
 	}
 	if s.last.size > 0 && isText(s.key.text()) {
 		s.text += int64(s.last.size)
