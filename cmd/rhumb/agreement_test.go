@@ -65,8 +65,15 @@ func checkWindow(t *testing.T, cmd *cobra.Command, name string) {
 	defer daemon.Close()
 	for value, want := range map[string]int{"7d": exitOK, "2020-01-31": exitOK, "2020-01-31T18:00:00Z": exitOK, "monday": exitUsage, "-1d": exitUsage} {
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--"+name, value, "--admin", daemon.URL)
-		if cmd.Name() == "usage" && strings.Contains(value, "T18") { // totals have only whole days
+		isCorrection := cmd.CommandPath() == "rhumb prices set"
+		if readsTotals := cmd.Name() == "usage" || isCorrection; readsTotals && strings.Contains(value, "T18") { // those have only whole days
 			want = exitUsage
+		}
+		if isCorrection { // it needs a real daemon, as in TestPricesAreCorrected
+			if _, err := parseSince(value, time.Now()); (err == nil) != (want == exitOK) {
+				t.Errorf("%v: %v", args, err)
+			}
+			continue
 		}
 		if cmd.Name() == "explain" {
 			args = append(args, "192.0.2.1")

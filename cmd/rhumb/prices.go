@@ -36,11 +36,17 @@ const priceProviderHelp = "`name` of the hosted provider that the price is for"
 func newPricesSet(f *changeFlags) *cobra.Command {
 	var item budget.Item
 	var price budget.Price
+	var past correctionFlags
 	cmd := &cobra.Command{
 		Use: "set MODEL", Short: "Set the price of a model", Args: cobra.ExactArgs(1),
 		Long: `Set what a million tokens of a model cost from now on. Amounts have no currency,
-and 0 is free. Here --output is a price; -o selects the format.`,
-		Example: "  rhumb prices set llama --input 0.20 --cached 0.02 --output 0.60\n  rhumb prices set llama --provider acme --input 0.90 --output 0.90",
+and 0 is free. Here --output is a price; -o selects the format.
+
+With --since, the price also replaces those of the past, in reports and in this
+month's budgets. The command first shows the change for each team, and in a
+terminal asks before it applies that. It is safe to repeat.`,
+		Example: "  rhumb prices set llama --input 0.20 --cached 0.02 --output 0.60\n  rhumb prices set llama --provider acme --input 0.90 --output 0.90\n" +
+			"  rhumb prices set llama --input 0.20 --output 0.60 --since 2026-12-01",
 		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
 			flags := s.cmd.Flags()
 			if !flags.Changed("input") || !flags.Changed("output") {
@@ -50,11 +56,17 @@ and 0 is free. Here --output is a price; -o selects the format.`,
 				price.Cached = price.Input
 			}
 			item.Model = regions.ModelName(args[0])
+			if flags.Changed("since") {
+				return past.correct(ctx, s, item, price)
+			}
+			if past.dryRun {
+				return badInput{errors.New("--dry-run needs --since; without that, no recorded cost changes")}
+			}
 			receipt, err := access.SetPrice(ctx, s, item, price)
 			if err != nil {
 				return err
 			}
-			return s.report(fmt.Sprintf("a million tokens of %s now cost: %s", item, access.DescribePrice(price)), receipt)
+			return s.report(fmt.Sprintf("a million tokens of %s now cost: %s", item, price.Describe()), receipt)
 		}),
 	}
 	addMoney := func(to *usage.Money, name, help string) {
@@ -66,6 +78,8 @@ and 0 is free. Here --output is a price; -o selects the format.`,
 	addMoney(&price.Input, "input", "`cost` of a million input tokens")
 	addMoney(&price.Cached, "cached", "`cost` of a million cached input tokens (default: that of --input)")
 	addMoney(&price.Output, "output", "`cost` of a million output tokens")
+	cmd.Flags().StringVar(&past.since, "since", "", "first `day` to correct, in UTC: "+daySyntax)
+	cmd.Flags().BoolVar(&past.dryRun, "dry-run", false, "only show what --since would change")
 	cmd.Flags().StringP("format", "o", "text", "`format` of the output: text or json")
 	cmd.Flags().StringVar(&item.Provider, "provider", "", priceProviderHelp)
 	f.addSigning(cmd)

@@ -251,7 +251,7 @@ func (r *retirement) resolveModel(model regions.ModelName) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if table = table.WithRoutes(readableRoutes(all)); !table.IsAlias(model) {
+	if table = table.WithRoutes(all.Routes()); !table.IsAlias(model) {
 		model = table.Canonical(model)
 	}
 	for _, name := range slices.Sorted(maps.Keys(table.Routes())) {

@@ -131,6 +131,7 @@ func setRoute(ctx context.Context, s store, r modelroute.Route) error {
 	if err != nil {
 		return err
 	}
+	receipt.Warnings = append(receipt.Warnings, access.CheckRoutePrices(ctx, s, r.Name)...)
 	return s.report(fmt.Sprintf("%s goes to %s%s", r.Name, infoOf(&r).summary(), replaced), receipt)
 }
 
@@ -144,7 +145,7 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 	if err != nil && !force {
 		return err
 	}
-	table = table.WithRoutes(readableRoutes(others))
+	table = table.WithRoutes(others.Routes())
 	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback}) {
 		if table.IsAlias(t.Model) {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
@@ -184,18 +185,6 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 	return nil
 }
 
-// readableRoutes returns the routes among records that this release can read.
-func readableRoutes(records access.Records) (routes []modelroute.Route) {
-	for name, change := range records {
-		var route modelroute.Route
-		if change.ReadRecord(&route) == nil {
-			route.Name = regions.ModelName(name)
-			routes = append(routes, route)
-		}
-	}
-	return routes
-}
-
 // usedModels returns the models to which a route sends requests.
 func usedModels(r *modelroute.Route) (used []regions.ModelName) {
 	for _, t := range r.Targets {
@@ -219,6 +208,7 @@ func removeRoute(ctx context.Context, s store, args []string) error {
 	if err != nil {
 		return err
 	}
+	receipt.Warnings = append(receipt.Warnings, access.CheckRoutePrices(ctx, s, regions.ModelName(args[0]))...)
 	return s.report("removed the route "+args[0], receipt)
 }
 

@@ -135,7 +135,7 @@ func formatLeftOut(pods []backends.LeftOut) string {
 }
 
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
-var detailedKinds = []string{"overloaded", trouble.Config, trouble.Discovery, trouble.Output, trouble.Other}
+var detailedKinds = []string{"overloaded", trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other}
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
 // The overview may be a second older than those.

@@ -45,7 +45,7 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 	cmd.Flags().String("since", "", "first `day` to include: "+daySyntax+" (default: the same as --until)")
 	cmd.Flags().String("until", "", "last `day` to include (default: today)")
 	cmd.Flags().String("by", "key,model", "`columns` to group by: any of month, day, team, key, model and region")
-	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if any usage may be missing")
+	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if any usage may be missing, or has no price")
 	addFilterFlags(cmd, "key", "model")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		params, err := usageWindow(cmd.Flags(), time.Now())
@@ -74,6 +74,9 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 			return err
 		}
 		fmt.Fprint(cmd.ErrOrStderr(), formatWarnings(table.Warnings))
+		for _, text := range table.Corrections {
+			cmd.PrintErrln("note:", printable(text))
+		}
 		if cmd.Flag("output").Value.String() == "csv" {
 			err = table.writeCSV(cmd.OutOrStdout())
 		} else {
@@ -104,7 +107,7 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 	case t.Kind == home.Stopped && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
 		t.warnOfOthers(cmd)
 		sayTarget(cmd, t.String())
-		return sumUsageFiles(q, files)
+		return sumUsageFiles(q, files, t.Routes)
 	}
 	err = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		sayTarget(cmd, cmp.Or(name, "the daemon at "+admin.Address))
@@ -131,8 +134,8 @@ func savedTotalsHint() string {
 }
 
 // sumUsageFiles returns the report for files and directories of records or totals.
-func sumUsageFiles(q usage.Query, paths []string) (usage.Report, error) {
-	report, err := usagesum.Report(q, paths, time.Now)
+func sumUsageFiles(q usage.Query, paths []string, changeFiles ...string) (usage.Report, error) {
+	report, err := usagesum.Report(q, paths, time.Now, changeFiles...)
 	if err != nil {
 		return report, badInput{fmt.Errorf("rhumb usage: %w", err)}
 	}

@@ -31,12 +31,9 @@ func usageWindow(flags *pflag.FlagSet, now time.Time) (url.Values, error) {
 	}
 	params := url.Values{}
 	if since != "" {
-		first, _, err := parseDays(since, now)
+		first, err := parseSince(since, now)
 		if err != nil {
-			return nil, fmt.Errorf("--since %s: %w", since, err)
-		}
-		if first.After(now) {
-			return nil, fmt.Errorf("%s has not begun; today is %s in UTC", since, now.UTC().Format(time.DateOnly))
+			return nil, err
 		}
 		params.Set("since", first.Format(time.DateOnly))
 	}
@@ -51,6 +48,18 @@ func usageWindow(flags *pflag.FlagSet, now time.Time) (url.Values, error) {
 		params.Set("until", last.Format(time.DateOnly))
 	}
 	return params, nil
+}
+
+// parseSince returns the day that the value of --since names.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	first, _, err := parseDays(text, now)
+	if err != nil {
+		return first, fmt.Errorf("--since %s: %w", text, err)
+	}
+	if first.After(now) {
+		return first, fmt.Errorf("%s has not begun; today is %s in UTC", text, now.UTC().Format(time.DateOnly))
+	}
+	return first, nil
 }
 
 // parseDays returns the first and last day that text names. It refuses parts of days, which totals cannot show.

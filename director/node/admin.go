@@ -42,6 +42,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/challenges", func(*http.Request) (any, error) { return n.adminChallenges(), nil })
 	m.Handle("POST /api/v1/challenges", n.adminChallenge)
 	m.Handle("GET /api/v1/usage", n.adminUsage)
+	m.Handle("GET /api/v1/usage/preview", n.adminPreview)
 	m.Handle("GET /api/v1/requests", askAgents(n, n.usage.Requests))
 	m.Handle("GET /api/v1/activity", askAgents(n, n.usage.Activity))
 	m.Handle("GET /api/v1/limits", askAgents(n, n.usage.Limits))

@@ -32,6 +32,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/repricing"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -59,6 +60,7 @@ type Node struct {
 	peerListener net.Listener // serves totals to the other directors
 
 	answerer  *answerer
+	prices    *repricing.Keeper
 	acme      *acme.Book       // ACME challenge records
 	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server
@@ -236,6 +238,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
+	g.Go(func() error { return n.prices.Run(parts) })
 	g.Go(func() error { return n.serveTotals(parts) })
 	g.Go(func() error { return n.usage.WatchBackends(parts, n.dashboard.backends.Store) })
 	if n.shadow == nil {

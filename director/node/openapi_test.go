@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/repricing"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -84,6 +85,8 @@ var operations = []operation{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
 		"by: The columns to group by, any of month,day,team,key,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
+	{pattern: "GET /api/v1/usage/preview", id: "previewCorrection", summary: "Show what a correction of a price would change", response: repricing.Preview{},
+		params: []string{"correction: The correction in JSON, as rhumb prices set sends it"}},
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
 		onlyRegion, onlyModel, onlyKey, listLimit,

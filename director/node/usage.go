@@ -30,6 +30,7 @@ func (n *Node) assembleUsage(hasRun bool, countFailure func()) {
 	if hasRun {
 		n.totals.NoteEarlierUse()
 	}
+	n.prices = n.newPriceKeeper()
 	n.peerListener = n.gossip.Serve(fleet.RoleDirector)
 	n.usage = fleetusage.New(n.totals, fleetusage.Options{
 		Agents: n.usageAgents, Directors: n.usagePeers, Regions: n.usageRegions, Dial: n.gossip.Dial, Now: n.opts.Now,
@@ -101,6 +102,9 @@ func (n *Node) adminUsage(r *http.Request) (any, error) {
 	q, err := usage.ParseQuery(r.URL.Query(), n.opts.Now())
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
+	}
+	if _, err := n.prices.Store(); err != nil { // this updates its terms
+		return nil, err
 	}
 	report, err := n.usage.Report(r.Context(), q)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
@@ -103,8 +104,8 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange}, kind) {
-		return out, admin.Invalid("kind %q: want key, grace, route, team or price", kind)
+	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind}, kind) {
+		return out, admin.Invalid("kind %q: want key, grace, route, team, price or correction", kind)
 	}
 	if query.Has("name") {
 		current := set.Current(kind, query.Get("name"))

@@ -1,7 +1,7 @@
 // Package budget defines teams and prices, and reads the amounts that operators write. It performs no I/O.
 //
 // Operators set both as changes of the kinds [TeamKind] and [PriceKind], whose records are a [Team] and a [Price].
-// Package regions/internal/accounts enforces the limits.
+// Package regions/internal/accounts enforces the limits. A [Correction] changes a price for the past, and a [Bill] applies it.
 package budget
 
 import (
@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
@@ -39,28 +37,36 @@ func CheckTeamName(name string) error {
 // Book holds the teams and prices of an installation. The zero value is empty. A book that a gateway uses must not
 // change; see [Book.Clone].
 type Book struct {
-	Teams  map[string]Team
-	Prices map[Item]Price
+	Teams       map[string]Team
+	Prices      map[Item]Price
+	Corrections Corrections
 }
 
+// Holds reports whether a book holds the changes of a kind.
+func Holds(kind string) bool { return kind == TeamKind || kind == PriceKind || kind == CorrectionKind }
+
 // Clone returns a copy that can be changed.
-func (b *Book) Clone() Book { return Book{Teams: maps.Clone(b.Teams), Prices: maps.Clone(b.Prices)} }
+func (b *Book) Clone() Book { return Book{maps.Clone(b.Teams), maps.Clone(b.Prices), b.Corrections} }
 
 // Remove removes a team or a price.
 func (b *Book) Remove(kind, name string) {
-	if kind == TeamKind {
+	switch kind {
+	case TeamKind:
 		delete(b.Teams, name)
-	} else {
+	case PriceKind:
 		delete(b.Prices, ParseItem(name))
 	}
 }
 
-// Set stores the team or price that read decodes. If that is invalid, it removes the earlier one, so that the keys that
+// Set stores the team, price or correction that read decodes. If that is invalid, it removes the earlier one, so that the keys that
 // depend on it are refused.
 func (b *Book) Set(kind, name string, read func(into any) error) error {
 	set := b.setPrice
-	if kind == TeamKind {
+	switch kind {
+	case TeamKind:
 		set = b.setTeam
+	case CorrectionKind:
+		set = b.addCorrection
 	}
 	if err := set(name, read); err != nil {
 		b.Remove(kind, name)
@@ -103,19 +109,11 @@ func (b *Book) setPrice(name string, read func(any) error) error {
 	return nil
 }
 
-// PriceOf returns the price of the first of a model's names that has one. At a provider, that provider's prices come
-// first. A name with Ollama's default tag also has the price of the name without it.
-func (b *Book) PriceOf(provider string, names ...regions.ModelName) (Price, bool) {
-	for _, name := range names {
-		untagged := regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
-		for _, spelling := range [...]regions.ModelName{name, untagged} {
-			if p, ok := b.Prices[Item{spelling, provider}]; ok {
-				return p, true
-			}
-		}
+func (b *Book) addCorrection(_ string, read func(any) error) error {
+	var c Correction
+	if err := cmp.Or(read(&c), c.Validate()); err != nil {
+		return err
 	}
-	if provider != "" {
-		return b.PriceOf("", names...)
-	}
-	return Price{}, false
+	b.Corrections = b.Corrections.With(c)
+	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -87,8 +86,8 @@ func TestBook(t *testing.T) {
 		}
 	}
 	for item, want := range map[Item]usage.Money{{"tuned", ""}: Unit, {"tuned", "other"}: Unit, {"free", "acme"}: 2 * Unit, {"free", ""}: 0} {
-		if got, ok := b.PriceOf(item.Provider, item.Model, regions.ModelName("base")); !ok || got.Input != want {
-			t.Errorf("%v: got %v, %v, want %v", item, got, ok, want)
+		if got, basis := b.BasisOf(Sought(nil, item.Provider, item.Model, "base")); !basis.Found || got.Input != want {
+			t.Errorf("%v: got %v, %v, want %v", item, got, basis.Found, want)
 		}
 	}
 	if err := set(TeamKind, "research", `{"Limits":{"Budget":500}}`); err != nil || b.Teams["research"].Limits.Budget != 500*Unit {

@@ -2,6 +2,8 @@ package budget
 
 import (
 	"fmt"
+	"math"
+	"math/bits"
 	"strings"
 	"sync/atomic"
 
@@ -68,6 +70,20 @@ func (p Price) Validate() error {
 	return nil
 }
 
+// IsFree reports whether all tokens cost nothing.
+func (p Price) IsFree() bool { return p == Price{} }
+
+// Describe returns the three amounts. It spells out 0, which is also what a shell leaves of $10.
+func (p Price) Describe() string {
+	amount := func(m usage.Money) string {
+		if m == 0 {
+			return "0 (free)"
+		}
+		return m.String()
+	}
+	return fmt.Sprintf("input %s, cached %s, output %s", amount(p.Input), amount(p.Cached), amount(p.Output))
+}
+
 // Max returns the higher price for each kind of token.
 func (p Price) Max(q Price) Price {
 	return Price{max(p.Input, q.Input), max(p.Cached, q.Cached), max(p.Output, q.Output)}
@@ -92,6 +108,34 @@ func (p Price) exactCost(t usage.Tokens) (cost, fraction usage.Money) {
 	add(cached, p.Cached)
 	add(t.Output, p.Output)
 	return cost + fraction/million, fraction % million
+}
+
+// total returns the nearest amount to the cost of a row, whose counts may have any size.
+func (p Price) total(row *usage.Row) usage.Money {
+	var high, low uint64 = 0, million / 2
+	add := func(tokens int64, price usage.Money) {
+		productHigh, productLow := bits.Mul64(uint64(max(0, tokens)), uint64(price))
+		sum, carry := bits.Add64(low, productLow, 0)
+		low = sum
+		high += productHigh + carry
+	}
+	cached := max(0, min(row.Cached, row.Input))
+	add(row.Input-cached, p.Input)
+	add(cached, p.Cached)
+	add(row.Output, p.Output)
+	if high >= million/2 {
+		return math.MaxInt64
+	}
+	cost, _ := bits.Div64(high, low, million)
+	return usage.Money(cost)
+}
+
+// rounding returns the most by which the costs of so many requests can differ from their total.
+func (p Price) rounding(requests int64) usage.Money {
+	if p.Input%million+p.Cached%million+p.Output%million == 0 {
+		return 0
+	}
+	return usage.Money(max(1, requests))
 }
 
 // Rounder rounds costs so that the errors do not add up: it carries what it drops over to a later request. Only prices

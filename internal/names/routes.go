@@ -75,12 +75,18 @@ func (t *Table) IsAlias(name regions.ModelName) bool {
 	return r != nil && r.Name == name && !r.Leads(t.Canonical(name))
 }
 
-// PriceOf returns the price of a model in the fleet, or at a provider. An adapter inherits the price of its base, and any
-// model that of the name by which the client has asked for it.
+// PriceOf returns the price of a model in the fleet, or at a provider.
 func (t *Table) PriceOf(book *budget.Book, provider string, model, asked regions.ModelName) (budget.Price, bool) {
+	item, found := book.Find(t.Sought(make([]budget.Item, 0, budget.UsualSought), provider, model, asked))
+	return book.Prices[item], found
+}
+
+// Sought appends the items whose prices can apply to a model, in order. An adapter inherits the price of its base, and any
+// model that of the name by which the client has asked for it.
+func (t *Table) Sought(items []budget.Item, provider string, model, asked regions.ModelName) []budget.Item {
 	own := cmp.Or(t.entries[model], &Entry{Name: model})
 	route := cmp.Or(t.entries[asked], &Entry{})
-	return book.PriceOf(provider, own.Name, own.short, own.Base, asked, route.Name, route.short)
+	return budget.Sought(items, provider, own.Name, own.short, own.Base, asked, route.Name, route.short)
 }
 
 // Has reports whether a name is that of a model, or of a route to one.

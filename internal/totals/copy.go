@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 const (
@@ -140,7 +138,7 @@ func (s *Store) fetch(from *Source, wanted []sheetID) error {
 		if err != nil {
 			return err
 		}
-		h, err := decode(data, func(usage.Row) {})
+		h, err := decode(data, skipRow)
 		if err != nil {
 			return fmt.Errorf("its sheet for %s: %w", id.period, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -34,9 +35,9 @@ func (c *counter) tableLocked(id sheetID) *table {
 	return t
 }
 
-func (c *counter) addLocked(run string, seq int64, row usage.Row) {
+func (c *counter) addLocked(run string, seq int64, row usage.Row, basis pricing.Basis) {
 	t := c.tableLocked(sheetID{run, period(row.Day)})
-	t.add(row)
+	t.add(row, &pricing.Lot{Basis: basis})
 	t.through = max(t.through, seq)
 }
 
@@ -61,7 +62,7 @@ func (s *Store) Add(r *usage.Record) (run string, seq int64) {
 	defer c.mu.Unlock()
 	c.seq++
 	if counts {
-		c.addLocked(s.own, c.seq, row)
+		c.addLocked(s.own, c.seq, row, r.Pricing)
 	}
 	return s.own, c.seq
 }

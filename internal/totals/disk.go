@@ -1,6 +1,7 @@
 package totals
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -11,7 +12,6 @@ import (
 	"path/filepath"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -134,7 +134,7 @@ func readHeader(path string) (header, error) {
 	if err != nil {
 		return header{}, err
 	}
-	h, _, err := decodeHeader(start)
+	h, _, err := decodeHeader(bytes.NewReader(start))
 	return h, err
 }
 
@@ -149,7 +149,7 @@ func isLost(err error) bool { return errors.Is(err, errDamaged) || errors.Is(err
 
 // read decodes a sheet, or the later version that has replaced its file. It forgets a sheet that is lost, so that
 // reports name the gap and a director copies it again.
-func (s *Store) read(sh *sheet, found func(usage.Row)) (h header, data []byte, err error) {
+func (s *Store) read(sh *sheet, found visitor) (h header, data []byte, err error) {
 	path := filepath.Join(s.dir, sh.fileName())
 	s.mu.Lock()
 	data = sh.data

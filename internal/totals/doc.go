@@ -7,5 +7,7 @@
 // A store's directory has a compressed file for each sheet, and an index of the runs. The index says how much each run
 // has counted and how it ended, so a report can name what is missing.
 //
+// Sheets keep the costs as they were recorded, and how those came about (sections.go). Reports apply corrections of prices.
+//
 // Read run.go, sheet.go and store.go first. count.go and recover.go are an agent's side, and copy.go is a director's.
 package totals

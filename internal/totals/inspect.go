@@ -43,6 +43,7 @@ func Inspect(now func() time.Time, paths ...string) (*Store, error) {
 				sum.History = history{later(sum.History.Since, h.Since), true}
 			}
 		}
+		sum.Prices = sum.Prices.Union(s.Prices)
 		sum.Restored = append(sum.Restored, s.Restored...)
 		sum.Ledger = "" // name the agents that were seen and are not among the stores
 	}

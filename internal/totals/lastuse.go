@@ -3,6 +3,7 @@ package totals
 import (
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -30,7 +31,7 @@ func (s *Store) LastUse(keys []string) []string {
 	}
 	for _, sh := range s.selectSheets(func(sh *sheet) bool { return sh.version > l.version && !sh.Period.isMonth() }) {
 		l.version = max(l.version, sh.version)
-		_, _, _ = s.read(sh, func(row usage.Row) { // as above
+		_, _, _ = s.read(sh, func(row usage.Row, _ *pricing.Lot) { // as above
 			if last := l.days[row.Key]; last != nil {
 				*last = max(*last, sh.Period)
 			}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -125,7 +126,7 @@ func (r *recovery) importLedger() error {
 	r.learnLocked(r.Ledger, run)
 	for _, row := range saved.Rows {
 		r.oldSeq++
-		r.count(r.oldRun, r.oldSeq, row)
+		r.count(r.oldRun, r.oldSeq, row, pricing.Basis{})
 	}
 	return r.settle()
 }
@@ -186,17 +187,17 @@ func (r *recovery) importRecord(rec *usage.Record) {
 
 func (r *recovery) countRecord(run string, seq int64, rec *usage.Record) {
 	if row, counts := rec.Row(); counts && period(row.Day).valid() {
-		r.count(run, seq, row)
+		r.count(run, seq, row, rec.Pricing)
 	}
 }
 
 // count adds a row, unless it has been counted.
-func (r *recovery) count(run string, seq int64, row usage.Row) {
+func (r *recovery) count(run string, seq int64, row usage.Row, basis pricing.Basis) {
 	id := sheetID{run, period(row.Day)}
 	if sh := r.find(run, id.period); sh != nil && seq <= sh.Through {
 		return
 	}
 	if seq > r.counter.tableLocked(id).through {
-		r.counter.addLocked(run, seq, row)
+		r.counter.addLocked(run, seq, row, basis)
 	}
 }

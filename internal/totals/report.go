@@ -1,19 +1,41 @@
 package totals
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// Report sums the sheets as q asks, and warns of each gap in q's days. It fails if the totals of those days are no longer
-// kept in the detail that q needs. The caller answers for the latest usage of the agents that it names as members.
+// Report sums the sheets as q asks, at the corrected prices, and warns of each gap in q's days. It fails if the totals of
+// those days are no longer kept in the detail that q needs. The caller answers for the latest usage of the agents that it
+// names as members.
 func (s *Store) Report(q usage.Query, members ...string) (usage.Report, error) {
-	var warnings []string
+	var gaps []string
+	bill := budget.NewBill(s.Terms())
+	report := q.Sum(func(yield func(usage.Row) bool) {
+		gaps = s.Scan(q, members, func(row *usage.Row, lot *pricing.Lot) {
+			row.Cost = bill.Add(row, lot).Cost
+			yield(*row) // Sum never stops early
+		})
+	})
+	if err := s.CheckWindow(q); err != nil { // afterwards, since a month may be folded meanwhile
+		return usage.Report{}, err
+	}
+	report.Warnings = gaps
+	bill.Annotate(&report)
+	return report, nil
+}
+
+// Scan calls found for the rows with q's key and model in each sheet that has one of q's days. They have their recorded
+// costs, and are valid only during the call. It returns the gaps as [Store.Report] does.
+func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pricing.Lot)) (gaps []string) {
 	if err := s.settle(); err != nil {
-		warnings = append(warnings, "the latest usage is missing: "+err.Error())
+		gaps = append(gaps, "the latest usage is missing: "+err.Error())
 	}
 	regionOf := map[string]string{}
 	s.mu.Lock()
@@ -21,34 +43,39 @@ func (s *Store) Report(q usage.Query, members ...string) (usage.Report, error) {
 	for _, sh := range sheets {
 		regionOf[sh.Run] = s.runs[sh.Run].Region
 	}
-	warnings = append(warnings, s.gapsLocked(q, members)...)
-	expired := s.Expired
+	gaps = append(gaps, s.gapsLocked(q, members)...)
 	s.mu.Unlock()
-	if err := checkWindow(q, sheets, expired); err != nil {
-		return usage.Report{}, err
-	}
 	needsKeys := q.Key != "" || slices.Contains(q.By, "key")
-	report := q.Sum(func(yield func(usage.Row) bool) {
-		for _, sh := range sheets {
-			day, region, overflowed := sh.Period.firstDay(), regionOf[sh.Run], false
-			_, _, err := s.read(sh, func(row usage.Row) {
-				row.Day = day
-				if region != "" {
-					row.Region = region
-				}
-				overflowed = overflowed || row.Key == otherKey
-				yield(row) // Sum never stops early
-			})
-			if err != nil {
-				warnings = append(warnings, fmt.Sprintf("usage of %s is missing: %v", sh.Period, err))
+	var row usage.Row
+	var lot pricing.Lot
+	for _, sh := range sheets {
+		first, last := sh.Period.firstDay(), sh.Period.lastDay()
+		region, overflowed := regionOf[sh.Run], false
+		_, _, err := s.read(sh, func(stored usage.Row, storedLot *pricing.Lot) {
+			row = stored
+			row.Day = first
+			row.Region = cmp.Or(region, row.Region)
+			lot = pricing.Lot{Basis: storedLot.Basis, First: cmp.Or(storedLot.First, first), Last: cmp.Or(storedLot.Last, last)}
+			overflowed = overflowed || row.Key == otherKey
+			if Selects(&q, &row) {
+				found(&row, &lot)
 			}
-			if overflowed && needsKeys {
-				warnings = append(warnings, fmt.Sprintf("%s had too many keys, so some are counted under %s", sh.Period, otherKey))
-			}
+		})
+		if err != nil {
+			gaps = append(gaps, fmt.Sprintf("usage of %s is missing: %v", sh.Period, err))
 		}
-	})
-	report.Warnings = Abridge(warnings)
-	return report, nil
+		if overflowed && needsKeys {
+			gaps = append(gaps, fmt.Sprintf("%s had too many keys, so some are counted under %s", sh.Period, otherKey))
+		}
+	}
+	return Abridge(gaps)
+}
+
+// Selects reports whether a row has the key and model that q asks for.
+func Selects(q *usage.Query, row *usage.Row) bool {
+	hasKey := q.Key == "" || row.Key == q.Key
+	hasModel := q.Model == "" || row.Model == q.Model
+	return hasKey && hasModel
 }
 
 // Abridge sorts warnings and removes repetitions. If many remain, it replaces the last ones by their number.
@@ -62,11 +89,14 @@ func Abridge(warnings []string) []string {
 	return append(warnings[:most], fmt.Sprintf("there are %d more gaps; ask for fewer days to see them", len(warnings)-most))
 }
 
-func checkWindow(q usage.Query, sheets []*sheet, expired period) error {
-	if q.Until <= expired.lastDay() {
-		return fmt.Errorf("the totals up to %s are no longer kept; sum archived usage files, or the totals in a backup", expired)
+// CheckWindow returns an error unless the totals are kept in the detail that q needs.
+func (s *Store) CheckWindow(q usage.Query) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q.Until <= s.Expired.lastDay() {
+		return fmt.Errorf("the totals up to %s are no longer kept; sum archived usage files, or the totals in a backup", s.Expired)
 	}
-	for _, sh := range sheets {
+	for _, sh := range s.selectLocked(func(sh *sheet) bool { return sh.Period.overlaps(q.Since, q.Until) }) {
 		needsDays := slices.Contains(q.By, "day") || q.Since > sh.Period.firstDay() || q.Until < sh.Period.lastDay()
 		if sh.Period.isMonth() && needsDays {
 			return fmt.Errorf("%s is more than %d days ago, and is kept only as a whole; ask for whole months, and group by month instead of day", sh.Period, keptDays)

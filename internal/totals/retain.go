@@ -1,9 +1,14 @@
 package totals
 
 import (
+	"cmp"
 	"errors"
 	"maps"
+	"slices"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/pricing"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 const (
@@ -70,7 +75,7 @@ func (s *Store) fold(through period) error {
 		days[id] = append(days[id], sh)
 	}
 	for id, sheets := range days {
-		t, err := s.tableOf(sheets...)
+		t, err := s.sumDays(sheets)
 		if err != nil {
 			return err
 		}
@@ -78,4 +83,27 @@ func (s *Store) fold(through period) error {
 		s.update(func() { s.putLocked(month) })
 	}
 	return nil
+}
+
+// sumDays returns the sum of the sheets of days. It keeps the days apart that a correction treats differently.
+func (s *Store) sumDays(sheets []*sheet) (*table, error) {
+	slices.SortFunc(sheets, func(a, b *sheet) int { return cmp.Compare(a.Period, b.Period) })
+	corrections := s.Terms().Corrections
+	eras := map[int][]*sheet{}
+	for _, sh := range sheets {
+		era := corrections.Era(string(sh.Period))
+		eras[era] = append(eras[era], sh)
+	}
+	sum := new(table)
+	for _, days := range eras {
+		t, err := s.tableOf(days...)
+		if err != nil {
+			return nil, err
+		}
+		t.each(func(row usage.Row, lot *pricing.Lot) {
+			sum.add(row, &pricing.Lot{Basis: lot.Basis, First: string(days[0].Period), Last: string(days[len(days)-1].Period)})
+		})
+		sum.through = max(sum.through, t.through)
+	}
+	return sum, nil
 }

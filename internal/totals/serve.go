@@ -60,7 +60,7 @@ func (s *Store) Get(target string) ([]byte, error) {
 		if sh == nil {
 			return nil, fs.ErrNotExist
 		}
-		_, data, err := s.read(sh, func(usage.Row) {})
+		_, data, err := s.read(sh, skipRow)
 		return data, err
 	}
 	if err := s.settle(); err != nil {

@@ -12,6 +12,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -38,6 +39,8 @@ type header struct {
 	Weight int64 `json:"weight"`
 	// Through is the sequence number of the last record that the sheet includes.
 	Through int64 `json:"through,omitempty"`
+	// HasSections is false if no row has a lot; see sections.go.
+	HasSections bool `json:"has_sections,omitempty"`
 }
 
 func (h *header) fileName() string { return string(h.Period) + "." + h.Run + ".gz" }
@@ -74,70 +77,100 @@ func join(n names, c counts) usage.Row {
 
 // table holds the rows of a sheet while they change. The zero value is empty.
 type table struct {
-	rows    map[names]*counts
-	text    int
-	through int64
+	lots       map[pricing.Lot]map[names]*counts
+	rows, text int
+	through    int64
 }
 
-func (t *table) add(r usage.Row) { t.combine(r, plus) }
+func (t *table) add(r usage.Row, lot *pricing.Lot) { t.combine(r, lot, plus) }
 
-// combine sets each count of the row with r's names to f of it and r's count.
-func (t *table) combine(r usage.Row, f func(a, b int64) int64) {
+// combine sets each count of the lot's row with r's names to f of it and r's count.
+func (t *table) combine(r usage.Row, lot *pricing.Lot, f func(a, b int64) int64) {
 	n, c := split(r)
-	row := t.rows[n]
-	if isFull := len(t.rows) >= maxRows || t.text >= maxText; row == nil && isFull {
+	rows := t.rowsOf(*lot)
+	row := rows[n]
+	if isFull := t.rows >= maxRows || t.text >= maxText; row == nil && isFull {
 		r.Key = otherKey
 		n, _ = split(r)
-		row = t.rows[n]
+		row = rows[n]
 	}
 	if row == nil {
-		row = t.insert(n)
+		row = t.insert(rows, n)
 	}
 	for i := range row {
 		row[i] = f(row[i], max(0, c[i]))
 	}
 }
 
-func (t *table) insert(n names) *counts {
-	if t.rows == nil {
-		t.rows = map[names]*counts{}
+func (t *table) rowsOf(lot pricing.Lot) map[names]*counts {
+	if t.lots == nil {
+		t.lots = map[pricing.Lot]map[names]*counts{}
 	}
+	rows := t.lots[lot]
+	if rows == nil {
+		rows = map[names]*counts{}
+		lot.Sought = strings.Clone(lot.Sought) // as in insert
+		t.lots[lot] = rows
+	}
+	return rows
+}
+
+func (t *table) insert(rows map[names]*counts, n names) *counts {
 	for i := range n {
 		n[i] = strings.Clone(n[i]) // it may be part of a request's head or of a whole sheet
 		t.text += len(n[i])
 	}
 	row := new(counts)
-	t.rows[n] = row
+	rows[n] = row
+	t.rows++
 	return row
 }
 
-func (t *table) addTable(u *table) {
-	for n, c := range u.rows {
-		t.add(join(n, *c))
+// visitor is called for rows. It must not change their lot.
+type visitor func(usage.Row, *pricing.Lot)
+
+func skipRow(usage.Row, *pricing.Lot) {}
+
+func (t *table) each(visit visitor) {
+	for lot, rows := range t.lots {
+		for n, c := range rows {
+			visit(join(n, *c), &lot)
+		}
 	}
+}
+
+func (t *table) addTable(u *table) {
+	u.each(t.add)
 	t.through = max(t.through, u.through)
 }
 
 func (t *table) weight() (sum int64) {
-	for n, c := range t.rows {
-		sum = plus(sum, Weight(join(n, *c)))
-	}
+	t.each(func(row usage.Row, _ *pricing.Lot) { sum = plus(sum, Weight(row)) })
 	return sum
 }
 
 func (t *table) encode(run string, p period) *sheet {
 	h := header{Format: format, Run: run, Period: p, Weight: t.weight(), Through: t.through}
-	plain, _ := json.Marshal(h) // has only strings and numbers
+	h.HasSections = len(t.lots[pricing.Lot{}]) < t.rows
+	plain, _ := json.Marshal(h) // has only plain values
 	plain = append(plain, '\n')
-	for n, c := range t.rows {
-		for _, name := range n {
-			plain = append(binary.AppendUvarint(plain, uint64(len(name))), name...)
-		}
-		for _, count := range c {
-			plain = binary.AppendUvarint(plain, uint64(count))
+	var sections []section
+	for lot, rows := range t.lots {
+		sections = append(sections, section{lot, len(rows)})
+		for n, c := range rows {
+			for _, name := range n {
+				plain = append(binary.AppendUvarint(plain, uint64(len(name))), name...)
+			}
+			for _, count := range c {
+				plain = binary.AppendUvarint(plain, uint64(count))
+			}
 		}
 	}
-	return &sheet{header: h, data: compress(plain)}
+	data := compress(plain)
+	if h.HasSections {
+		data = appendSections(data, sections)
+	}
+	return &sheet{header: h, data: data}
 }
 
 func compress(plain []byte) []byte {
@@ -149,11 +182,12 @@ func compress(plain []byte) []byte {
 }
 
 // decodeHeader returns the header of a sheet, and a reader of its rows.
-func decodeHeader(data []byte) (h header, rows io.Reader, err error) {
-	plain, err := gzip.NewReader(bytes.NewReader(data))
+func decodeHeader(data *bytes.Reader) (h header, rows io.Reader, err error) {
+	plain, err := gzip.NewReader(data)
 	if err != nil {
 		return h, nil, errDamaged
 	}
+	plain.Multistream(false)
 	in := bufio.NewReader(plain)
 	line, err := in.ReadSlice('\n')
 	if err != nil || json.Unmarshal(line, &h) != nil {
@@ -169,8 +203,9 @@ func decodeHeader(data []byte) (h header, rows io.Reader, err error) {
 }
 
 // decode calls found for each row of a sheet, after verifying the checksum. The rows have no day.
-func decode(data []byte, found func(usage.Row)) (header, error) {
-	h, rows, err := decodeHeader(data)
+func decode(data []byte, found visitor) (header, error) {
+	in := bytes.NewReader(data)
+	h, rows, err := decodeHeader(in)
 	if err != nil {
 		return h, err
 	}
@@ -178,15 +213,26 @@ func decode(data []byte, found func(usage.Row)) (header, error) {
 	if err != nil || len(plain) == MaxSheet {
 		return h, errDamaged
 	}
+	sections, err := readSections(&h, in)
+	if err != nil {
+		return h, err
+	}
+	return h, decodeRows(plain, sections, h.Weight, found)
+}
+
+func decodeRows(plain []byte, sections []section, wantWeight int64, found visitor) error {
 	text := string(plain)
 	var weight int64
 	for at := 0; at < len(plain); {
+		if len(sections) == 0 {
+			return errDamaged
+		}
 		var n names
 		var c counts
 		for i := range n {
 			length, size := binary.Uvarint(plain[at:])
 			if size <= 0 || length > uint64(len(plain)-at-size) {
-				return h, errDamaged
+				return errDamaged
 			}
 			n[i] = text[at+size:][:length]
 			at += size + int(length)
@@ -194,17 +240,21 @@ func decode(data []byte, found func(usage.Row)) (header, error) {
 		for i := range c {
 			count, size := binary.Uvarint(plain[at:])
 			if size <= 0 || count > math.MaxInt64 {
-				return h, errDamaged
+				return errDamaged
 			}
 			c[i] = int64(count)
 			at += size
 		}
 		row := join(n, c)
 		weight = plus(weight, Weight(row))
-		found(row)
+		found(row, &sections[0].Lot)
+		sections[0].Rows--
+		if sections[0].Rows == 0 {
+			sections = sections[1:]
+		}
 	}
-	if weight != h.Weight {
-		return h, errDamaged
+	if weight != wantWeight {
+		return errDamaged
 	}
-	return h, nil
+	return nil
 }

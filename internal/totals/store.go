@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"crypto/rand"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -44,6 +46,8 @@ type facts struct {
 	Expired period `json:"expired,omitempty"`
 	// Restored lists the times between backups and their restores. Other stores may have that usage, so it is not copied.
 	Restored []span `json:"restored,omitempty"`
+	// Prices is a copy of the terms, for reports from the files alone.
+	Prices budget.Terms `json:"prices,omitzero"`
 
 	// The remaining fields are an agent's.
 
@@ -217,6 +221,20 @@ func (s *Store) SeenUntil(agent string) (seen time.Time) {
 		}
 	}
 	return seen
+}
+
+// Terms returns the terms that reports apply.
+func (s *Store) Terms() budget.Terms {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.Prices
+}
+
+// SetTerms replaces them.
+func (s *Store) SetTerms(terms budget.Terms) {
+	if !reflect.DeepEqual(terms, s.Terms()) {
+		s.update(func() { s.Prices = terms })
+	}
 }
 
 // NoteEarlierUse records that runs may have ended before the store began to collect. Loading or copying from a store

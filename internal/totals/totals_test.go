@@ -1,6 +1,7 @@
 package totals
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -244,8 +246,8 @@ func TestFullSheetKeepsTheTeamsBill(t *testing.T) {
 // FuzzCopy checks that whatever a member sends leaves a store whose index is valid and whose counts are not negative.
 func FuzzCopy(f *testing.F) {
 	var rows table
-	rows.add(usage.Row{Key: "k", Requests: 1, Input: 300})
-	h, rest, _ := decodeHeader(rows.encode("a", "2026-01-10").data)
+	rows.add(usage.Row{Key: "k", Requests: 1, Input: 300}, new(pricing.Lot))
+	h, rest, _ := decodeHeader(bytes.NewReader(rows.encode("a", "2026-01-10").data))
 	line, _ := json.Marshal(h)
 	body, _ := io.ReadAll(rest)
 	f.Add(`{"instance":"i","runs":{"a":{"weights":{"2026-01-10":301},"sheets":{"2026-01-10":301}}}}`, slices.Concat(line, []byte("\n"), body))

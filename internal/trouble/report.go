@@ -28,6 +28,8 @@ type Report struct {
 	// Version is absent until a member has reported, which those of 0.4.0 and earlier never do.
 	Version  string    `json:"version,omitempty"`
 	Problems []Problem `json:"problems,omitempty"`
+	// CorrectsPrices is absent for release 0.5.0 and earlier.
+	CorrectsPrices bool `json:"corrects_prices,omitempty"`
 }
 
 // Member is a daemon with its latest report.
@@ -56,7 +58,7 @@ func Decode(data []byte) (*Report, error) {
 
 // bounded applies the limits, and marks what it leaves out.
 func (r Report) bounded() Report {
-	out := Report{Version: line(r.Version, maxName)}
+	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices}
 	for i, p := range r.Problems {
 		if i == maxProblems-1 && len(r.Problems) > maxProblems {
 			rest := fmt.Sprintf("%d more problems", len(r.Problems)-i)

@@ -57,7 +57,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if strings.ContainsAny(fmt.Sprint(r), "\x1b\r") || strings.Contains(r.Version, "\n") {
-			t.Errorf("control characters in %q", r)
+			t.Errorf("control characters in %+v", r)
 		}
 		if again, err := Decode(r.Encode()); err != nil || !reflect.DeepEqual(again, r) {
 			t.Errorf("%+v became %+v, %v", r, again, err)

@@ -124,6 +124,7 @@ func (a *Agent) adminMux() *admin.Mux {
 	})
 	m.Handle("GET /api/v1/names", func(*http.Request) (any, error) { return a.names.table.Load().Summaries(), nil })
 	m.Handle("GET /api/v1/usage", a.adminUsage)
+	m.Handle("GET /api/v1/usage/preview", func(r *http.Request) (any, error) { return a.records.prices().ServePreview(r) })
 	a.mountRecent(m.Handle)
 	if a.gossip != nil {
 		operator.MountChanges(m, a.gossip)

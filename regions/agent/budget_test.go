@@ -169,6 +169,34 @@ func TestCostAtAProvider(t *testing.T) {
 	})
 }
 
+func TestSpentBudgetOpensOnlyAFreeProvider(t *testing.T) {
+	withProvider(t, func(int64, string) hostedReply { return hostedReply{http.StatusOK, hostedChunk + hostedEnd} }, func(s *hostedSite) {
+		o := s.opts
+		o.Keys = ringWith(s.t, keyring.Key{ID: "paid", Limits: quota.Limits{Budget: budget.Unit}, Providers: []string{"acme"}})
+		s.counts.Months.Spend(time.Now(), budget.Account{Name: "paid"}.MoneyID(), int64(budget.Unit))
+		s.model = "chat"
+		s.pods[0].Crash()
+		<-time.After(5 * time.Second)
+		own, hosted := budget.Item{Model: "chat"}, budget.Item{Model: "chat", Provider: "acme"}
+		for _, c := range []struct {
+			prices map[budget.Item]budget.Price
+			calls  int64
+		}{
+			{map[budget.Item]budget.Price{own: {}}, 0},
+			{map[budget.Item]budget.Price{own: {}, hosted: {Output: budget.Unit}}, 0},
+			{map[budget.Item]budget.Price{own: {}, hosted: {}}, 1},
+		} {
+			o.Book.Prices = c.prices
+			if err := s.Reload(o); err != nil {
+				s.t.Fatal(err)
+			}
+			if got, body := s.ask("paid", "5s"); s.calls.Load() != c.calls {
+				s.t.Errorf("at %v: got %s %s after %d calls", c.prices, got, body, s.calls.Load())
+			}
+		}
+	})
+}
+
 // The source region has no profile for the model, so the tokens are counted by a region that has not seen the token.
 func TestGrantsTeamPaysInAnotherRegion(t *testing.T) {
 	t.Parallel()

@@ -59,7 +59,7 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 			f.graces[c.Name], graced = grace, append(graced, c.Name)
 		case gossip.RouteChange:
 			err = f.applyRoute(c)
-		case gossip.TeamChange, gossip.PriceChange:
+		case gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind:
 			err = f.applyToBook(c)
 		}
 		if name := [2]string{c.Kind, c.Name}; err != nil {

@@ -54,6 +54,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
 	g.Go(func() error { return a.maintainTotals(parts) })
+	g.Go(func() error { return a.records.prices().Run(parts) })
+	g.Go(func() error { return a.watchBilling(parts) })
 	g.Go(func() error { return a.records.outages.Run(parts) })
 	for _, l := range a.listeners {
 		g.Go(func() error {

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/repricing"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -41,9 +43,10 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger   *totals.Store     // nil with Usage.File; see totals
-	file     *usagefile.Shared // nil without Usage.File
-	tracer   *tracing.Tracer   // nil without Tracing.Endpoint
+	ledger   *totals.Store            // nil with Usage.File; see totals
+	file     *usagefile.Shared        // nil without Usage.File
+	tracer   *tracing.Tracer          // nil without Tracing.Endpoint
+	prices   func() *repricing.Keeper // created on first use, when the agent is assembled
 	outages  *outage.Watch
 	running  atomic.Int64 // requests in progress
 	receipts atomic.Int64 // directors that have saved the final count
@@ -53,6 +56,7 @@ type records struct {
 // must call closeRecords, even after an error.
 func (a *Agent) openRecords() (err error) {
 	o, r := &a.opts, &a.records
+	r.prices = sync.OnceValue(a.newPriceKeeper)
 	name := o.Gossip.Name
 	if o.Standalone {
 		name = ""
@@ -165,7 +169,7 @@ func (a *Agent) adminUsage(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	store, err := a.records.totals()
+	store, err := a.records.prices().Store()
 	if err != nil {
 		return nil, &admin.Error{Status: http.StatusServiceUnavailable, Err: err}
 	}

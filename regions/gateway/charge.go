@@ -1,19 +1,21 @@
 package gateway
 
 import (
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // charge gives a record its cost, charges it to the request's key, team and provider, and writes it. unbilled are
 // further tokens that count only toward the limits per minute and day.
 func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
-	if rec.Total() <= 0 {
+	if rec.Total()+unbilled <= 0 {
 		g.opts.Record(rec)
 		return
 	}
 	now, t := g.opts.Now(), g.tariffOf(v)
 	payer, tokens := t.payer(), rec.Total()+unbilled
-	rec.Cost = g.costOf(v, t, rec)
+	g.setCost(v, t, rec)
 	if g.mayWaive(v) {
 		g.billUnlessMoved(v, payer, *rec)
 	} else {
@@ -31,12 +33,33 @@ func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
 	}
 }
 
-// costOf returns the cost of a record's tokens at the model and provider that served. If those have no price, the
-// request's quote applies, so that a fallback is no way around a budget.
-func (g *Gateway) costOf(v *requestState, t tariff, rec *usage.Record) usage.Money {
-	price, ok := v.names.PriceOf(t.book, rec.Provider, v.route.model, v.asked)
-	if !ok {
-		price = v.quote
+// setCost sets a record's cost, and how it came about.
+func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
+	price, basis := g.priceOf(v, t, rec.Provider)
+	if latest := &g.policy.Load().book; len(latest.Corrections) > len(t.book.Corrections) {
+		// A price that was corrected while the request ran must not use up a budget.
+		if newPrice, newBasis := g.priceOf(v, tariff{t.key, latest}, rec.Provider); newBasis.Correction > basis.Correction {
+			price, basis = newPrice, newBasis
+		}
 	}
-	return g.rounder.Cost(rec.Key, price, rec.Tokens)
+	if !basis.Found {
+		g.unpricedUses.note(rec.Time, modelUse{v.route.model, v.asked, rec.Provider})
+	}
+	payer := t.payer()
+	basis.KeyBudget = payer.Key.Limits.Budget > 0
+	basis.TeamBudget = payer.Team.Limits.Budget > 0
+	rec.Pricing = basis
+	rec.Cost = g.rounder.Cost(rec.Key, price, rec.Tokens)
+}
+
+// priceOf returns the price of the model and provider that have served a request. If those have none, the highest price of
+// the chosen model applies, so that a fallback is no way around a budget.
+func (g *Gateway) priceOf(v *requestState, t tariff, provider string) (budget.Price, pricing.Basis) {
+	sought := v.names.Sought(make([]budget.Item, 0, budget.UsualSought), provider, v.route.model, v.asked)
+	if _, found := t.book.Find(sought); found {
+		return t.book.BasisOf(sought)
+	}
+	highest, at, _ := g.quoteModel(v, t, v.chosen)
+	_, basis := t.book.BasisOf(v.names.Sought(sought, at, v.chosen, v.asked))
+	return highest, basis
 }

@@ -58,7 +58,7 @@ func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *r
 	if v.route.name == routeChat && !v.route.isOllama() && g.opts.Fields != nil {
 		g.opts.Fields.Sample(v.begun, v.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
-	fallback := mayFallBack(v, *req)
+	fallback := mayFallBack(v, *req) && g.affords(v, "", v.routing.route.Fallback)
 	v.resort = g.providersFor(v, req, fallback)
 	engineResolves := v.routing.route == nil && v.route.isOllamaSpelling(v.asked, v.route.model)
 	keepsName := v.asked == "" || engineResolves

@@ -260,6 +260,7 @@ type Gateway struct {
 	limitedTeams  recent.Keys
 	accounts      accounts.Ledgers
 	budgetQueues  accounts.Queues
+	unpricedUses  unpricedUses
 	rounder       budget.Rounder
 }
 

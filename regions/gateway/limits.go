@@ -23,11 +23,11 @@ const maxBudgetWait = 5 * time.Minute
 // It skips requests that only look something up, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
 func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
+	v.chosen = v.route.model
 	engineWorks := !v.route.takesNoSlot() || v.route.name == routeTokenize
 	if v.spilled.From != "" || !engineWorks {
 		return nil
 	}
-	v.quote, _ = g.quote(v, g.tariffOf(v))
 	if err := g.expectBackground(v); err != nil || v.key == nil {
 		return err
 	}
@@ -56,6 +56,9 @@ func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.G
 		payer.Key.Limits.ConcurrentStreams, payer.Team.Limits.ConcurrentStreams, size = 0, 0, quota.Size{}
 	}
 	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
+	if isMonthly := d.Exceeded == accounts.Spent || d.Exceeded == accounts.Reserved; isMonthly && g.isFree(v, t) {
+		grant, d = g.accounts.AdmitFree(g.opts.Now(), payer, size)
+	}
 	if grant == nil {
 		return nil, d, &refusal{status: http.StatusTooManyRequests, reason: string(d.Exceeded), retry: int(d.RetryAfter / time.Second), text: d.Text}
 	}

@@ -3,6 +3,7 @@ package gateway
 import (
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -36,6 +37,10 @@ func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback b
 	if fallback {
 		need.Models = append(need.Models, v.names.SpellingsOf(v.routing.route.Fallback)...)
 	}
+	isTooCostly := func(name string) bool {
+		return slices.ContainsFunc(need.Models, func(m regions.ModelName) bool { return !g.affords(v, name, v.names.Canonical(m)) })
+	}
+	need.Providers = slices.DeleteFunc(slices.Clone(need.Providers), isTooCostly)
 	return g.opts.Providers.For(need)
 }
 

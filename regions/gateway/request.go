@@ -65,7 +65,7 @@ type requestState struct {
 	endSpan      func(*usage.Record) // nil without tracing
 	grant        *accounts.Grant     // nil unless the request counts toward fleet-wide limits
 	book         *budget.Book        // the teams and prices at its admission
-	quote        budget.Price        // the highest price that it could meet then
+	chosen       regions.ModelName   // its model then, which a fallback may have replaced
 	resort       *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream

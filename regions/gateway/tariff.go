@@ -60,33 +60,39 @@ func (g *Gateway) quote(v *requestState, t tariff) (highest budget.Price, priced
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}
-	highest, priced = g.quoteModel(v, t, v.route.model)
+	highest, _, priced = g.quoteModel(v, t, v.route.model)
 	if route := v.routing.route; priced && route != nil && route.Fallback != "" && rightsOf(t.key, v.names).Model(route.Fallback) {
-		price, _ := g.quoteModel(v, t, route.Fallback)
+		price, _, _ := g.quoteModel(v, t, route.Fallback)
 		highest = highest.Max(price)
 	}
 	return highest, priced
 }
 
-func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName) (highest budget.Price, priced bool) {
+// quoteModel is like quote for one model. at is the last provider that has raised the price, or "".
+func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName) (highest budget.Price, at string, priced bool) {
 	highest, priced = v.names.PriceOf(t.book, "", model, v.asked)
-	if pricedOrHosted := priced || !g.isInFleet(v, model); t.key == nil || !pricedOrHosted {
-		return highest, priced
+	if t.key == nil || len(t.key.Providers) == 0 {
+		return highest, "", priced
+	}
+	if !priced && g.isInFleet(v, model) {
+		return highest, "", false
 	}
 	for _, provider := range t.key.Providers {
-		if price, ok := v.names.PriceOf(t.book, provider, model, v.asked); ok {
-			highest, priced = highest.Max(price), true
+		price, ok := v.names.PriceOf(t.book, provider, model, v.asked)
+		if raises := !priced || highest.Max(price) != highest; ok && raises {
+			highest, at, priced = highest.Max(price), provider, true
 		}
 	}
-	return highest, priced
+	return highest, at, priced
 }
 
 // unpriced returns the error for a request that a budget could not count.
 func (g *Gateway) unpriced(v *requestState) *refusal {
 	model := v.route.model
-	problem := "has no price"
-	if !g.isInFleet(v, model) {
-		problem = "does not exist or has no price"
+	problem := "does not exist or has no price"
+	if g.isInFleet(v, model) {
+		problem = "has no price"
+		g.unpricedUses.note(g.opts.Now(), modelUse{model: model, asked: v.asked})
 	}
 	return &refusal{
 		status: http.StatusForbidden, reason: "no-price", param: "model",

@@ -16,6 +16,9 @@ const maxUnmeasured = 4096
 // toward the key's limits. Otherwise a key that abandons all its requests would never reach them.
 func (g *Gateway) estimateUnseen(v *requestState) (unbilled int64) {
 	rec := &v.rec
+	if rec.PodWait.Unbilled > 0 && v.countsTokens() {
+		return rec.PodWait.Unbilled
+	}
 	if !rec.Unseen {
 		if rec.Outcome == usage.Served && rec.Provider == "" && rec.Shape.Choices() == 1 && v.fields.Samples <= 1 {
 			g.paces.Observe(v.route.model, rec.Output, rec.OnPod)

@@ -6,12 +6,14 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/podqueue"
 )
 
 // inFlight tracks the running attempts per destination and model.
 type inFlight struct {
-	mu sync.Mutex
-	at map[regions.Seat]map[*attempt]struct{}
+	mu        sync.Mutex
+	at        map[regions.Seat]map[*attempt]struct{}
+	histories map[regions.Seat]*podqueue.History // see podwait.go
 }
 
 func (f *inFlight) begin(a *attempt) {
@@ -62,8 +64,13 @@ func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 }
 
 // Keep frees the state of pods that hold no request. Call it with the current pods whenever they change.
-func (p *Proxy) Keep([]regions.Pod) {
+func (p *Proxy) Keep(pods []regions.Pod) {
+	isListed := map[regions.PodID]bool{}
+	for i := range pods {
+		isListed[pods[i].ID] = true
+	}
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
 	maps.DeleteFunc(p.inFlight.at, func(_ regions.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
+	maps.DeleteFunc(p.inFlight.histories, func(at regions.Seat, _ *podqueue.History) bool { return !isListed[at.Pod] })
 }

@@ -242,6 +242,7 @@ func (a *attempt) addToAccount(outcome *regions.Outcome) {
 	}
 	try.Hosted = a.x.provider() != nil
 	account.AddAttempt(try)
+	a.notePodWait(outcome)
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
 }
 
@@ -270,7 +271,13 @@ func (x *exchange) fillRecord() {
 	hasStarted := a.delivered.Load() && !a.turn.waiting.Load()
 	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
-	if !x.req.Aside && usedPod {
+	switch wait := &x.account.PodWait; {
+	case x.req.Aside, !usedPod:
+	case gaveUp && wait.Only && x.reportedTokens().Total() == 0:
+		if wait.Presumed {
+			wait.Unbilled = x.tokens().Total()
+		}
+	default:
 		rec.Tokens = x.tokens()
 		x.timeOnPod(gaveUp)
 	}
@@ -279,7 +286,7 @@ func (x *exchange) fillRecord() {
 // timeOnPod notes how long the request has run, from which the gateway estimates output that it has not seen.
 func (x *exchange) timeOnPod(gaveUp bool) {
 	account, a := x.account, x.current
-	queued := time.Duration(a.turn.waited.Load())
+	queued := time.Duration(a.turn.waited.Load()) + account.PodWait.Took
 	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began

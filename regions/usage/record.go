@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 )
 
 // Tokens is the number of tokens that a request used.
@@ -77,9 +79,11 @@ type Record struct {
 	Queue Duration `json:"queue_ms"` // time spent waiting for a slot
 	TTFT  Duration `json:"ttft_ms"`  // time from the end of the request body to the first output
 	Tokens
-	Cost    Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
-	Retries int   `json:"retries"`
-	Resumes int   `json:"resumes"`
+	Cost Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
+	// Pricing says how Cost came about, so that reports can apply later corrections.
+	Pricing pricing.Basis `json:"pricing,omitzero"`
+	Retries int           `json:"retries"`
+	Resumes int           `json:"resumes"`
 
 	TraceID string `json:"trace_id,omitempty"`
 	// Skipped is the number of refusals that were left out since the previous record of a refusal.

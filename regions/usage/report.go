@@ -81,8 +81,10 @@ type Report struct {
 	Since string `json:"since"`
 	Until string `json:"until"`
 	Rows  []Row  `json:"rows"`
-	// Warnings say which usage may be missing from Rows.
+	// Warnings say which usage or costs may be missing from Rows.
 	Warnings []string `json:"warnings,omitempty"`
+	// Corrections describes the corrections of prices that have changed costs in Rows.
+	Corrections []string `json:"corrections,omitempty"`
 }
 
 // Query selects and groups rows. Create it with [ParseQuery].

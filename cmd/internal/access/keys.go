@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -59,6 +60,9 @@ func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (
 		return r, err
 	}
 	r.Warnings = slices.Concat(r.Warnings, warnings, unmatchedNames(ctx, s, &r.Key))
+	if given.Team != "" || given.Limits.Budget != 0 {
+		r.Warnings = append(r.Warnings, checkSpent(ctx, s, budget.Account{Name: id})...)
+	}
 	r.Notes = countingNotes(before.Limits, r.Key.Limits, time.Now())
 	if before.Team != "" && before.Team != r.Key.Team {
 		r.Notes = append(r.Notes, fmt.Sprintf("%s has left the team %s, which keeps the key's use so far", id, before.Team))

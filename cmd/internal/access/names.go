@@ -7,6 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // ReadNames returns a daemon's table of models, without routes. fetch reads a path of its admin API. The table is empty
@@ -18,4 +20,16 @@ func ReadNames(ctx context.Context, fetch func(ctx context.Context, path string,
 		err = nil
 	}
 	return names.FromSummaries(all), err
+}
+
+// Routes returns the routes among records that this release can read.
+func (records Records) Routes() (routes []modelroute.Route) {
+	for name, change := range records {
+		var route modelroute.Route
+		if change.ReadRecord(&route) == nil {
+			route.Name = regions.ModelName(name)
+			routes = append(routes, route)
+		}
+	}
+	return routes
 }

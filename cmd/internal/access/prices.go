@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -38,25 +37,10 @@ func SetPrice(ctx context.Context, s Store, item budget.Item, price budget.Price
 		return Receipt{}, err
 	}
 	if old, had := v.book.Prices[item]; had && old != price {
-		r.Notes = []string{"replaces " + DescribePrice(old) + "; earlier requests keep their cost"}
+		r.Notes = []string{"replaces " + old.Describe() + "; earlier requests keep their cost, unless you add --since"}
 	}
-	names := keyring.Key{Models: []regions.ModelName{item.Model}}
-	if item.Provider != "" {
-		names.Providers = []string{item.Provider}
-	}
-	r.Warnings = slices.Concat(r.Warnings, v.warnings, unmatchedNames(ctx, s, &names))
+	r.Warnings = append(r.Warnings, v.setPrice(ctx, s, item, price)...)
 	return r, nil
-}
-
-// DescribePrice returns the three amounts of a price. It spells out 0, which is also what a shell leaves of $10.
-func DescribePrice(p budget.Price) string {
-	amount := func(m usage.Money) string {
-		if m == 0 {
-			return "0 (free)"
-		}
-		return m.String()
-	}
-	return fmt.Sprintf("input %s, cached %s, output %s", amount(p.Input), amount(p.Cached), amount(p.Output))
 }
 
 // RemovePrice removes the price of a model.
@@ -69,7 +53,7 @@ func RemovePrice(ctx context.Context, s Store, item budget.Item) (Receipt, error
 		return Receipt{}, Invalid(fmt.Errorf("%q has no price; see rhumb prices list", item))
 	}
 	r, err := s.Change(ctx, gossip.PriceChange, item.String(), remove)
-	r.Notes = []string{"unless it inherits another price, its requests now cost nothing, and get 403 under a budget"}
+	r.Warnings = append(r.Warnings, "unless it inherits another price, its requests now cost nothing, and get 403 under a budget")
 	return r, err
 }
 

@@ -33,11 +33,31 @@ type survey struct {
 	onlyKeys bool               // the book is not known
 	overview *adminapi.Overview // nil if no gateway can be asked
 	names    names.Table
+	namesErr error
 	warnings []string
 }
 
-// takeSurvey fails unless every daemon can apply teams, prices and monthly limits. Releases that report no version cannot.
-func takeSurvey(ctx context.Context, s Store) (*survey, error) {
+// feature is something that earlier releases cannot apply.
+type feature struct {
+	name        string
+	lastWithout string // release
+	isIn        func(trouble.Report) bool
+	// outlastsOutage lets operators go on using it while members of unknown releases are down.
+	outlastsOutage bool
+}
+
+var (
+	hasBudgets     = feature{name: "teams, prices and monthly limits", lastWithout: "0.4.0", isIn: hasVersion, outlastsOutage: true}
+	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r trouble.Report) bool { return r.CorrectsPrices }}
+)
+
+func hasVersion(r trouble.Report) bool { return r.Version != "" }
+
+// takeSurvey fails unless every daemon can apply teams, prices and monthly limits.
+func takeSurvey(ctx context.Context, s Store) (*survey, error) { return surveyFor(ctx, s, hasBudgets) }
+
+// surveyFor fails unless every daemon has a feature.
+func surveyFor(ctx context.Context, s Store, needed feature) (*survey, error) {
 	book, bookErr := readBook(ctx, s) // this also waits for a director that is starting
 	v := &survey{book: book, onlyKeys: errors.Is(bookErr, ErrOnlyKeys)}
 	if v.onlyKeys {
@@ -45,26 +65,34 @@ func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 	}
 	o, err := awaitVersions(ctx, s)
 	if errors.Is(err, ErrNoGateway) {
+		v.readNames(ctx, s)
 		return v, bookErr
 	} else if err != nil {
 		// The cause is not wrapped, because an agent's 404 would be taken for that of a daemon without changes.
 		return nil, cmp.Or(bookErr, errors.New("nothing was changed, because the members' releases could not be checked: "+err.Error()))
 	}
 	v.overview = o
-	table, _ := ReadNames(ctx, s.Fetch) // it only refines warnings, and is empty after an error
-	v.names = *table
-	older, down := withoutVersion(o)
+	v.readNames(ctx, s)
+	older, down := membersWithout(o, needed.isIn)
 	// Once teams or prices are in use, an outage must not keep an operator from changing them.
-	isFirstUse := len(book.Teams)+len(book.Prices) == 0
+	mayBeDown := needed.outlastsOutage && len(book.Teams)+len(book.Prices) > 0
 	switch {
 	case len(older) > 0:
-		return nil, fmt.Errorf("nothing was changed, because teams, prices and monthly limits need a later release than 0.4.0; upgrade and restart %s", strings.Join(older, ", "))
-	case len(down) > 0 && isFirstUse:
-		return nil, fmt.Errorf("nothing was changed, because these members are down, and may run release 0.4.0 or earlier: %s; start or retire them", strings.Join(down, ", "))
+		return nil, fmt.Errorf("nothing was changed, because %s need a later release than %s; upgrade and restart %s", needed.name, needed.lastWithout, strings.Join(older, ", "))
+	case len(down) > 0 && !mayBeDown:
+		return nil, fmt.Errorf("nothing was changed, because these members are down, and may run release %s or earlier: %s; start or retire them", needed.lastWithout, strings.Join(down, ", "))
 	case len(down) > 0:
-		v.warnings = []string{"these members are down, and must return with a later release than 0.4.0: " + strings.Join(down, ", ")}
+		v.warnings = []string{"these members are down, and must return with a later release than " + needed.lastWithout + ": " + strings.Join(down, ", ")}
 	}
 	return v, bookErr
+}
+
+// readNames reads the models and the operators' routes. After an error it leaves them out, and sets namesErr.
+func (v *survey) readNames(ctx context.Context, s Store) {
+	table, tableErr := ReadNames(ctx, s.Fetch)
+	routes, routesErr := s.Records(ctx, gossip.RouteChange)
+	v.names = *table.WithRoutes(routes.Routes())
+	v.namesErr = cmp.Or(tableErr, routesErr)
 }
 
 // awaitVersions returns the overview once all running members have reported a version, or have had the time to.
@@ -74,7 +102,7 @@ func awaitVersions(ctx context.Context, s Store) (*adminapi.Overview, error) {
 		if err := s.Fetch(ctx, overviewPath, o); err != nil {
 			return nil, err
 		}
-		if older, _ := withoutVersion(o); len(older) == 0 || len(o.Members) == 0 || time.Now().After(end) {
+		if older, _ := membersWithout(o, hasVersion); len(older) == 0 || len(o.Members) == 0 || time.Now().After(end) {
 			return o, nil
 		}
 		if !wakeup.Sleep(ctx, time.Second/2) {
@@ -83,8 +111,8 @@ func awaitVersions(ctx context.Context, s Store) (*adminapi.Overview, error) {
 	}
 }
 
-// withoutVersion names the members that have reported no version. It omits agents that others have replaced.
-func withoutVersion(o *adminapi.Overview) (running, down []string) {
+// membersWithout names the members whose reports lack a feature. It omits agents that others have replaced.
+func membersWithout(o *adminapi.Overview, has func(trouble.Report) bool) (running, down []string) {
 	switch {
 	case len(o.Members) == 0 && o.Standalone:
 		return []string{"the running gateway"}, nil
@@ -96,7 +124,11 @@ func withoutVersion(o *adminapi.Overview) (running, down []string) {
 			return m.Role == "agent" && other.Role == "agent" && other.Region == m.Region && !other.Down
 		}
 		switch {
-		case m.Version != "":
+		case has(m.Report):
+		case o.Standalone:
+			running = append(running, "the running gateway")
+		case m.Name == o.Director: // it drops what it does not know from the reports of the others
+			return []string{m.Name}, nil
 		case !m.Down:
 			running = append(running, m.Name)
 		case !slices.ContainsFunc(o.Members, replaces):
@@ -129,9 +161,11 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 	lacking := map[string]bool{}
 	check := func(model, provider string) {
 		asked := regions.ModelName(model)
-		_, priced := v.names.PriceOf(&v.book, provider, cmp.Or(regions.ModelName(v.overview.Aliases[model]), asked), asked)
-		if !priced && v.names.RightsOf(k.Allows).MaySend(asked) {
-			lacking[model] = true
+		for _, target := range v.targetsOf(asked) {
+			_, priced := v.names.PriceOf(&v.book, provider, target, asked)
+			if !priced && v.names.RightsOf(k.Allows).MaySend(asked) {
+				lacking[model] = true
+			}
 		}
 	}
 	for _, r := range v.overview.Regions {
@@ -152,12 +186,16 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 }
 
 // someOf lists the first names, and counts the rest.
-func someOf(names []string) string {
-	const shown = 20
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
+func someOf[Name ~string](names []Name) string {
+	const most = 20
+	var shown []string
+	for _, name := range names[:min(len(names), most)] {
+		shown = append(shown, string(name))
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	if len(names) <= most {
+		return strings.Join(shown, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(names)-most)
 }
 
 // countingNotes says from when each monthly limit that has been set or changed counts.

@@ -60,7 +60,7 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 	r.Notes = countingNotes(before.Limits, after.Limits, time.Now())
 	r.Warnings = append(r.Warnings, v.warnings...)
 	if after.Limits.Budget != 0 {
-		r.Warnings = append(r.Warnings, v.unpriced(nil)...)
+		r.Warnings = slices.Concat(r.Warnings, v.unpriced(nil), checkSpent(ctx, s, budget.Account{Name: name, IsTeam: true}))
 	}
 	return after.Limits, r, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 )
 
 const (
@@ -96,7 +97,7 @@ func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange} {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind} {
 		ofKind, from, err := s.list(ctx, kind)
 		if kind != gossip.KeyChange && adminclient.HasStatus(err, http.StatusBadRequest) {
 			break // a member of an earlier release knows only the first kinds

@@ -18,6 +18,7 @@ var pure = []string{
 	"internal/listing", "internal/names",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/verdict",
 	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/sender",
+	"internal/pricing", "regions/internal/podqueue",
 	"regions/outlier", "regions/override",
 	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",
 	"regions/quota", "regions/scale", "regions/slots", "regions/spelling", "regions/spill",

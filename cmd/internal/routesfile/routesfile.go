@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -48,7 +49,7 @@ func Apply(path string, o *agent.Options) error {
 }
 
 func apply(c *gossip.Change, o *agent.Options) error {
-	if c.Kind == gossip.TeamChange || c.Kind == gossip.PriceChange {
+	if budget.Holds(c.Kind) {
 		return o.Book.Set(c.Kind, c.Name, c.ReadRecord)
 	}
 	var r modelroute.Route

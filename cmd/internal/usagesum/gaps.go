@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -144,9 +145,13 @@ func (r *reader) readTotals(now func() time.Time) (stores []string, expected int
 	}
 	q := r.q
 	q.By = nil
-	report, _ := store.Report(q) // empty for days that only the records still have
-	r.warnings = append(r.warnings, report.Warnings...)
-	return stores, weight(report)
+	r.terms = store.Terms()
+	if store.CheckWindow(q) != nil { // only the records still have those days
+		return stores, 0
+	}
+	gaps := store.Scan(q, nil, func(row *usage.Row, _ *pricing.Lot) { expected += totals.Weight(*row) })
+	r.warnings = append(r.warnings, gaps...)
+	return stores, expected
 }
 
 func weight(report usage.Report) (sum int64) {

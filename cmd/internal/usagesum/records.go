@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -23,7 +25,9 @@ type reader struct {
 	files      []file
 	opened     []os.FileInfo
 	warnings   []string
-	hasRecords bool // of any day
+	hasRecords bool         // of any day
+	terms      budget.Terms // of the totals beside the files
+	bill       *budget.Bill
 
 	runs   map[string]*sequence
 	series map[totals.Series]rotation
@@ -45,12 +49,15 @@ func (r *reader) overlaps(from, to time.Time) bool {
 	return from.UTC().Format(time.DateOnly) <= r.q.Until && r.q.Since <= to.UTC().Format(time.DateOnly)
 }
 
-func (r *reader) sum(now func() time.Time) (usage.Report, error) {
+func (r *reader) sum(now func() time.Time, changeFiles []string) (usage.Report, error) {
 	for _, f := range r.files {
 		series, _ := seriesOf(f.path)
 		r.seriesAt(series)
 	}
 	stores, expected := r.readTotals(now) // first, because a running agent goes on writing
+	terms, warnings := withGatewayTerms(r.terms, stores, changeFiles)
+	r.warnings = append(r.warnings, warnings...)
+	r.bill = budget.NewBill(terms)
 	var failed error
 	report := r.q.Sum(func(yield func(usage.Row) bool) {
 		for _, f := range r.files {
@@ -66,6 +73,7 @@ func (r *reader) sum(now func() time.Time) (usage.Report, error) {
 	r.checkSequences()
 	r.checkRotations(now())
 	report.Warnings = totals.Abridge(r.warnings)
+	r.bill.Annotate(&report)
 	return report, failed
 }
 
@@ -98,7 +106,8 @@ func (r *reader) read(f file, found func(usage.Row)) error {
 		if rec.Lost > 0 && r.overlaps(time.Time{}, rec.Time) {
 			lost += rec.Lost
 		}
-		if row, counts := rec.Row(); counts {
+		if row, counts := rec.Row(); counts && r.overlaps(rec.Time, rec.Time) && totals.Selects(&r.q, &row) {
+			row.Cost = r.bill.Add(&row, &pricing.Lot{Basis: rec.Pricing, First: row.Day, Last: row.Day}).Cost
 			found(row)
 		}
 	})

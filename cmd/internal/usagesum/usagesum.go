@@ -14,8 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// Report sums usage files and directories of them, or else saved totals.
-func Report(q usage.Query, paths []string, now func() time.Time) (usage.Report, error) {
+// Report sums usage files and directories of them, or else saved totals. changeFiles are further files with the
+// corrections of prices, besides those that the totals know.
+func Report(q usage.Query, paths []string, now func() time.Time, changeFiles ...string) (usage.Report, error) {
 	var stores []string
 	r := newReader(q)
 	for _, path := range paths {
@@ -27,20 +28,24 @@ func Report(q usage.Query, paths []string, now func() time.Time) (usage.Report, 
 		}
 	}
 	if len(stores) == 0 {
-		return r.sum(now)
+		return r.sum(now, changeFiles)
 	}
 	if len(r.files) > 0 {
 		return usage.Report{}, fmt.Errorf("%s has totals and %s has records; give only one kind", stores[0], r.files[0].path)
 	}
-	return sumStores(q, stores, now)
+	return sumStores(q, stores, now, changeFiles)
 }
 
-func sumStores(q usage.Query, paths []string, now func() time.Time) (usage.Report, error) {
+func sumStores(q usage.Query, paths []string, now func() time.Time, changeFiles []string) (usage.Report, error) {
 	store, err := totals.Inspect(now, paths...)
 	if err != nil {
 		return usage.Report{}, err
 	}
-	return store.Report(q)
+	terms, warnings := withGatewayTerms(store.Terms(), paths, changeFiles)
+	store.SetTerms(terms)
+	report, err := store.Report(q)
+	report.Warnings = append(report.Warnings, warnings...)
+	return report, err
 }
 
 // file is a file that may have records.

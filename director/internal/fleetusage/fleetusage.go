@@ -81,15 +81,15 @@ func New(store *totals.Store, o Options) *Collector {
 
 // Report returns the fleet's usage, with a warning for each gap. It fails as [totals.Store.Report] does.
 func (c *Collector) Report(ctx context.Context, q usage.Query) (usage.Report, error) {
-	members, warnings := c.refresh(ctx, q.Until)
+	members, warnings := c.Refresh(ctx, q.Until)
 	report, err := c.store.Report(q, members...)
 	report.Warnings = append(report.Warnings, warnings...)
 	return report, err
 }
 
-// refresh has the agents read, unless that has just been done. It returns their names, and a warning for each agent or
+// Refresh has the agents read, unless that has just been done. It returns their names, and a warning for each agent or
 // region whose usage up to the given day it lacks.
-func (c *Collector) refresh(ctx context.Context, until string) (names, warnings []string) {
+func (c *Collector) Refresh(ctx context.Context, until string) (names, warnings []string) {
 	recent := c.opts.Now().Add(-freshFor)
 	c.awaitPoll(ctx, recent)
 	agents := c.opts.Agents()

@@ -19,7 +19,7 @@ func (c *Collector) Keys(ctx context.Context, f usage.Filter) keylist.List {
 	var list keylist.List
 	var reading sync.WaitGroup
 	reading.Go(func() { list = c.readKeys(ctx, f) })
-	_, missing := c.refresh(ctx, c.opts.Now().UTC().Format(time.DateOnly))
+	_, missing := c.Refresh(ctx, c.opts.Now().UTC().Format(time.DateOnly))
 	reading.Wait()
 	list.SetLastUse(c.store)
 	list.Warnings = append(list.Warnings, missing...)

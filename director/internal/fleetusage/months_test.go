@@ -9,14 +9,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 var seeds = flag.Uint64("seeds", 1, "number of seeds for TestTwoMonths")
 
 // TestTwoMonths checks that a report never exceeds what was served, and equals it or names an agent of the region that
-// falls short. November has only events that must cause no warning.
+// falls short. November has only events that must cause no warning. Some prices are wrong or late, and once they are
+// corrected the bill must be that of the right ones.
 func TestTwoMonths(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -30,6 +33,7 @@ func TestTwoMonths(t *testing.T) {
 
 type months struct {
 	*world
+	mistakes
 	random                 *rand.Rand
 	price                  usage.Money // of a token
 	pod, machine, retiring *testAgent
@@ -37,14 +41,20 @@ type months struct {
 }
 
 func (m *months) run() {
+	m.book.Prices = map[budget.Item]budget.Price{}
+	m.heard = map[regions.ID]budget.Book{}
 	m.pod, m.machine, m.retiring = m.start("eu/first", ""), m.start("us/machine", m.t.TempDir()), m.start("ap/a", "")
 	m.live("2026-11-01", "2026-11-30", m.rollOut, m.rollOut, m.rollOutWithDirector, m.restartMachine, m.replaceDirector, m.partition,
-		func() { m.retire(m.retiring) }, func() { m.price = 35 })
+		func() { m.retire(m.retiring) }, func() { m.price = 35 }, m.repriceInRestarts, m.repriceInRestarts, m.repriceInRestarts, m.repriceInRestarts)
 	agentBackup, directorBackup := m.copyOf(m.machine.dir), m.copyOf(m.directors[0].dir)
 	m.live("2026-12-01", "2026-12-31", m.rollOut, m.rollOut, m.rollOutWithDirector, m.partition, m.partition, m.killPod, m.killPod,
-		func() { m.killMachine(m.machine.dir) }, func() { m.killMachine(agentBackup) }, func() { m.killDirector(directorBackup) })
+		func() { m.killMachine(m.machine.dir) }, func() { m.killMachine(agentBackup) }, func() { m.killDirector(directorBackup) },
+		m.repriceInPartition, m.repriceInPartition, m.repriceInPartition, m.repriceInPartition)
 	if warnings := m.check("2026-11-01", "2026-11-29"); len(warnings) > 0 {
 		m.t.Errorf("December's faults cause warnings for November: %q", warnings)
+	}
+	if m.stale == 0 {
+		m.t.Error("no agent missed a correction")
 	}
 	if m.shortfalls == 0 {
 		m.t.Error("no usage was lost, so the warnings were not tested")
@@ -91,7 +101,9 @@ func (m *months) traffic() {
 	for _, a := range m.agents {
 		for range 1 + m.random.IntN(3) {
 			key, tokens := m.random.IntN(4), usage.Tokens{Input: 1 + m.random.Int64N(99), Output: m.random.Int64N(99)}
-			m.serve(a, usage.Record{Key: fmt.Sprint("key", key), Team: fmt.Sprint("team", key/2), Tokens: tokens, Cost: m.price * usage.Money(tokens.Total())})
+			r := usage.Record{Model: "steady", Key: fmt.Sprint("key", key), Team: fmt.Sprint("team", key/2), Tokens: tokens, Cost: m.price * usage.Money(tokens.Total())}
+			m.serve(a, r)
+			m.serveNewestModel(a, r)
 		}
 	}
 }
@@ -144,7 +156,11 @@ func (m *months) killDirector(nextDisk string) {
 // check compares each director's bill with what was served, and returns the warnings.
 func (m *months) check(since, until string) (warnings []string) {
 	q := usage.Query{Since: since, Until: until, By: []string{"team", "region"}}
+	if !m.since.IsZero() { // the end of the month checks these days for all models
+		q.Model = "steady"
+	}
 	for _, d := range m.directors {
+		d.store.SetTerms(m.book.Terms())
 		report, err := d.Report(m.t.Context(), q)
 		m.must(err)
 		billed := map[string]usage.Row{}

@@ -40,6 +40,7 @@ const (
 	outputFailing // the first kind that members report about themselves
 	discoveryFailing
 	configRejected
+	billingProblem
 	memberProblem // the last, which stands for all others
 	rttsIgnored
 	regionDraining
@@ -89,6 +90,7 @@ var kinds = [...]struct {
 	outputFailing:    {trouble.Output, "rhumboutputfailing", true},
 	discoveryFailing: {trouble.Discovery, "rhumbdiscoveryfailing", true},
 	configRejected:   {trouble.Config, "rhumbreloadrefused", true},
+	billingProblem:   {trouble.Billing, otherFindings, true},
 	memberProblem:    {trouble.Other, otherFindings, true},
 	rttsIgnored:      {"rtts-ignored", otherFindings, false},
 	regionDraining:   {"region-draining", otherFindings, false},

@@ -7,16 +7,26 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
-// Members returns a warning for each problem that a member reports about itself.
+// Members returns a warning for each problem that a member reports about itself. Those of billing are the fleet's, so
+// each appears once.
 func Members(all []trouble.Member) (out []adminapi.Finding) {
+	var shared []trouble.Problem
 	for _, m := range all {
-		for _, f := range Reported(m.Report) {
+		var own trouble.Report
+		for _, p := range m.Problems {
+			if p.Kind == trouble.Billing {
+				shared = trouble.MergeBilling(shared, p)
+			} else {
+				own.Problems = append(own.Problems, p)
+			}
+		}
+		for _, f := range Reported(own) {
 			f.Title += " on " + m.Role + " " + m.Name
 			f.Region = m.Region
 			out = append(out, f)
 		}
 	}
-	return out
+	return append(out, Reported(trouble.Report{Problems: shared})...)
 }
 
 // Reported returns a warning for each problem in one daemon's report.

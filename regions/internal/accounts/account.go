@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -19,13 +20,10 @@ type Account struct {
 	Limits quota.Limits
 }
 
+func (a Account) named() budget.Account { return budget.Account{Name: a.Name, IsTeam: a.IsTeam} }
+
 // id returns the account's ID in the ledgers.
-func (a Account) id() string {
-	if a.IsTeam {
-		return "\x00team " + a.Name // no key or token has such an ID
-	}
-	return a.Name
-}
+func (a Account) id() string { return a.named().ID() }
 
 // IsMonthly reports whether the account has a monthly limit.
 func (a Account) IsMonthly() bool { return a.Limits.TokensPerMonth > 0 || a.Limits.Budget > 0 }
@@ -61,9 +59,17 @@ func (p Payer) monthlyLimits(yield func(monthlyLimit) bool) {
 
 func (m monthlyLimit) id() string {
 	if m.isMoney {
-		return m.account.id() + "\x00money"
+		return m.account.named().MoneyID()
 	}
 	return m.account.id() + "\x00tokens"
+}
+
+// balance is like [quota.Ledger.Balance], after any corrections of prices.
+func (m monthlyLimit) balance(months *quota.Ledger, now time.Time) (spent, reserved int64) {
+	if m.isMoney {
+		return m.account.named().Balance(months, now)
+	}
+	return months.Balance(now, m.id())
 }
 
 // amount returns the one of its arguments that m counts, in the ledger's unit.

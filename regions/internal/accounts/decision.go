@@ -21,6 +21,8 @@ type Decision struct {
 	// By is the account that has stopped the request, and Text says why.
 	By   Account
 	Text string
+	// OnlyFree means that the request may be served only at the price 0.
+	OnlyFree bool
 }
 
 // subject names the account in a refusal.

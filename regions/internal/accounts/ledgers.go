@@ -60,11 +60,20 @@ func (l *Ledgers) Admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 	return g, d
 }
 
+// AdmitFree is like [Ledgers.Admit] for a request that the caller keeps from costing anything. Budgets do not stop it.
+func (l *Ledgers) AdmitFree(now time.Time, p Payer, size quota.Size) (*Grant, Decision) {
+	p.Key.Limits.Budget = 0
+	p.Team.Limits.Budget = 0
+	g, d := l.Admit(now, p, size, budget.Price{})
+	d.OnlyFree = true
+	return g, d
+}
+
 // checkMonths stops a request unless each monthly limit has something left after the most that the requests in progress
 // can use. Only the last request to be admitted can then exceed it.
 func (l *Ledgers) checkMonths(now time.Time, p Payer) (d Decision) {
 	for m := range p.monthlyLimits {
-		switch spent, reserved := l.Months.Balance(now, m.id()); {
+		switch spent, reserved := m.balance(l.Months, now); {
 		case spent >= m.limit():
 			return m.spent(now)
 		case spent+reserved >= m.limit() && d.Exceeded == "":
@@ -132,8 +141,8 @@ func (l *Ledgers) UsedThisMonth(now time.Time, a Account) []usage.Limit {
 	if !a.IsMonthly() {
 		return nil
 	}
-	tokens, _ := l.Months.Balance(now, monthlyLimit{account: a}.id())
-	cost, _ := l.Months.Balance(now, monthlyLimit{account: a, isMoney: true}.id())
+	tokens, _ := monthlyLimit{account: a}.balance(l.Months, now)
+	cost, _ := monthlyLimit{account: a, isMoney: true}.balance(l.Months, now)
 	return onlySet([]usage.Limit{
 		{Name: "tokens_per_month", Used: tokens / partsPerToken, Limit: a.Limits.TokensPerMonth},
 		{Name: "budget", Used: cost, Limit: int64(a.Limits.Budget)},

@@ -14,7 +14,8 @@ type Account struct {
 	usage.Record
 	Shape Shape
 	// OnPod is how long one pod worked on the request, if it was served without resuming or if Unseen is set.
-	OnPod time.Duration
+	OnPod   time.Duration
+	PodWait PodWait
 	// Unseen reports that the client left before a response that is not streamed had shown its output.
 	Unseen bool
 	// Delegated reports that the request spilled over from a region that cannot count its tokens.
@@ -37,6 +38,17 @@ type Account struct {
 	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
 	Attempts     []Attempt
 	firstAttempt [1]Attempt
+}
+
+// PodWait describes the wait inside its last pod of a request whose client left before any output.
+type PodWait struct {
+	Took time.Duration
+	// Only reports that the pod never started the request.
+	Only bool
+	// Presumed reports that the engine has not said how many requests it runs. The prompt of a request that only waited is
+	// then Unbilled: it costs nothing, but counts toward the limits per minute and day.
+	Presumed bool
+	Unbilled int64
 }
 
 // Progress describes an open gRPC stream. Its messages are numbered from 0.

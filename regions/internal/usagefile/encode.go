@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -39,6 +40,7 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	if r.Cost != 0 {
 		b = append(append(b, `,"cost":`...), r.Cost.String()...)
 	}
+	b = appendBasis(b, r.Pricing)
 	b = appendInt(b, `,"retries":`, r.Retries)
 	b = appendInt(b, `,"resumes":`, r.Resumes)
 	if b = appendOptional(b, `,"trace_id":`, r.TraceID); r.Skipped != 0 {
@@ -52,6 +54,30 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 		b = appendInt(b, `,"seq":`, r.Seq)
 	}
 	return append(b, "}\n"...)
+}
+
+func appendBasis(b []byte, basis pricing.Basis) []byte {
+	if basis == (pricing.Basis{}) {
+		return b
+	}
+	b = append(b, `,"pricing":`...)
+	firstComma := len(b)
+	b = appendOptional(b, `,"sought":`, basis.Sought)
+	b = appendIf(b, `,"found":true`, basis.Found)
+	if basis.Correction != 0 {
+		b = appendInt(b, `,"correction":`, basis.Correction)
+	}
+	b = appendIf(b, `,"key_budget":true`, basis.KeyBudget)
+	b = appendIf(b, `,"team_budget":true`, basis.TeamBudget)
+	b[firstComma] = '{'
+	return append(b, '}')
+}
+
+func appendIf(b []byte, member string, wanted bool) []byte {
+	if wanted {
+		return append(b, member...)
+	}
+	return b
 }
 
 func appendInt[N int | int64](b []byte, key string, n N) []byte {

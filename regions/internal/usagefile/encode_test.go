@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -33,6 +34,7 @@ func FuzzAppendRecord(f *testing.F) {
 				v.SetInt((int64(n) + int64(i)) * 500)
 			}
 		}
+		r.Pricing = pricing.Basis{Sought: text, Found: set&1 != 0, Correction: int64(n), KeyBudget: set&2 != 0, TeamBudget: set&4 != 0}
 		r.Cost = max(r.Cost, -r.Cost)
 		want, err := json.Marshal(r)
 		if got := appendRecord(nil, &r); err != nil || string(got) != string(want)+"\n" {

@@ -759,6 +759,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 | \`model-unlisted\` | No region lists the model; critical if clients were using it. Restore or retire it |
 | \`host-unavailable\` | Restore a region that the host's rules allow |
 | \`address\` | Check the load balancer at that [address](region-health.md#addresses) |
+| \`billing\` | [Set or correct the price](prices.md), or raise the budget |
 | \`director-down\` | Start the director, or retire it |
 | \`geography\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`model-retired\` | Follow the finding's text |
 | \`region-draining\`, \`recovering\`, \`override\` | None; see \`rhumb overrides\` |

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/overview"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/repricing"
+	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+)
+
+// fleetPrices follows the prices and corrections among the fleet's changes.
+type fleetPrices struct {
+	gossip *gossip.Node
+
+	mu      sync.Mutex
+	applied *gossip.ChangeSet
+	book    *budget.Book // replaced rather than changed
+}
+
+// current implements [repricing.Keeper.Book].
+func (p *fleetPrices) current() *budget.Book {
+	if p.gossip.ChangesMissing() != nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	set, _ := p.gossip.ChangeSet()
+	if set == p.applied {
+		return p.book
+	}
+	p.book = new(p.book.Clone())
+	for changes := range set.Since(p.applied) {
+		switch c := &changes[0].Change; {
+		case !budget.Holds(c.Kind):
+		case c.Remove:
+			p.book.Remove(c.Kind, c.Name)
+		default:
+			_ = p.book.Set(c.Kind, c.Name, c.ReadRecord) // the agents report unusable changes
+		}
+	}
+	p.applied = set
+	return p.book
+}
+
+func (n *Node) newPriceKeeper() *repricing.Keeper {
+	prices := &fleetPrices{gossip: n.gossip, applied: new(gossip.ChangeSet), book: new(budget.Book)}
+	return &repricing.Keeper{
+		Totals: func() (*totals.Store, error) { return n.totals, nil },
+		Book:   prices.current, Months: n.counts.Months, Now: n.opts.Now,
+	}
+}
+
+// adminPreview serves [repricing.PreviewPath].
+func (n *Node) adminPreview(r *http.Request) (any, error) {
+	members, unread := n.usage.Refresh(r.Context(), n.opts.Now().UTC().Format(time.DateOnly))
+	preview, err := n.prices.ServePreview(r, members...)
+	preview.Warnings = append(preview.Warnings, unread...)
+	return preview, err
+}
+
+// correctionFindings names the members that have joined with an older release after a price was corrected.
+func (n *Node) correctionFindings(members []trouble.Member) []adminapi.Finding {
+	if len(n.totals.Terms().Corrections) == 0 {
+		return nil
+	}
+	var texts []string
+	for _, m := range members {
+		if m.Version != "" && !m.CorrectsPrices && !m.Down {
+			texts = append(texts, m.Name+" runs release 0.5.0, whose reports and budgets ignore the corrections of prices; upgrade it")
+		}
+	}
+	return overview.AccessDrift.Warnings(texts)
+}

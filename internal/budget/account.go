@@ -1,0 +1,81 @@
+package budget
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Account names a key or a team.
+type Account struct {
+	Name   string
+	IsTeam bool
+}
+
+// ID returns the account's ID in the ledgers.
+func (a Account) ID() string {
+	if a.IsTeam {
+		return "\x00team " + a.Name // no key or token has such an ID
+	}
+	return a.Name
+}
+
+// MoneyID returns the ID under which a monthly ledger counts the account's recorded costs.
+func (a Account) MoneyID() string { return a.ID() + "\x00money" }
+
+func (a Account) refundID() string { return a.ID() + "\x00refund" }
+
+func (a Account) rechargeID() string { return a.ID() + "\x00recharge" }
+
+// Adjustment holds the sums of the costs that corrections have replaced, and of those that they have set. Unlike their
+// difference, both only grow as usage and corrections become known, so of two versions the higher is the better.
+type Adjustment struct{ Refund, Recharge usage.Money }
+
+// Plus returns the sum of two adjustments.
+func (a Adjustment) Plus(b Adjustment) Adjustment {
+	return Adjustment{a.Refund.Plus(b.Refund), a.Recharge.Plus(b.Recharge)}
+}
+
+// Adjust enters the month's adjustment of an account in a ledger. Any member may do so, any number of times. recorded is the
+// account's cost in the same totals, before corrections. What the ledger lacks of that, as after a crash, is not refunded.
+func (a Account) Adjust(months *quota.Ledger, now time.Time, recorded usage.Money, by Adjustment) {
+	counted, _ := months.Balance(now, a.MoneyID())
+	uncounted := max(0, int64(recorded)-counted)
+	months.Raise(now, a.refundID(), int64(by.Refund)-uncounted)
+	months.Raise(now, a.rechargeID(), int64(by.Recharge))
+}
+
+// MaxCounted is the recorded cost at which an account's count for the month stops rising, and so can no longer be lowered.
+const MaxCounted = quota.MaxCount * (Unit / million)
+
+// Balance is like [quota.Ledger.Balance] for the account's budget, after corrections.
+func (a Account) Balance(months *quota.Ledger, now time.Time) (spent, reserved int64) {
+	spent, reserved = months.Balance(now, a.MoneyID())
+	if spent >= int64(MaxCounted) {
+		return spent, reserved
+	}
+	change := months.Highest(now, a.rechargeID()) - months.Highest(now, a.refundID())
+	return max(0, spent+min(change, int64(MaxCounted))), reserved
+}
+
+// String returns a name such as "team research".
+func (a Account) String() string {
+	if a.IsTeam {
+		return "team " + a.Name
+	}
+	return "key " + a.Name
+}
+
+// Spent names the teams and keys that have used up their budgets.
+func Spent(all usage.Limits) (accounts []string) {
+	isSpent := func(l usage.Limit) bool { return l.Name == "budget" && l.Used >= l.Limit }
+	for _, k := range slices.Concat(all.Teams, all.Keys) {
+		if slices.ContainsFunc(k.Limits, isSpent) {
+			accounts = append(accounts, Account{cmp.Or(k.Key, k.Team), k.Key == ""}.String())
+		}
+	}
+	return accounts
+}

@@ -1,0 +1,54 @@
+package budget
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/pricing"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Sought appends the items whose prices can apply to a model with the given names, in order and without repetitions. At a
+// provider, that provider's come first. A name with Ollama's default tag also has the price of the name without it.
+func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
+	for _, at := range [...]string{provider, ""} {
+		for _, name := range names {
+			untagged := regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
+			for _, item := range [...]Item{{name, at}, {untagged, at}} {
+				if item.Model != "" && !slices.Contains(items, item) {
+					items = append(items, item)
+				}
+			}
+		}
+	}
+	return items
+}
+
+// UsualSought is a capacity for the result of [Sought] that nearly always avoids an allocation.
+const UsualSought = 8
+
+// Find returns the first of the items that has a price.
+func (b *Book) Find(sought []Item) (Item, bool) {
+	for _, item := range sought {
+		if _, ok := b.Prices[item]; ok {
+			return item, true
+		}
+	}
+	return Item{}, false
+}
+
+// BasisOf returns the price of the first of the items that has one, and how it was found.
+func (b *Book) BasisOf(sought []Item) (price Price, basis pricing.Basis) {
+	for i, item := range sought {
+		if i > 0 {
+			basis.Sought += pricing.Separator
+		}
+		basis.Sought += item.String()
+		basis.Correction = max(basis.Correction, b.Corrections.Latest(item).Number)
+		price, basis.Found = b.Prices[item]
+		if basis.Found {
+			break
+		}
+	}
+	return price, basis
+}

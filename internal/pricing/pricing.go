@@ -1,0 +1,30 @@
+// Package pricing describes how a request was priced, so that its price can be corrected later. Records and totals store
+// that description, and package budget interprets it.
+package pricing
+
+// Separator separates the names in [Basis.Sought]. No name of a price contains it.
+const Separator = "\t"
+
+// Basis says how tokens were priced. It is zero for those that release 0.5.0 or earlier has recorded.
+type Basis struct {
+	// Sought lists the prices that were looked for, in order, up to the one that applied.
+	Sought string `json:"sought,omitempty"`
+	// Found is false if none of them was set.
+	Found bool `json:"found,omitempty"`
+	// Correction is the number of the latest correction to those prices that the cost includes.
+	Correction int64 `json:"correction,omitempty"`
+	// KeyBudget and TeamBudget name the budgets toward which the cost was counted.
+	KeyBudget  bool `json:"key_budget,omitempty"`
+	TeamBudget bool `json:"team_budget,omitempty"`
+}
+
+// Lot describes usage that has one basis.
+type Lot struct {
+	Basis
+	// First and Last are the days, in UTC, between which it lies.
+	First string `json:"first,omitempty"`
+	Last  string `json:"last,omitempty"`
+}
+
+// IsRecorded reports whether the basis is known.
+func (b *Basis) IsRecorded() bool { return b.Sought != "" }

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/repricing"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
+)
+
+// newPriceKeeper returns the keeper of the agent's totals. In a fleet, the directors adjust the budgets.
+func (a *Agent) newPriceKeeper() *repricing.Keeper {
+	k := &repricing.Keeper{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
+	if a.opts.Standalone {
+		k.Months = a.counts.Months
+	}
+	return k
+}
+
+// knownBook implements [repricing.Keeper.Book].
+func (a *Agent) knownBook() *budget.Book {
+	if a.gossip != nil && a.gossip.ChangesMissing() != nil {
+		return nil
+	}
+	return &a.access.Load().policy.Book
+}
+
+// watchBilling reports missing prices and spent budgets until ctx is canceled. With many keys it does so less often.
+func (a *Agent) watchBilling(ctx context.Context) error {
+	const restFactor = 500
+	var took time.Duration
+	for wakeup.Sleep(ctx, min(max(time.Second, restFactor*took), 30*time.Second)) {
+		began := time.Now()
+		a.gateway.ReportBillingProblems()
+		took = time.Since(began)
+	}
+	return nil
+}
