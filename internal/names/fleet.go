@@ -96,10 +96,5 @@ func (v *View) deriveListing(region regions.ID, reported []regions.ModelName) *l
 }
 
 func (v *View) serves(region regions.ID, model regions.ModelName) bool {
-	r := v.Snapshot.Region(region)
-	if r == nil {
-		return false
-	}
-	m := v.Rosters.Entry(region, r.Models, model)
-	return m != nil && m.Pods.Taking() > 0
+	return roster.HasPods(v.Rosters, v.Snapshot.Region(region), model)
 }

@@ -11,6 +11,17 @@ import (
 // Scope reports whether a request may be served in a region.
 type Scope = func(regions.ID) bool
 
+// NewScope returns the regions that a residency allows, among the given ones unless there are none.
+func NewScope(only []regions.ID, residency regions.Residency, geographies func(regions.ID) []string) Scope {
+	if len(only) == 0 && residency == "" {
+		return func(regions.ID) bool { return true }
+	}
+	return func(region regions.ID) bool {
+		isListed := len(only) == 0 || slices.Contains(only, region)
+		return isListed && residency.Allows(geographies(region))
+	}
+}
+
 // Within returns the entry's description over the regions of a scope, and whether any of them lists it. The entry may be nil.
 func (e *Entry) Within(scope Scope) (merged listing.Model, listed bool) {
 	for _, h := range e.holdersIn(scope) {
@@ -23,24 +34,57 @@ func (e *Entry) holdersIn(scope Scope) []Holder {
 	if e == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(e.Holders), func(h Holder) bool { return !scope(h.Region) })
+	return without(e.Holders, func(h Holder) bool { return !scope(h.Region) })
 }
 
-// Holders divides the regions into those that can serve a request, now or once they have pods, and those that cannot.
-// A region of an earlier release is in neither list, nor is any for a model that the table lacks.
-func (t *Table) Holders(req *regions.Request, scope Scope) (able, unable []regions.ID) {
-	if t.Model(cmp.Or(req.Adapter, req.Model)) == nil {
-		return nil, nil // directors may have heard of it first
+// without returns the holders that are not excluded. Most requests exclude none, and then it allocates nothing.
+func without(holders []Holder, isExcluded func(Holder) bool) []Holder {
+	if !slices.ContainsFunc(holders, isExcluded) {
+		return holders
 	}
-	holders := t.holdersOf(req, scope)
-	for _, region := range t.described {
-		if _, holds := findHolder(holders, region); holds {
-			able = append(able, region)
-		} else {
-			unable = append(unable, region)
+	return slices.DeleteFunc(slices.Clone(holders), isExcluded)
+}
+
+// Holders says which regions can serve one request, now or once they have pods. A region of an earlier release is neither
+// able nor unable, and no region is for the zero value.
+type Holders struct {
+	matching  []Holder
+	described []regions.ID // sorted
+}
+
+// Holders returns the holders of a request within a scope, or the zero value for a model that the table lacks.
+func (t *Table) Holders(req *regions.Request, scope Scope) Holders {
+	if t.Model(cmp.Or(req.Adapter, req.Model)) == nil {
+		return Holders{} // directors may have heard of it first
+	}
+	return Holders{t.holdersOf(req, scope), t.described}
+}
+
+// IsAble reports whether a region can serve the request, and would queue it.
+func (h Holders) IsAble(region regions.ID) bool {
+	_, matches := findHolder(h.matching, region)
+	return matches && h.isDescribed(region)
+}
+
+// IsUnable reports whether a region is known to be unable to serve the request.
+func (h Holders) IsUnable(region regions.ID) bool {
+	_, matches := findHolder(h.matching, region)
+	return !matches && h.isDescribed(region)
+}
+
+// Able returns the able regions, in order.
+func (h Holders) Able() (able []regions.ID) {
+	for _, holder := range h.matching {
+		if h.isDescribed(holder.Region) {
+			able = append(able, holder.Region)
 		}
 	}
-	return able, unable
+	return able
+}
+
+func (h Holders) isDescribed(region regions.ID) bool {
+	_, found := slices.BinarySearch(h.described, region)
+	return found
 }
 
 // holdersOf returns the holders that have the request's API and version.
@@ -61,7 +105,7 @@ func narrow[T comparable](holders []Holder, wanted T, offered func(Holder) []T) 
 		return holders
 	}
 	var unknown T
-	return slices.DeleteFunc(holders, func(h Holder) bool { return h.IsOnPods() && !has(h) && !slices.Contains(offered(h), unknown) })
+	return without(holders, func(h Holder) bool { return h.IsOnPods() && !has(h) && !slices.Contains(offered(h), unknown) })
 }
 
 // Larger returns the regions with a pod that may hold a request which was too long for all pods of another region.

@@ -77,8 +77,7 @@ func (p *Policy) isLastPeer(now time.Time, r Result) bool {
 	req := *p.Search.Request
 	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
 	rest := p.Search.Fork(&req)
-	hasPods := rest.Places.Pool.Takes(req.Model) && !rest.Futile()
-	return !rest.CanSpill(now) && !hasPods
+	return !rest.CanSpill(now) && rest.Podless()
 }
 
 // Shun keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the

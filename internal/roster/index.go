@@ -216,6 +216,15 @@ func (x *Index) Entry(region regions.ID, entries []regions.ModelStatus, name reg
 	return nil
 }
 
+// HasPods reports whether a region, which may be nil, has pods in rotation for a model or a follower.
+func HasPods(x *Index, r *regions.Region, name regions.ModelName) bool {
+	if r == nil {
+		return false
+	}
+	m := x.Entry(r.ID, r.Models, name)
+	return m != nil && m.Pods.Taking() > 0
+}
+
 // derive returns a follower's entry, or nil if its leader has none. It reports no requests, so that none count twice.
 func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
 	leader := FindEntry(entries, h.Leader)

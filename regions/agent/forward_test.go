@@ -16,8 +16,7 @@ func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
 	us, eu := m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
 	req := regions.Request{Model: "llama"}
 	regionstest.Eventually(t, testTimeout, func() bool {
-		able, _ := us.holders(&req, us.scopeOf(&req))
-		return len(able) > 0
+		return us.holdersOf(&req).IsAble("eu-west")
 	}, "the other region's listing has arrived")
 	row := spillRowFrom("us-east", "llama", eu.target(0))
 	row.Table = 1

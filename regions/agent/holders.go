@@ -6,23 +6,20 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 // This file answers the proxy's questions about where a request can be served.
 
-// holders implements spill.Options.Holders.
-func (a *Agent) holders(req *regions.Request, scope names.Scope) (able, unable []regions.ID) {
-	return a.names.table.Load().Holders(req, scope)
+func (a *Agent) holdersOf(req *regions.Request) names.Holders {
+	return a.names.table.Load().Holders(req, a.scopeOf(req))
 }
 
 // scopeOf returns the regions that a request's restrictions allow.
 func (a *Agent) scopeOf(req *regions.Request) names.Scope {
-	return func(region regions.ID) bool {
-		isListed := len(req.Only) == 0 || slices.Contains(req.Only, region)
-		return isListed && req.Residency.Allows(a.geographies(region))
-	}
+	return names.NewScope(req.Only, req.Residency, a.geographies)
 }
 
 // Knows implements place.Spiller. Directors may hear of a model before this agent does, and remember it when it restarts.
@@ -40,8 +37,8 @@ func (s spillover) Knows(m regions.ModelName) bool {
 // IsElsewhere reports whether only other regions have the API, the version, the context or the state that a request needs.
 func (s spillover) IsElsewhere(req *regions.Request) bool {
 	home := s.agent.opts.Region
-	able, _ := s.agent.holders(req, s.agent.scopeOf(req))
-	onlyOthers := len(able) > 0 && !slices.Contains(able, home)
+	holders := s.agent.holdersOf(req)
+	onlyOthers := !holders.IsAble(home) && len(holders.Able()) > 0
 	return onlyOthers || slices.Contains(req.Not, home)
 }
 
@@ -61,15 +58,10 @@ func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) 
 	return smaller
 }
 
-// Searched is like NoLarger for a request whose stored response is not in the region at.
-func (s spillover) Searched(now time.Time, req *regions.Request, at regions.ID) []regions.ID {
-	at = cmp.Or(at, s.agent.opts.Region)
-	able, _ := s.agent.holders(req, s.agent.scopeOf(req))
-	others := slices.DeleteFunc(able, func(region regions.ID) bool { return region == at })
-	if !s.anyServes(now, req, others) {
-		return nil
-	}
-	return []regions.ID{at}
+// HasOtherHolder reports whether a request could still be served without the given region.
+func (s spillover) HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool {
+	req.Not = append(slices.Clip(req.Not), than)
+	return s.anyServes(now, &req, s.agent.holdersOf(&req).Able())
 }
 
 // anyServes reports whether one of the regions has pods for a request, and has not been ruled out.
@@ -80,8 +72,7 @@ func (s spillover) anyServes(now time.Time, req *regions.Request, among []region
 		if !spilling.MayBeUp(peer, now) || slices.Contains(req.Not, region) {
 			return false
 		}
-		m := fleet.Followers().Entry(region, peer.Models, cmp.Or(req.Adapter, req.Model))
-		hasPods := m != nil && m.Pods.Taking() > 0
+		hasPods := roster.HasPods(fleet.Followers(), peer, cmp.Or(req.Adapter, req.Model))
 		return hasPods || req.Aside // which does not wait, and may find a pod that has just started
 	})
 }

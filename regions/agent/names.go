@@ -11,7 +11,8 @@ import (
 
 // fleetNames holds the agent's table of models, which has no routes.
 type fleetNames struct {
-	table atomic.Pointer[names.Table]
+	table  atomic.Pointer[names.Table]
+	routed atomic.Pointer[routedTable] // see [Agent.namesUnder]
 
 	mu      sync.Mutex
 	tracker names.Tracker // guarded by mu
@@ -35,9 +36,25 @@ func (a *Agent) updateNames(now time.Time) {
 	a.names.table.Store(a.names.tracker.Update(view, now))
 }
 
+// routedTable is a table with routes, and what it was made from.
+type routedTable struct {
+	table  *names.Table
+	models *names.Table
+	access *access
+}
+
 // routedNames returns the table with the routes in effect.
-func (a *Agent) routedNames() *names.Table {
-	return a.names.table.Load().WithRoutes(a.access.Load().policy.Routes)
+func (a *Agent) routedNames() *names.Table { return a.namesUnder(a.access.Load()) }
+
+// namesUnder returns the table with a policy's routes. It is rebuilt only if either has changed.
+func (a *Agent) namesUnder(access *access) *names.Table {
+	models := a.names.table.Load()
+	routed := a.names.routed.Load()
+	if routed == nil || routed.models != models || routed.access != access {
+		routed = &routedTable{models.WithRoutes(access.policy.Routes), models, access}
+		a.names.routed.Store(routed)
+	}
+	return routed.table
 }
 
 // Names tells the gateway the fleet's models.

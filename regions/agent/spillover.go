@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -19,6 +20,7 @@ import (
 // spillover adapts a spill.Spiller to the proxy's interface.
 type spillover struct {
 	*spill.Spiller
+	remotequeue.Forwarder
 	agent *Agent
 }
 
@@ -31,14 +33,11 @@ func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.S
 }
 
 // Forward is like Spill for a request that no local pod can serve.
-func (s spillover) Forward(now time.Time, req regions.Request) (place.SpillLease, bool) {
+func (s spillover) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
 	if !s.Knows(req.Model) {
 		return nil, false
 	}
-	if lease, ok := s.Spiller.Forward(now, req); ok {
-		return lease, true
-	}
-	return nil, false
+	return s.Forwarder.Forward(now, req)
 }
 
 // issueVoucher signs a single-use token for a request that spills over to

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -158,9 +159,8 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		a.spill = spill.New(spill.Options{
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
-			Holders: a.holders,
 		})
-		to.Spill = spillover{a.spill, a}
+		to.Spill = spillover{a.spill, remotequeue.Attach(a.spill, a.names.table.Load), a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})

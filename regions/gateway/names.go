@@ -65,10 +65,7 @@ func (v *requestState) modelRefusal() error {
 
 // scopeOf returns the regions that may serve a request.
 func (g *Gateway) scopeOf(v *requestState) names.Scope {
-	residency := g.spillResidency(v)
-	return func(region regions.ID) bool {
-		return v.key.Within(region) && residency.Allows(g.opts.Geographies(region))
-	}
+	return names.NewScope(v.key.Bound(), g.spillResidency(v), g.opts.Geographies)
 }
 
 // lookUp describes a model as the regions that may serve a request have it, and reports whether any does.

@@ -304,7 +304,7 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	case a.dest.Region != nil && a.x.req.Engine != "" && lacksRoute(res): // it runs an earlier release
 		a.status = http.StatusNotImplemented
 		return errUnfit
-	case a.dest.Region != nil && rejectedByGateway(res) && a.x.proxy.opts.Pool.Takes(a.x.req.Model) && !a.x.search.Futile():
+	case a.dest.Region != nil && rejectedByGateway(res) && a.x.hasLocalPods():
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
 		return errUnfit
 	case a.x.req.Frontend == regions.GRPC:

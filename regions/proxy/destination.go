@@ -92,6 +92,12 @@ func (x *exchange) found() (place.Place, error) {
 	return to, nil
 }
 
+// hasLocalPods reports whether a pod here could serve the request now, whatever its last search has found.
+func (x *exchange) hasLocalPods() bool {
+	fresh := x.search.Fork(&x.req)
+	return !fresh.Podless()
+}
+
 // countSpill counts a request that is sent to another region.
 func (x *exchange) countSpill(to place.Place) {
 	if to.Region != nil {

@@ -56,37 +56,40 @@ func (x *exchange) searchOn() {
 		x.pinNext()
 		return
 	}
-	for _, region := range x.searchedRegions() {
-		x.search.Exclude(region)
+	if x.mayBeInAnotherRegion() {
+		x.search.Exclude(x.attemptedRegion())
 		x.req.Pods = nil
 	}
 }
 
 // responseFinder is a Spiller that knows which other regions may hold a stored response.
 type responseFinder interface {
-	Searched(now time.Time, req *regions.Request, at regions.ID) []regions.ID
+	HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool
 }
 
 var _ responseFinder = spilling.Optional(nil)
 
-// searchedRegions returns the regions to rule out if the current attempt does not find its stored response, or nil if no
-// other could have it. Sequences are not searched for, because clients of different regions may choose the same IDs.
-func (x *exchange) searchedRegions() []regions.ID {
+// mayBeInAnotherRegion reports whether a region other than the current attempt's could have the request's stored response.
+// Sequences are not searched for, because clients of different regions may choose the same IDs.
+func (x *exchange) mayBeInAnotherRegion() bool {
 	finder, ok := x.proxy.opts.Spill.(responseFinder)
 	if state := x.req.State; !ok || state.Kind != regions.StateResponse || state.ID == "" || x.req.From != "" {
-		return nil
+		return false
 	}
-	var at regions.ID
+	return finder.HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
+}
+
+func (x *exchange) attemptedRegion() regions.ID {
 	if peer := x.current.dest.Region; peer != nil {
-		at = peer.Region()
+		return peer.Region()
 	}
-	return finder.Searched(x.proxy.opts.Now(), &x.req, at)
+	return x.proxy.opts.Region
 }
 
 // lacksState reports whether a pod rejected the request because it does not hold
 // the state, and another pod or region is left to try.
 func (x *exchange) lacksState(res *http.Response) bool {
-	isLast := len(x.candidates) == 0 && x.searchedRegions() == nil
+	isLast := len(x.candidates) == 0 && !x.mayBeInAnotherRegion()
 	if isLast || x.duplex() {
 		return false
 	}

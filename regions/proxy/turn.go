@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
 // This file has both ends of a request that waits in another region's queue; see place/forward.go.
@@ -33,14 +32,10 @@ type peerTurn struct {
 
 // expectTurn prepares an attempt whose region may queue it, and returns the longest that it may wait there.
 func (a *attempt) expectTurn() time.Duration {
-	lease, ok := a.dest.Region.(spilling.Turn)
-	if !ok {
-		return 0
-	}
-	if mayWait, isFull := lease.Turn(); mayWait {
+	if lease, ok := a.dest.Region.(*remotequeue.Lease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
 		a.turn.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
-		a.turn.waiting.Store(isFull)
+		a.turn.waiting.Store(lease.IsFull)
 	}
 	return a.turn.limit
 }
@@ -80,7 +75,7 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 // awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
 // region that can serve it. It goes on waiting until the new agent has found its pods.
 func (x *exchange) awaitsRestart(now time.Time) bool {
-	if peers, ok := x.proxy.opts.Spill.(spilling.Forwarder[place.SpillLease]); ok && x.req.From == "" && peers.Expects(now, x.req) {
+	if peers, ok := x.proxy.opts.Spill.(remotequeue.Forwarder); ok && x.req.From == "" && peers.Expects(now, x.req) {
 		x.outlastsRestart = true
 	}
 	return x.outlastsRestart
@@ -100,7 +95,7 @@ func (x *exchange) grantTurn() {
 	}
 	if age, err := strconv.ParseUint(x.in.Header.Get(turnHeader), 10, 40); err == nil {
 		x.turn = guestTurn{granted: true, age: time.Duration(age) * time.Millisecond}
-		x.search.TakeTurn(x.begun, x.turn.age)
+		remotequeue.GrantTurn(&x.search, x.begun, x.turn.age)
 		x.reportTurn(turnWaiting)
 	}
 }

@@ -8,21 +8,23 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
-// turn says whether a request may wait in its region's queue.
-type turn uint8
+// forwarder is a Spiller as a [remotequeue.Forwarder].
+type forwarder struct{ *Spiller }
 
-const (
-	noTurn      turn = iota // it is refused unless a slot is free
-	turnAtOnce              // it may wait, but a slot seems to be free
-	turnInQueue             // it will probably wait
-)
-
-// Turn reports whether the request may wait in the region's queue, and whether the region seems to be full.
-func (l *Lease) Turn() (mayWait, isFull bool) { return l.turn != noTurn, l.turn == turnInQueue }
+func init() {
+	remotequeue.Attach = func(spiller any, table func() *names.Table) remotequeue.Forwarder {
+		s := spiller.(*Spiller)
+		s.table = table
+		return forwarder{s}
+	}
+}
 
 // uniqueRounds is how many requests per slot a region is sent, if those cannot be sent again and another region could
 // serve them. The others wait here, where the loss of that region does not fail them.
@@ -30,38 +32,36 @@ const uniqueRounds = 2
 
 // Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
 // free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
-func (s *Spiller) Forward(now time.Time, req regions.Request) (*Lease, bool) {
+func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	to, turn := s.forwardLocked(now, scope)
+	to, isFull := s.forwardLocked(now, scope)
 	if to.Region == "" {
 		return nil, false
 	}
 	lease := s.claimLocked(now, &to, scope)
-	if slices.Contains(scope.able, to.Region) && !req.Aside {
-		lease.turn = turn
-	}
-	return lease, true
+	lease.mayWait = scope.holders.IsAble(to.Region) && !req.Aside
+	return &remotequeue.Lease{SpillLease: lease, MayWait: lease.mayWait, IsFull: isFull}, true
 }
 
-// forwardLocked returns the target for [Spiller.Forward], or the zero value.
-func (s *Spiller) forwardLocked(now time.Time, scope scope) (regions.SpillTarget, turn) {
+// forwardLocked returns the target for [forwarder.Forward], or the zero value.
+func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
 	req, queues := scope.req, s.queuesLocked(now, scope)
 	if len(queues) == 0 {
-		return s.chooseLocked(now, scope, true), turnInQueue
+		return s.chooseLocked(now, scope, true), true
 	}
-	if spilling.HasState(req) { // the choice must not depend on load
+	if remotequeue.HasState(req) { // the choice must not depend on load
 		return slices.MinFunc(queues, func(a, b regions.SpillTarget) int {
 			return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
-		}), turnAtOnce
+		}), false
 	}
 	if free := s.chooseLocked(now, scope, false); free.Region != "" && !s.onlyReplacesLocked(scope, free) {
-		return free, turnAtOnce
+		return free, false
 	}
 	if s.holdsBackLocked(req, queues) {
-		return regions.SpillTarget{}, noTurn
+		return regions.SpillTarget{}, true
 	}
 	cost := func(t regions.SpillTarget) int {
 		if s.usageLocked(s.budgetOf(t.Region, nameOf(req))).hasJustRefused(now) {
@@ -69,12 +69,12 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (regions.SpillTarget
 		}
 		return s.roundsLocked(req, t.Region)
 	}
-	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), turnInQueue
+	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
 }
 
 // onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
 func (s *Spiller) onlyReplacesLocked(scope scope, t regions.SpillTarget) bool {
-	return t.Budget == 0 && slices.Contains(scope.able, t.Region) && s.roundsLocked(scope.req, t.Region) > 0
+	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(scope.req, t.Region) > 0
 }
 
 // distance orders regions by their locations, which unlike measured round trips do not vary.
@@ -102,7 +102,7 @@ func (s *Spiller) roundsLocked(req *regions.Request, region regions.ID) int {
 
 // holdsBackLocked applies [uniqueRounds].
 func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
-	if req.Replayable || req.Aside || spilling.IsDuplex(req) || len(queues) < 2 {
+	if req.Replayable || req.Aside || remotequeue.IsDuplex(req) || len(queues) < 2 {
 		return false
 	}
 	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
@@ -111,8 +111,7 @@ func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTa
 }
 
 func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
-	m := s.entryIn(region, nameOf(req))
-	return m != nil && m.Pods.Taking() > 0
+	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
 }
 
 // queuesLocked returns the regions in which a request could wait: the directors' targets, or else the last copies.
@@ -126,7 +125,7 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 		}
 	}
 	if len(targets) > 0 {
-		return slices.DeleteFunc(targets, func(t regions.SpillTarget) bool { return !slices.Contains(scope.able, t.Region) })
+		return slices.DeleteFunc(targets, func(t regions.SpillTarget) bool { return !scope.holders.IsAble(t.Region) })
 	}
 	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
 	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
@@ -140,8 +139,8 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 			serving = append(serving, t)
 		}
 	}
-	mayFallBack := spilling.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
-	awaitsPodsHere := slices.Contains(scope.able, s.opts.Region) || mayFallBack
+	mayFallBack := remotequeue.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
+	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack
 	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
 	if len(serving) > 0 || skipsPodless {
 		return serving
@@ -152,7 +151,7 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 // holdersOf yields the other regions that can serve a request, unless they are ruled out or have long been silent.
 func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region] {
 	return func(yield func(*regions.Region) bool) {
-		for _, id := range scope.able {
+		for _, id := range scope.holders.Able() {
 			peer := scope.fleet.Region(id)
 			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && spilling.MayBeUp(peer, now) && !yield(peer) {
 				return
@@ -161,9 +160,9 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region
 	}
 }
 
-// Expects reports whether [Spiller.Forward] will later have a region for a request: one is working
+// Expects reports whether [forwarder.Forward] will later have a region for a request: one is working
 // through earlier requests, or its agent is restarting.
-func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
+func (s forwarder) Expects(now time.Time, req regions.Request) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -179,7 +178,7 @@ func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 }
 
 // HasRoom reports whether a target has a free slot for the request.
-func (s *Spiller) HasRoom(now time.Time, req regions.Request) bool {
+func (s forwarder) HasRoom(now time.Time, req regions.Request) bool {
 	row, _ := s.Row(now, nameOf(&req))
 	for _, t := range s.scopeOf(&req).targets(&row) {
 		if t.Budget > 0 {

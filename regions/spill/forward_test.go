@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -13,12 +16,8 @@ func TestOnlyAClosedLastCopyIsExpectedBack(t *testing.T) {
 		Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
 	}}})
 	for end, want := range map[regions.End]bool{regions.EndPodLost: true, regions.EndNotStarted: false} {
-		s := New(Options{
-			Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return fleet },
-			Holders: func(*regions.Request, func(regions.ID) bool) (able, unable []regions.ID) {
-				return []regions.ID{"eu"}, nil
-			},
-		})
+		spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return fleet }})
+		s := remotequeue.Attach(spiller, func() *names.Table { return names.Of("eu", listing.Model{Name: "llama"}) })
 		req := regions.Request{Model: "llama"}
 		lease, ok := s.Forward(epoch, req)
 		if !ok {

@@ -1,12 +1,11 @@
 package spill
 
 import (
-	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 // usageLocked returns this agent's usage of a target, creating the entry if needed.
@@ -20,7 +19,7 @@ func (s *Spiller) usageLocked(k target) *usage {
 func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope) *Lease {
 	req := scope.req
 	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < regions.ClassNormal, sent: now}
-	l.foreign = slices.Contains(scope.unable, s.opts.Region)
+	l.foreign = scope.holders.IsUnable(s.opts.Region)
 	l.countLocked(now, regions.Slots(1))
 	l.recordPromptLocked(now, req)
 	return l
@@ -49,7 +48,7 @@ type Lease struct {
 	budget   target
 	low      bool
 	foreign  bool // no local pod could ever serve the request
-	turn     turn
+	mayWait  bool // in the region's queue
 	sent     time.Time
 	released bool // guarded by the spiller's lock
 
@@ -79,7 +78,7 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
 		s.failed[l.target.Region] = now
-	case out.End == regions.EndNotStarted && l.turn != noTurn && now.Sub(l.sent) >= spilling.MinStay: // it was not refused
+	case out.End == regions.EndNotStarted && l.mayWait && now.Sub(l.sent) >= remotequeue.MinStay: // it was not refused
 	case out.End == regions.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:

@@ -9,13 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// Options configures a [Spiller]. All fields but Followers, Holders, Trips and Prefixes are required.
+// Options configures a [Spiller]. All fields but Followers, Trips and Prefixes are required.
 type Options struct {
 	// Region and Agent identify the local agent.
 	Region regions.ID
@@ -24,10 +25,6 @@ type Options struct {
 	Snapshot func() regions.Snapshot
 	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
 	Followers func() *roster.Index
-	// Holders divides the regions into those that can serve a request, now or once they have pods, and those that cannot.
-	// The former are among those that the request allows. A region in neither list takes requests only into free slots.
-	// It must not block.
-	Holders func(req *regions.Request, allows func(regions.ID) bool) (able, unable []regions.ID)
 	// Trips returns the measured RTTs between regions. It may be nil.
 	Trips func() []regions.Trip
 	// Prefixes, if not nil, records which prompts each region was sent.
@@ -41,7 +38,8 @@ type Options struct {
 // capacity, so spilled requests that were already running there when the row was computed do not
 // count against it.
 type Spiller struct {
-	opts Options
+	opts  Options
+	table func() *names.Table // nil without [remotequeue.Attach]
 
 	mu        sync.Mutex
 	rows      map[regions.ModelName]receivedRow

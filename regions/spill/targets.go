@@ -4,26 +4,27 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // scope decides which targets of a row one request may use.
 type scope struct {
-	req   *regions.Request
-	fleet regions.Snapshot
-	// able and unable are the results of [Options.Holders].
-	able, unable []regions.ID
-	forwards     bool // no local pod can serve the request
+	req      *regions.Request
+	fleet    regions.Snapshot
+	permits  names.Scope
+	holders  names.Holders
+	forwards bool // no local pod can serve the request
 }
 
 func (s *Spiller) scopeOf(req *regions.Request) scope {
-	c := scope{req: req}
+	c := scope{req: req, permits: names.NewScope(req.Only, req.Residency, s.geographiesOf)}
 	isRestricted := len(req.Only) > 0 || req.Residency != ""
-	if isRestricted || req.Class < regions.ClassNormal || s.opts.Holders != nil {
+	if isRestricted || req.Class < regions.ClassNormal || s.table != nil {
 		c.fleet = s.opts.Snapshot()
 	}
-	if s.opts.Holders != nil {
-		c.able, c.unable = s.opts.Holders(req, c.allows)
+	if s.table != nil {
+		c.holders = s.table().Holders(req, c.permits)
 	}
 	return c
 }
@@ -59,17 +60,13 @@ func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget
 	}
 }
 
-// allows reports whether the request's restrictions and needs allow a region. A region that has not reported has no geography.
-func (c scope) allows(id regions.ID) bool {
-	if slices.Contains(c.unable, id) {
-		return false
+// allows reports whether the request's restrictions and needs allow a region.
+func (c scope) allows(id regions.ID) bool { return c.permits(id) && !c.holders.IsUnable(id) }
+
+// geographiesOf returns a region's geographies. One that has not reported has none.
+func (s *Spiller) geographiesOf(id regions.ID) []string {
+	if peer := s.opts.Snapshot().Region(id); peer != nil {
+		return peer.Geographies
 	}
-	if len(c.req.Only) > 0 && !slices.Contains(c.req.Only, id) {
-		return false
-	}
-	if c.req.Residency == "" {
-		return true
-	}
-	peer := c.fleet.Region(id)
-	return peer != nil && c.req.Residency.Allows(peer.Geographies)
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/loadreport"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
@@ -69,9 +70,10 @@ func newAgent(r *region, i int) *agent {
 	r.setSelector(&o)
 	a.pool = pool.New(o)
 	a.spill = spill.New(spill.Options{
-		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Holders: r.w.holders,
+		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes,
 		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
 	})
+	forwarder := remotequeue.Attach(a.spill, r.w.modelNames)
 	a.places = place.Places{Pool: a.pool, Guests: &a.guests}
 	if !r.w.native() {
 		a.places.Pool = struct{ place.Pool }{a.pool} // other products do not judge a region by its results
@@ -84,7 +86,7 @@ func newAgent(r *region, i int) *agent {
 	case own:
 		a.places.Spill, a.admit = f.Forward(r.index, a.admit)
 	case r.w.drill.World.Forward && r.w.native() && !r.w.rhumb().Alone:
-		a.places.Spill = overflow{a.spill, a}
+		a.places.Spill = overflow{a.spill, forwarder, a}
 	}
 	if _, ok := r.w.policy.(Offloader); ok {
 		// A queued request is normally offered to other regions only if its wait exceeds these thresholds.

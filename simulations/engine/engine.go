@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -46,6 +47,7 @@ type World struct {
 	population        population
 	regions           []*region
 	byName            map[regions.ID]*region
+	nameTable         *names.Table // see [World.modelNames]
 	directors         []*directorNode
 	providers         []*provider
 	loads             []*load

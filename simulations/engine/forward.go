@@ -2,12 +2,14 @@ package engine
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
-	"github.com/rhumb-lb/rhumb/simulations"
 )
 
 // guestTurn is the state of a request that waits in this region's queue because its own region cannot serve it.
@@ -19,34 +21,34 @@ type guestTurn struct {
 }
 
 // Forward leases the region in which a request that no local pod can serve takes its turn.
-func (o overflow) Forward(now time.Time, req regions.Request) (place.SpillLease, bool) {
-	lease, ok := o.Spiller.Forward(now, req)
-	if !ok {
-		return nil, false
+func (o overflow) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+	lease, ok := o.Forwarder.Forward(now, req)
+	if ok {
+		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
 	}
-	return o.watch(now, &req, lease, true), true
+	return lease, ok
 }
 
-// holders implements spill.Options.Holders. A drill's regions are configured with their models, and keep them.
-func (w *World) holders(req *regions.Request, allows func(regions.ID) bool) (able, unable []regions.ID) {
-	for _, r := range w.regions {
-		hasModel := slices.ContainsFunc(r.spec.Models, func(m simulations.Model) bool { return m.Name == req.Model })
-		if hasModel && allows(r.spec.Name) {
-			able = append(able, r.spec.Name)
-		} else {
-			unable = append(unable, r.spec.Name)
-		}
+// modelNames returns the fleet's table. A drill's regions are configured with their models, and keep them.
+func (w *World) modelNames() *names.Table {
+	if w.nameTable != nil {
+		return w.nameTable
 	}
-	return able, unable
+	var agents []names.Source
+	for _, id := range slices.Sorted(maps.Keys(w.byName)) {
+		own := &listing.Listing{}
+		for _, m := range w.byName[id].spec.Models {
+			own.Models = append(own.Models, listing.Model{Name: m.Name})
+		}
+		agents = append(agents, names.Source{Region: id, Listing: own, Described: true})
+	}
+	w.nameTable = names.Build(names.Sources{Agents: agents}, w.clock.Time())
+	return w.nameTable
 }
 
 // askForTurn returns the turn that the current attempt gets in the other region. Overflow gets none.
 func (s *exchange) askForTurn() guestTurn {
-	lease, ok := s.spillLease.(interface{ Turn() (mayWait, isFull bool) })
-	if !ok {
-		return guestTurn{}
-	}
-	if mayWait, _ := lease.Turn(); !mayWait {
+	if lease, ok := s.spillLease.(*remotequeue.Lease); !ok || !lease.MayWait {
 		return guestTurn{}
 	}
 	turn := guestTurn{granted: true, age: s.began.Sub(s.begun)}

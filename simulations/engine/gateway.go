@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
@@ -110,6 +111,7 @@ const (
 // overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller
+	remotequeue.Forwarder
 	agent *agent
 }
 
@@ -123,7 +125,7 @@ func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 }
 
 // watch reports a lease, and later its end, to the observer.
-func (o overflow) watch(now time.Time, req *regions.Request, lease *spill.Lease, must bool) place.SpillLease {
+func (o overflow) watch(now time.Time, req *regions.Request, lease place.SpillLease, must bool) place.SpillLease {
 	notify := o.agent.w.observer.Spilled
 	if notify == nil {
 		return lease
@@ -140,13 +142,13 @@ func (o overflow) watch(now time.Time, req *regions.Request, lease *spill.Lease,
 
 // watchedLease calls ended when the lease is released.
 type watchedLease struct {
-	*spill.Lease
+	place.SpillLease
 	ended func()
 }
 
 // Done implements place.SpillLease.
 func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
-	l.Lease.Done(now, out)
+	l.SpillLease.Done(now, out)
 	l.ended()
 }
 
@@ -163,7 +165,7 @@ func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *ex
 	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
-		s.search.TakeTurn(s.begun, turn.age)
+		remotequeue.GrantTurn(&s.search, s.begun, turn.age)
 	}
 	a.pool.Arrive(req.Model)
 	s.register(limits.Replays)

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
 
-var zoneSeeds = flag.Int("zone-seeds", 0, "compare the zone's name with the models' names in all drills, over this meach seeds")
+var zoneSeeds = flag.Int("zone-seeds", 0, "compare the zone's name with the models' names in all drills, over this many seeds")
 
 // TestZoneName checks that drills hold with clients on the zone's own name, and that these fare as well as clients on
 // the models' names. Where regions have different models, they may take one hop longer.

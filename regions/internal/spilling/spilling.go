@@ -18,7 +18,7 @@ type Optional interface {
 	HealthOf(region regions.ID, model regions.ModelName) evict.Health
 	IsElsewhere(req *regions.Request) bool
 	NoLarger(now time.Time, req *regions.Request, at regions.ID) []regions.ID
-	Searched(now time.Time, req *regions.Request, at regions.ID) []regions.ID
+	HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool
 	Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool)
 	Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool)
 }

@@ -105,8 +105,7 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 		s.Exclude(failed.Region.Region())
 	}
 	if failed.Region != nil && first {
-		hasPods := s.Places.Pool.Takes(s.Request.Model) && !s.Futile()
-		return Place{}, hasPods || s.CanSpill(now)
+		return Place{}, s.hasLocalPods() || s.CanSpill(now)
 	}
 	if s.Begin(now); !s.spill(now, true) {
 		return Place{}, s.awaitPeer(now)

@@ -3,25 +3,29 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // A request that no local pod can serve is forwarded: unlike overflow, it joins the other region's queue. That region
 // never sends it on, but hands it back if a third could serve it sooner.
 
-type forwarder = spilling.Forwarder[SpillLease]
+func init() {
+	remotequeue.GrantTurn = func(search any, now time.Time, waited time.Duration) {
+		search.(*Search).staysUntil = now.Add(max(remotequeue.MinStay, waited/4)) // which bounds how often its body is sent
+	}
+}
 
 // forwarding is the state of a forwarded request, in its own region or in the other.
 type forwarding struct {
 	forwarded  time.Time // when it left for its latest attempt
-	staysUntil time.Time // see TakeTurn; zero for overflow
+	staysUntil time.Time // see [remotequeue.GrantTurn]; zero for overflow
 }
 
-// leave tries to lease another region for a request that the pool has refused. One with a last resort waits here for that.
-func (s *Search) leave(now time.Time, refusal pool.Refusal) bool {
-	peers, forwards := s.Places.Spill.(forwarder)
+// spillOrForward tries to lease another region for a request that the pool has refused. One with a last resort waits here for that.
+func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
+	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
 	if !forwards || hasPods || s.Request.LastResort != nil {
 		return s.spill(now, refusal != pool.Full)
@@ -37,7 +41,7 @@ func (s *Search) leave(now time.Time, refusal pool.Refusal) bool {
 // returned extends the deadline by the time that the request has spent in another region's queue, which would have ended
 // the wait if its pods had not been working.
 func (s *Search) returned(now time.Time) {
-	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= spilling.MinStay {
+	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= remotequeue.MinStay {
 		s.postpone(stay)
 	}
 	s.forwarded = time.Time{}
@@ -45,13 +49,8 @@ func (s *Search) returned(now time.Time) {
 
 // expectsRegion reports whether a request without local pods waits for a region that will take it.
 func (s *Search) expectsRegion(now time.Time) bool {
-	peers, ok := s.Places.Spill.(forwarder)
+	peers, ok := s.Places.Spill.(remotequeue.Forwarder)
 	return ok && s.Request.From == "" && s.Podless() && peers.Expects(now, *s.Request)
-}
-
-// TakeTurn lets a request from another region wait in the queue. It has already waited for the given time elsewhere.
-func (s *Search) TakeTurn(now time.Time, waited time.Duration) {
-	s.staysUntil = now.Add(max(spilling.MinStay, waited/4)) // which bounds how often its body is sent
 }
 
 func (s *Search) takesTurn() bool { return !s.staysUntil.IsZero() }
@@ -59,14 +58,14 @@ func (s *Search) takesTurn() bool { return !s.staysUntil.IsZero() }
 // handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 	req := s.Request
-	peers, forwards := s.Places.Spill.(forwarder)
+	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
 	targets, checks := s.Places.Spill.(targetChecker)
 	switch {
 	case !s.takesTurn(), !forwards, !checks, refusal == pool.UnknownModel, refusal == pool.NoPort:
 		return true
 	case refusal != pool.Full:
 		return targets.HasTarget(now, *req)
-	case spilling.HasState(req), spilling.IsDuplex(req), req.Same != regions.Fingerprint{}:
+	case remotequeue.HasState(req), remotequeue.IsDuplex(req), req.Same != regions.Fingerprint{}:
 		return false
 	default:
 		return !now.Before(s.staysUntil) && peers.HasRoom(now, *req)

@@ -117,7 +117,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return s.refuse(refusal)
 	case (refusal != pool.Full || line.Overflow) && s.resort(now):
 		return admit.Done
-	case s.spillable(now, refusal, line) && s.leave(now, refusal):
+	case s.spillable(now, refusal, line) && s.spillOrForward(now, refusal):
 		return admit.Done
 	case refusal == pool.Full && !line.Overflow && s.spillIfSooner(now, line):
 		return admit.Done
@@ -260,11 +260,14 @@ func (s *Search) Found() (Place, pool.Refusal) {
 // Podless reports whether the last Try found no pod at all, rather than busy ones. Before any
 // Try, it checks the pool.
 func (s *Search) Podless() bool {
-	if !s.tried { // the queue rejected the request first
-		return !s.Places.Pool.Takes(s.Request.Model)
+	if !s.tried {
+		return !s.hasLocalPods()
 	}
 	return s.none
 }
+
+// hasLocalPods reports whether a pod in rotation here could serve the request.
+func (s *Search) hasLocalPods() bool { return s.Places.Pool.Takes(s.Request.Model) && !s.Futile() }
 
 // Known reports whether the search has shown that some region has the model.
 func (s *Search) Known() bool { return s.known }
