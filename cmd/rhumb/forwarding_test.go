@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // These tests send requests to the first region of a fleet, which has only the model "near".
@@ -30,10 +31,24 @@ func withRemotePods(t *testing.T, pods unlikePods, test func(c *comparison, near
 			p.region, p.port, p.version = i, uint16(9000+i), "1"
 		}
 		c.state, c.victim = podsAtZero, pods[0] // which puts its model into agent.models
+		c.hostBig()
 		c.boot()
-		c.open([]string{"keys create all", "keys create other", "keys create home --region us", "prices set big --input 1000 --output 1000"})
+		c.open([]string{"keys create all", "keys create other", "keys create paid --provider acme", "keys create home --region us", "prices set big --input 1000 --output 1000"})
 		test(c, c.entrances[0])
 	})
+}
+
+// hostBig starts the provider acme, which serves one request for the model "big" each second.
+func (c *comparison) hostBig() {
+	hosted := &unlikePod{engine: "vllm", model: "hosted"}
+	c.serveAt(c.single, 9100, &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("X-Takes", "1s")
+		hosted.ServeHTTP(w, r)
+	})})
+	c.providers = []agent.Provider{{
+		Name: "acme", URL: "http://" + c.single.addr.String() + ":9100/v1", Credential: "operator", Concurrency: 1,
+		Models: map[regions.ModelName]string{"big": hosted.model},
+	}}
 }
 
 var (
@@ -93,6 +108,29 @@ func TestForwardedRequestTakesItsTurn(t *testing.T) {
 		}
 		if costs := c.costs(); costs[waiting] != 0 || costs[running] == 0 {
 			c.t.Errorf("leaving costs %v in the queue and %v on a pod", costs[waiting], costs[running])
+		}
+	})
+}
+
+func TestKeyWithAProviderIsForwardedToo(t *testing.T) {
+	racetest.SkipSlow(t, "it runs a fleet for minutes of virtual time")
+	withRemotePods(t, unlikePods{{engine: "vllm", model: "big"}}, func(c *comparison, near entrance) {
+		paid := bigChat.on("", "paid")
+		waitForRival := c.startJob(near, bigChat, 90)
+		<-time.After(10 * time.Second)
+		if failed, took := c.startJob(near, paid, 40)(); failed > 0 || took > 30*time.Second {
+			c.t.Errorf("lost %d calls and took %v; the provider or half of the pod alone needs 40 s, and both 20 s", failed, took)
+		}
+		waitForRival()
+		c.mustRun(c.first(), "drain eu --force --reason upgrade")
+		<-time.After(5 * time.Second)
+		if r := c.call(near, paid, 0); r.ran != "big" {
+			c.t.Errorf("the idle last copy was passed over: %+v", r)
+		}
+		c.pods[1].gone.Store(true)
+		<-time.After(5 * time.Second)
+		if failed, took := c.startJob(near, paid, 5)(); failed > 0 || took > 15*time.Second {
+			c.t.Errorf("without pods, lost %d calls and took %v; the provider needs 5 s", failed, took)
 		}
 	})
 }

@@ -43,10 +43,11 @@ type comparison struct {
 	*lifecycle
 	single *testMachine // runs rhumb serve with all pods
 
-	pods   unlikePods
-	models []string
-	state  podsState
-	victim *unlikePod // the pod, or its region, to which the state applies
+	pods      unlikePods
+	models    []string
+	providers []agent.Provider
+	state     podsState
+	victim    *unlikePod // the pod, or its region, to which the state applies
 
 	client    *http.Client
 	reference entrance   // the single gateway
@@ -99,6 +100,7 @@ func (c *comparison) adapt(options any) {
 	}
 	own := slices.DeleteFunc(slices.Clone(c.pods), func(p *unlikePod) bool { return !o.Standalone && c.machines[p.region].region != string(o.Region) })
 	o.Dial = c.byName(o.Dial)
+	o.Providers = c.providers
 	o.Sources = []discovery.Source{own}
 	if c.state == podsAtZero && slices.Contains(own, c.victim) {
 		o.Models = []agent.Model{{Name: regions.ModelName(c.victim.model)}}

@@ -72,14 +72,17 @@ func (h Holders) IsUnable(region regions.ID) bool {
 	return !matches && h.isDescribed(region)
 }
 
-// Able returns the able regions, in order.
-func (h Holders) Able() (able []regions.ID) {
+// AnyAble reports whether some region is able.
+func (h Holders) AnyAble() bool {
+	return slices.ContainsFunc(h.matching, func(holder Holder) bool { return h.isDescribed(holder.Region) })
+}
+
+// Regions returns the able regions, and those of earlier releases that list the model, in order.
+func (h Holders) Regions() (all []regions.ID) {
 	for _, holder := range h.matching {
-		if h.isDescribed(holder.Region) {
-			able = append(able, holder.Region)
-		}
+		all = append(all, holder.Region)
 	}
-	return able
+	return all
 }
 
 func (h Holders) isDescribed(region regions.ID) bool {

@@ -135,14 +135,14 @@ func TestHolders(t *testing.T) {
 		agentIn("empty", listing.Model{Name: "m"}), agentIn("eu", copyWith(1, 100)), agentIn("none"),
 		{Region: "old", Listing: agentIn("", listing.Model{Name: "m"}).Listing}, agentIn("us", copyWith(2, 1000)),
 	}}, epoch)
-	for version, want := range map[int64]string{0: "[empty eu us] [none]", 2: "[empty us] [eu none]", 3: "[empty eu us] [none]"} {
+	for version, want := range map[int64]string{0: "[empty eu old us] [none]", 2: "[empty old us] [eu none]", 3: "[empty eu old us] [none]"} {
 		holders := table.Holders(&regions.Request{Model: "m", Version: version}, anywhere)
 		unable := slices.DeleteFunc([]regions.ID{"empty", "eu", "none", "old", "us"}, func(id regions.ID) bool { return !holders.IsUnable(id) })
-		if got := fmt.Sprint(holders.Able(), unable); got != want {
+		if got := fmt.Sprint(holders.Regions(), unable); got != want {
 			t.Errorf("version %d: got %s, want %s", version, got, want)
 		}
 	}
-	if able := table.Holders(&regions.Request{Model: "m", Version: 2}, func(id regions.ID) bool { return id == "eu" }).Able(); fmt.Sprint(able) != "[eu]" {
+	if able := table.Holders(&regions.Request{Model: "m", Version: 2}, func(id regions.ID) bool { return id == "eu" }).Regions(); fmt.Sprint(able) != "[eu]" {
 		t.Errorf("a bound request may use %v", able)
 	}
 	for than, want := range map[regions.ID]string{"eu": "[us]", "us": "[]", "old": "[eu us]"} {

@@ -38,7 +38,7 @@ func (s spillover) Knows(m regions.ModelName) bool {
 func (s spillover) IsElsewhere(req *regions.Request) bool {
 	home := s.agent.opts.Region
 	holders := s.agent.holdersOf(req)
-	onlyOthers := !holders.IsAble(home) && len(holders.Able()) > 0
+	onlyOthers := !holders.IsAble(home) && holders.AnyAble()
 	return onlyOthers || slices.Contains(req.Not, home)
 }
 
@@ -61,7 +61,7 @@ func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) 
 // HasOtherHolder reports whether a request could still be served without the given region.
 func (s spillover) HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool {
 	req.Not = append(slices.Clip(req.Not), than)
-	return s.anyServes(now, &req, s.agent.holdersOf(&req).Able())
+	return s.anyServes(now, &req, s.agent.holdersOf(&req).Regions())
 }
 
 // anyServes reports whether one of the regions has pods for a request, and has not been ruled out.

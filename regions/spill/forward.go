@@ -26,9 +26,9 @@ func init() {
 	}
 }
 
-// uniqueRounds is how many requests per slot a region is sent, if those cannot be sent again and another region could
-// serve them. The others wait here, where the loss of that region does not fail them.
-const uniqueRounds = 2
+// cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
+// take the next room at their hosted provider, or outlive that region although they cannot be sent twice.
+const cautiousRounds = 2
 
 // Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
 // free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
@@ -48,14 +48,15 @@ func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lea
 
 // forwardLocked returns the target for [forwarder.Forward], or the zero value.
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
-	req, queues := scope.req, s.queuesLocked(now, scope)
-	if len(queues) == 0 {
-		return s.chooseLocked(now, scope, true), true
-	}
-	if remotequeue.HasState(req) { // the choice must not depend on load
-		return slices.MinFunc(queues, func(a, b regions.SpillTarget) int {
+	req, candidates := scope.req, s.candidatesLocked(now, scope)
+	if remotequeue.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
+		return slices.MinFunc(candidates, func(a, b regions.SpillTarget) int {
 			return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
 		}), false
+	}
+	queues := scope.withQueues(candidates)
+	if len(queues) == 0 {
+		return s.chooseWithoutQueueLocked(now, scope, candidates), true
 	}
 	if free := s.chooseLocked(now, scope, false); free.Region != "" && !s.onlyReplacesLocked(scope, free) {
 		return free, false
@@ -70,6 +71,19 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTar
 		return s.roundsLocked(req, t.Region)
 	}
 	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
+}
+
+// chooseWithoutQueueLocked chooses among regions of earlier releases: a target as for overflow, or else a last copy.
+func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []regions.SpillTarget) regions.SpillTarget {
+	if to := s.chooseLocked(now, scope, true); to.Region != "" {
+		return to
+	}
+	for _, t := range candidates {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(scope.req))).mayAsk(now, scope.req.Class, true) {
+			return t
+		}
+	}
+	return regions.SpillTarget{}
 }
 
 // onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
@@ -90,23 +104,35 @@ func (s *Spiller) distance(to regions.ID) regions.Micros {
 // roundsLocked returns how many times over this agent's requests fill a region's slots, without those that req would pass.
 func (s *Spiller) roundsLocked(req *regions.Request, region regions.ID) int {
 	used := s.usageLocked(s.budgetOf(region, nameOf(req)))
-	ahead, slots := used.inFlight, regions.Slots(1)
+	ahead := used.inFlight
 	if req.Class >= regions.ClassNormal {
 		ahead -= used.lowInFlight
 	}
-	if m := s.entryIn(region, nameOf(req)); m != nil {
-		slots = max(slots, m.Slots)
-	}
-	return int(ahead / slots)
+	return int(ahead / s.slotsIn(region, req))
 }
 
-// holdsBackLocked applies [uniqueRounds].
+// slotsIn returns a region's slots for a request's model, and at least one.
+func (s *Spiller) slotsIn(region regions.ID, req *regions.Request) regions.MilliSlots {
+	if m := s.entryIn(region, nameOf(req)); m != nil {
+		return max(regions.Slots(1), m.Slots)
+	}
+	return regions.Slots(1)
+}
+
+// holdsBackLocked applies [cautiousRounds].
 func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
+	if req.LastResort != nil && len(queues) > 0 {
+		var room regions.MilliSlots // other requests do not count, or a job would keep these from their turn
+		for _, t := range queues {
+			room += cautiousRounds*s.slotsIn(t.Region, req) - s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withResort
+		}
+		return room <= 0
+	}
 	if req.Replayable || req.Aside || remotequeue.IsDuplex(req) || len(queues) < 2 {
 		return false
 	}
 	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
-		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < uniqueRounds
+		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < cautiousRounds
 	})
 }
 
@@ -114,8 +140,13 @@ func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
 	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
 }
 
-// queuesLocked returns the regions in which a request could wait: the directors' targets, or else the last copies.
-func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget {
+// withQueues removes the regions of earlier releases, which take requests only into free slots.
+func (c scope) withQueues(candidates []regions.SpillTarget) []regions.SpillTarget {
+	return slices.DeleteFunc(slices.Clone(candidates), func(t regions.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
+}
+
+// candidatesLocked returns the regions to which a request could be forwarded: the directors' targets, or else the last copies.
+func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
 	row, isPlanned := s.rowLocked(now, nameOf(req))
 	var targets, serving, podless []regions.SpillTarget
@@ -125,7 +156,7 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 		}
 	}
 	if len(targets) > 0 {
-		return slices.DeleteFunc(targets, func(t regions.SpillTarget) bool { return !scope.holders.IsAble(t.Region) })
+		return targets
 	}
 	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
 	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
@@ -140,18 +171,18 @@ func (s *Spiller) queuesLocked(now time.Time, scope scope) []regions.SpillTarget
 		}
 	}
 	mayFallBack := remotequeue.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
-	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack
+	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
 	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
 	if len(serving) > 0 || skipsPodless {
 		return serving
 	}
-	return podless
+	return scope.withQueues(podless)
 }
 
 // holdersOf yields the other regions that can serve a request, unless they are ruled out or have long been silent.
 func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region] {
 	return func(yield func(*regions.Region) bool) {
-		for _, id := range scope.holders.Able() {
+		for _, id := range scope.holders.Regions() {
 			peer := scope.fleet.Region(id)
 			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && spilling.MayBeUp(peer, now) && !yield(peer) {
 				return
@@ -174,7 +205,7 @@ func (s forwarder) Expects(now time.Time, req regions.Request) bool {
 			return true
 		}
 	}
-	return s.holdsBackLocked(&req, s.queuesLocked(now, scope))
+	return s.holdsBackLocked(&req, scope.withQueues(s.candidatesLocked(now, scope)))
 }
 
 // HasRoom reports whether a target has a free slot for the request.

@@ -1,6 +1,7 @@
 package spill
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -10,14 +11,23 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+var onlyLlama = &listing.Listing{Models: []listing.Model{{Name: "llama"}}}
+
 func TestOnlyAClosedLastCopyIsExpectedBack(t *testing.T) {
+	t.Run("this release", func(t *testing.T) { checkLastCopy(t, true) })
+	t.Run("0.5.0", func(t *testing.T) { checkLastCopy(t, false) })
+}
+
+func checkLastCopy(t *testing.T, isUpgraded bool) {
+	t.Helper()
+	table := names.Build(names.Sources{Agents: []names.Source{{Region: "eu", Listing: onlyLlama, Described: isUpgraded}}}, epoch)
 	fleet := regions.NewSnapshot([]regions.Report{{Heard: epoch, Status: &regions.Status{
 		Agent: "eu/a", Region: "eu", Draining: true, Endpoints: []regions.Endpoint{{Host: "eu"}},
 		Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
 	}}})
 	for end, want := range map[regions.End]bool{regions.EndPodLost: true, regions.EndNotStarted: false} {
 		spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return fleet }})
-		s := remotequeue.Attach(spiller, func() *names.Table { return names.Of("eu", listing.Model{Name: "llama"}) })
+		s := remotequeue.Attach(spiller, func() *names.Table { return table })
 		req := regions.Request{Model: "llama"}
 		lease, ok := s.Forward(epoch, req)
 		if !ok {
@@ -27,6 +37,25 @@ func TestOnlyAClosedLastCopyIsExpectedBack(t *testing.T) {
 		soon, late := s.Expects(epoch.Add(30*time.Second), req), s.Expects(epoch.Add(time.Minute), req)
 		if soon != want || late {
 			t.Errorf("after %v, it is expected at 30 s: %t, and at 60 s: %t", end, soon, late)
+		}
+	}
+}
+
+func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
+	step := regions.Request{Model: "llama", State: regions.State{Kind: regions.StateSequence, ID: "7"}}
+	for _, upgraded := range [][]regions.ID{nil, {"eu"}, {"jp"}, {"eu", "jp"}} {
+		table := names.Build(names.Sources{Agents: []names.Source{
+			{Region: "eu", Listing: onlyLlama, Described: slices.Contains(upgraded, "eu")},
+			{Region: "jp", Listing: onlyLlama, Described: slices.Contains(upgraded, "jp")},
+		}}, epoch)
+		s := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(nil) }})
+		s.Heard(epoch, regions.SpillRow{
+			Source: "us", Model: "llama", Lifetime: time.Minute,
+			Targets: []regions.SpillTarget{{Region: "eu"}, {Region: "jp", Budget: regions.Slots(8)}},
+		})
+		lease, ok := remotequeue.Attach(s, func() *names.Table { return table }).Forward(epoch, step)
+		if !ok || lease.Region() != "eu" || lease.MayWait != slices.Contains(upgraded, "eu") {
+			t.Errorf("with %v upgraded, got %+v", upgraded, lease)
 		}
 	}
 }

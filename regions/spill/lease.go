@@ -20,6 +20,7 @@ func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope
 	req := scope.req
 	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < regions.ClassNormal, sent: now}
 	l.foreign = scope.holders.IsUnable(s.opts.Region)
+	l.hasResort = req.LastResort != nil
 	l.countLocked(now, regions.Slots(1))
 	l.recordPromptLocked(now, req)
 	return l
@@ -32,6 +33,9 @@ func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
 	if l.low {
 		used.lowInFlight += by
 	}
+	if l.hasResort {
+		used.withResort += by
+	}
 	if !l.foreign {
 		used.out += by
 	}
@@ -43,14 +47,15 @@ func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
 
 // Lease is a claim on one slot in a peer region.
 type Lease struct {
-	spiller  *Spiller
-	target   regions.SpillTarget
-	budget   target
-	low      bool
-	foreign  bool // no local pod could ever serve the request
-	mayWait  bool // in the region's queue
-	sent     time.Time
-	released bool // guarded by the spiller's lock
+	spiller   *Spiller
+	target    regions.SpillTarget
+	budget    target
+	low       bool
+	foreign   bool // no local pod could ever serve the request
+	hasResort bool
+	mayWait   bool // in the region's queue
+	sent      time.Time
+	released  bool // guarded by the spiller's lock
 
 	// These are set only if the request has prompt hashes.
 	forecast  kvcache.Forecast

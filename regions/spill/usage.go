@@ -24,6 +24,7 @@ type usage struct {
 
 	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
 	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
+	withResort       regions.MilliSlots // the part of inFlight that a hosted provider could serve
 	full, fullForLow backoff
 }
 

@@ -23,11 +23,11 @@ type forwarding struct {
 	staysUntil time.Time // see [remotequeue.GrantTurn]; zero for overflow
 }
 
-// spillOrForward tries to lease another region for a request that the pool has refused. One with a last resort waits here for that.
+// spillOrForward tries to lease another region for a request that the pool has refused.
 func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
-	if !forwards || hasPods || s.Request.LastResort != nil {
+	if !forwards || hasPods {
 		return s.spill(now, refusal != pool.Full)
 	}
 	lease, ok := peers.Forward(now, *s.Request)
@@ -36,6 +36,20 @@ func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 		s.leased(now, lease)
 	}
 	return ok
+}
+
+// askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
+// That region refuses it unless a slot is free.
+func (s *Search) askLastCopy(now time.Time, req regions.Request) (SpillLease, bool) {
+	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
+	if !forwards || s.hasLocalPods() || s.CanSpill(now) {
+		return nil, false
+	}
+	lease, ok := peers.Forward(now, req)
+	if !ok {
+		return nil, false
+	}
+	return lease.SpillLease, true
 }
 
 // returned extends the deadline by the time that the request has spent in another region's queue, which would have ended

@@ -42,6 +42,9 @@ func (s *Search) askNextRegion(now time.Time) bool {
 	}
 	req.Not = slices.Concat(req.Not, *s.asked)
 	lease, ok := s.Places.Spill.Spill(now, req, true)
+	if !ok {
+		lease, ok = s.askLastCopy(now, req)
+	}
 	if ok {
 		s.known, s.found, s.lastSpill = true, Place{Region: lease}, now
 		*s.asked = append(*s.asked, lease.Region())
