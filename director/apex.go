@@ -12,7 +12,7 @@ import (
 // Any gateway forwards what it cannot serve, so each cell starts where an idle fleet would send it. It moves from there
 // only as the plans of the models that it uses call for; see [cellSplit].
 func (p *planner) apexService(t *Table, h *Host) *Service {
-	if p.in.SummedApex {
+	if p.in.LegacyRules {
 		return p.replayedApex(t, h)
 	}
 	supply := p.apexSupply(t)
@@ -58,7 +58,7 @@ func staysPut(cell int, requests map[*modelPlan]int64, plans []*modelPlan, start
 func (p *planner) idleFlow(s *Service) flow {
 	idle := Service{Model: s.Model, pinned: s.pinned, host: s.host}
 	for _, have := range s.Supply {
-		idle.Supply = append(idle.Supply, Supply{Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing})
+		idle.Supply = append(idle.Supply, Supply{Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, stillServes: have.stillServes})
 	}
 	f := p.flow(&idle, s.best(), nil)
 	f.start()
@@ -119,6 +119,7 @@ func (p *planner) summedSupply(t *Table, models []regions.ModelName, i int) Supp
 		out.TTFT += regions.Micros(mulDiv(int64(have.TTFT), weight, max(1, requests)))
 		out.Slowdown += regions.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
 		out.Tier = min(out.Tier, have.Tier)
+		out.stillServes = out.stillServes || have.stillServes
 		out.Load += have.Load
 		out.Lasting += have.Lasting
 		out.lull += have.lull

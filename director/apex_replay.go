@@ -3,7 +3,7 @@ package director
 import "github.com/rhumb-lb/rhumb/regions"
 
 // replayedApex plans the apex, or the all-model host h, as one model with the slots of all. It serves only to replay
-// journals, whose table hashes include it; see [Inputs.SummedApex].
+// journals, whose table hashes include it; see [Inputs.LegacyRules].
 func (p *planner) replayedApex(t *Table, h *Host) *Service {
 	supply := p.commonSupply(t)
 	if h != nil {

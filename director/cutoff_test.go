@@ -107,9 +107,12 @@ func TestDrainingTheLastRegionRevivesNone(t *testing.T) {
 	o.lose("", time.Second)
 	o.lose("abc", time.Minute)
 	o.orders(override.Override{Do: override.Drain, Region: "d"})
-	for _, lost := range []string{"", "d"} {
-		if best := o.lose(lost, time.Minute).Services["llama"].best(); best != Silent {
-			t.Errorf("with %q lost too, a region is in tier %d", lost, best)
+	for _, c := range []struct {
+		lost string
+		best Tier
+	}{{"", Closed}, {"d", Silent}} {
+		if best := o.lose(c.lost, time.Minute).Services["llama"].best(); best != c.best {
+			t.Errorf("with %q lost too, a region is in tier %d", c.lost, best)
 		}
 	}
 }

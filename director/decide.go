@@ -25,7 +25,7 @@ type Decision struct {
 	Halved bool
 	// AllLost is set if no region is healthy and the answer is a best guess.
 	AllLost bool
-	// Barred is set if operators have drained every candidate.
+	// Barred is set if operators have drained every candidate that is not lost.
 	Barred bool
 	// Residency is the restriction of the host, which the region that gets the request must apply too.
 	Residency regions.Residency `json:",omitempty"`

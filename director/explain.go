@@ -32,6 +32,8 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 	near := s.nearest(r)
 	weighed := t.Orders.Weighed(t.Regions[near].ID)
 	switch {
+	case s.Barred && slices.ContainsFunc(s.Supply, func(have Supply) bool { return have.Tier == Silent }):
+		return "all regions are drained or lost"
 	case s.Barred:
 		return "all regions are drained"
 	case s.AllLost:

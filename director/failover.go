@@ -15,7 +15,7 @@ type ranking struct {
 
 // rankKey holds the ranking criteria that are the same for all cells.
 type rankKey struct {
-	tier     Tier
+	tier     precedence
 	wait     regions.Micros
 	slowdown regions.Micros // already part of the costs; it tells whether a ranking can be reused
 }
@@ -29,9 +29,9 @@ type rankKey struct {
 func (p *planner) rank(s *Service, cost [][]regions.Micros) [][]uint16 {
 	by := make([]rankKey, len(s.Supply))
 	for i, have := range s.Supply {
-		by[i] = rankKey{have.Tier, have.Wait, have.Slowdown}
+		by[i] = rankKey{have.precedence(), have.Wait, have.Slowdown}
 		if have.failing() {
-			by[i].tier = max(have.Tier, Shaky)
+			by[i].tier = max(have.precedence(), Shaky.precedence())
 		}
 	}
 	if !s.hasPolicy() && slices.Equal(by, p.ranked.by) {
@@ -54,7 +54,7 @@ const maxCost regions.Micros = 1<<40 - 1
 // order returns the indices of up to [market.Nearest] regions that have the service, best first.
 func order(by []rankKey, away []regions.Micros, best *market.Least) []uint16 {
 	for r, have := range by {
-		if have.tier != Absent {
+		if have.tier != Absent.precedence() {
 			best.Add(uint64(have.tier)<<56 | uint64(max(0, min(away[r]+have.wait, maxCost)))<<16 | uint64(uint16(r)))
 		}
 	}

@@ -40,9 +40,9 @@ type Inputs struct {
 	// Calm leaves chance fluctuations of load to spillover. Directors set it. The plans that releases up to 0.3.0 have
 	// recorded lack it, and so replay as they were made.
 	Calm bool
-	// SummedApex plans the apex as one model with the slots of all, and rotates no answers for clients of unknown location.
-	// It reproduces the plans that releases up to 0.5.0 have recorded.
-	SummedApex bool `json:",omitempty"`
+	// LegacyRules reproduces the plans that releases up to 0.5.0 have recorded. They plan the apex as one model with the slots
+	// of all, rotate no answers for clients of unknown location, and prefer a lost region to any drained one.
+	LegacyRules bool `json:",omitempty"`
 }
 
 // Latency estimates RTTs between clients and regions.

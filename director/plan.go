@@ -161,7 +161,8 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
-		backlog: ms.LowQueued > 0,
+		backlog:     ms.LowQueued > 0,
+		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0 && !p.in.LegacyRules,
 	}
 }
 
@@ -254,7 +255,7 @@ func (p *planner) newRow(s *Service, c int, parts []part, f *flow, ranked []uint
 	switch {
 	case p.in.Cells[c].Known:
 		r.turns = b.turns
-	case !r.pure && !p.in.SummedApex && p.isWeighted(s, c, f):
+	case !r.pure && !p.in.LegacyRules && p.isWeighted(s, c, f):
 		r.turns = b.turns
 		r.sum = ^b.sum // the answers differ from those of a steady row, so the table's hash must too
 	}
@@ -285,8 +286,10 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	}
 	var total regions.MilliSlots
 	open := p.admitFractions(s.Supply, best, f.reserved)
+	_, first := s.foremost()
 	for i, have := range s.Supply {
-		f.usable[i] = have.Tier == best && (s.pinned < 0 || s.pinned == i)
+		pinAllows := s.pinned < 0 || s.pinned == i
+		f.usable[i] = have.precedence() == first && pinAllows
 		f.slots[i] = speed.normalize(i, micro(have.Capacity))
 		f.cap[i] = f.slots[i].part(open[i])
 		if p.in.Calm {
@@ -389,9 +392,17 @@ func weights(places []Place, overrides *override.Standing) []regions.Permille {
 
 // best returns the best tier of any region.
 func (s *Service) best() Tier {
-	best := Absent
-	for _, have := range s.Supply {
-		best = min(best, have.Tier)
+	tier, _ := s.foremost()
+	return tier
+}
+
+// foremost returns the tier and the precedence of the regions that get the service's traffic.
+func (s *Service) foremost() (Tier, precedence) {
+	tier, first := Absent, Absent.precedence()
+	for i := range s.Supply {
+		if have := &s.Supply[i]; have.precedence() < first {
+			tier, first = have.Tier, have.precedence()
+		}
 	}
-	return best
+	return tier, first
 }

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 // three is a world with regions at 0, 5 and 9 that all have llama; mistral is
@@ -51,6 +52,10 @@ func TestUnknownClientsSpreadByCapacity(t *testing.T) {
 
 func TestExcludedRegions(t *testing.T) {
 	now := epoch.Add(wellHeard)
+	later := epoch.Add(9 * time.Second)
+	onlyDrainedUSIsUp := func(w *world) {
+		w.probe("eu", 3, 0).probe("ap", 3, 0).heard("us", later).orders(override.Override{Do: override.Drain, Region: "us"})
+	}
 	tests := []struct {
 		name     string
 		change   func(*world)
@@ -77,6 +82,11 @@ func TestExcludedRegions(t *testing.T) {
 			now: epoch.Add(9 * time.Second), model: "llama", from: 6, want: "eu", lost: true},
 		{name: "all regions drained: still answered, and flagged", change: func(w *world) { w.status("eu").Draining, w.status("us").Draining = true, true },
 			now: now, model: "mistral", from: 6, want: "eu", barred: true},
+		{name: "drained and up before lost", change: onlyDrainedUSIsUp, now: later, model: "llama", from: 6, want: "us", barred: true, wantSecd: "eu"},
+		{name: "the same for the apex", change: onlyDrainedUSIsUp, now: later, model: regions.Apex, from: 6, want: "us", barred: true},
+		{name: "lost before drained and down", change: func(w *world) {
+			w.probe("eu", 3, 0).probe("us", 3, 0).heard("ap", later).orders(override.Override{Do: override.Drain, Region: "us"})
+		}, now: later, model: "mistral", from: 0, want: "eu", lost: true},
 		{name: "the last one standing", change: func(w *world) { w.probe("eu", 3, 0).probe("us", 3, 0).heard("ap", epoch.Add(9*time.Second)) },
 			now: epoch.Add(9 * time.Second), model: "llama", from: 0, want: "ap"},
 	}

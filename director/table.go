@@ -52,7 +52,7 @@ type Service struct {
 	// AllLost is set if no region is healthy. Clients are then still sent to the unhealthy regions, since an
 	// attempt is better than an empty answer.
 	AllLost bool
-	// Barred is set if operators have drained every region that has the model.
+	// Barred is set if operators have drained every region that has the model and is not lost.
 	Barred bool
 	// Residency is the restriction of the host whose rules apply.
 	Residency regions.Residency `json:",omitempty"`
@@ -75,7 +75,7 @@ const (
 	Shaky              // has pods for the model, but is leaving, unreachable or failing
 	Empty              // up, but has no pod for the model
 	Silent             // lost
-	Closed             // drained by an operator
+	Closed             // drained by an operator; ranks before Silent while it is up and has pods
 	Absent             // has not recently reported the model, or has no address
 )
 
@@ -106,6 +106,20 @@ type Supply struct {
 	backlog bool
 	// hasTroubledModel means, for the apex, that one of the region's models is full, slow or failing.
 	hasTroubledModel bool
+	// stillServes means that the region is drained, but is up and has pods.
+	stillServes bool
+}
+
+// precedence is the order of the tiers, with room between them. Lower is better.
+type precedence uint8
+
+func (t Tier) precedence() precedence { return 2 * precedence(t) }
+
+func (s *Supply) precedence() precedence {
+	if s.Tier == Closed && s.stillServes {
+		return Silent.precedence() - 1
+	}
+	return s.Tier.precedence()
 }
 
 // Target returns the load at which clients start to overflow to other regions.

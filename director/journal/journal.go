@@ -37,7 +37,7 @@ func (p *Plan) Again() (*director.Table, error) {
 	m.Reached(p.Reaches)
 	p.In.Latency = m
 	t, _ := director.Plan(p.In, p.Made)
-	for _, earlierRule := range []*bool{&p.In.SummedApex, &p.In.Undamped} {
+	for _, earlierRule := range []*bool{&p.In.LegacyRules, &p.In.Undamped} {
 		if t.Hash != p.Table { // an earlier release may have recorded it
 			*earlierRule = true
 			t, _ = director.Plan(p.In, p.Made)

@@ -143,7 +143,7 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 			r.publish("eu-west", drain)
 			silence(r, "us-east", "ap-northeast")
 			r.publish("eu-west", nil)
-		}, model: "llama", status: 200, ranked: []string{"us-east lost", "ap-northeast lost"}, lost: true},
+		}, model: "llama", status: 200, ranked: []string{"eu-west draining", "us-east lost", "ap-northeast lost"}},
 		{what: "all are lost", do: func(r *rig) { silence(r, "eu-west", "us-east", "ap-northeast") }, model: "llama", status: 200,
 			ranked: []string{"eu-west lost", "us-east lost", "ap-northeast lost"}, lost: true},
 		{what: "no region ever had the model", model: "gpt", status: 404},

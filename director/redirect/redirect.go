@@ -247,9 +247,10 @@ func (h *Handler) errorFormat(r *http.Request) regions.Frontend {
 func reachable(all []director.Candidate, client netip.Addr) *director.Candidate {
 	four := func(a netip.Addr) bool { return a.Unmap().Is4() }
 	if client.IsValid() && four(client) {
-		for i := range all {
-			c := &all[i]
-			if c.State != director.Draining && len(c.Endpoints) > 0 && slices.ContainsFunc(c.Endpoints[0].Addrs, four) {
+		open, _ := splitDrained(all)
+		for i := range open {
+			c := &open[i]
+			if len(c.Endpoints) > 0 && slices.ContainsFunc(c.Endpoints[0].Addrs, four) {
 				return c
 			}
 		}

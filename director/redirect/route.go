@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -120,7 +121,7 @@ func (h *Handler) denyUnauthorized(r *http.Request) (a outcome, ok bool) {
 // minRouteTTL is the lowest TTL of a ranking. Its client fails over by itself, so a shorter one would only add lookups.
 const minRouteTTL = director.DefaultTTL
 
-// ranked lists a decision's candidates. It omits drained regions unless the client has asked for them or has no other,
+// ranked lists a decision's candidates. It omits drained regions unless the client has asked for them or has no better one,
 // since most clients would fail over to them too readily.
 func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool) outcome {
 	out := ranking{
@@ -129,7 +130,7 @@ func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool)
 	}
 	var errs []error
 	candidates, drained := splitDrained(d.Candidates)
-	if withDrained || len(candidates) == 0 {
+	if withDrained {
 		candidates = append(candidates, drained...)
 	}
 	for i := range candidates {
@@ -154,10 +155,15 @@ func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool)
 	return a
 }
 
-// splitDrained separates the drained candidates from the others, and keeps the order of both.
+// splitDrained separates the drained candidates from the others, and keeps the order of both. If the best is drained, the
+// others are drained or lost, and all count as open.
 func splitDrained(all []director.Candidate) (open, drained []director.Candidate) {
+	isDrained := func(c director.Candidate) bool { return c.State == director.Draining }
+	if !slices.ContainsFunc(all, isDrained) || isDrained(all[0]) {
+		return all, nil
+	}
 	for _, c := range all {
-		if c.State == director.Draining {
+		if isDrained(c) {
 			drained = append(drained, c)
 		} else {
 			open = append(open, c)

@@ -213,6 +213,9 @@ func TestRouteListsDrainedRegionsOnRequest(t *testing.T) {
 	someDrained, allDrained := fourRegions(), fourRegions()
 	someDrained.choice.Candidates[1].Geographies = []string{"us"}
 	allDrained.choice.Candidates[1].Geographies = []string{"us"}
+	othersLost := fourRegions()
+	othersLost.choice.Candidates = othersLost.choice.Candidates[1:3]
+	othersLost.choice.Candidates[1].State = director.Lost
 	allDrained.err = ErrBarred
 	for i := range allDrained.choice.Candidates {
 		allDrained.choice.Candidates[i].State = director.Draining
@@ -226,6 +229,7 @@ func TestRouteListsDrainedRegionsOnRequest(t *testing.T) {
 		{someDrained, "&drained=true", "eu-west us-west ap-south us-east"},
 		{someDrained, "&rhumb_geography=us", "us-east"},
 		{someDrained, "&drained=true&rhumb_geography=us", "us-east"},
+		{othersLost, "", "us-east us-west"},
 		{allDrained, "", ""},
 		{allDrained, "&rhumb_geography=us", ""},
 		{allDrained, "&drained=true", "eu-west us-east us-west ap-south"},
