@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -32,4 +33,22 @@ func (records Records) Routes() (routes []modelroute.Route) {
 		}
 	}
 	return routes
+}
+
+// knownNames returns every spelling in a table, and the names that only the regions' statuses have: the routes in
+// configuration files, and all names if the daemon is too old to have a table.
+func knownNames(table *names.Table, all []adminapi.Region) (known []string) {
+	for _, e := range table.Entries() {
+		for _, name := range table.SpellingsOf(e.Name) {
+			known = append(known, string(name))
+		}
+	}
+	for _, r := range all {
+		for _, m := range r.Models {
+			if !table.Has(regions.ModelName(m.Name)) {
+				known = append(known, m.Name)
+			}
+		}
+	}
+	return known
 }

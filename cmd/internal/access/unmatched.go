@@ -33,13 +33,11 @@ func unmatchedNames(ctx context.Context, s Store, k *keyring.Key) []string {
 		return nil
 	}
 	var ids, geographies, providers []string
-	models := slices.Sorted(maps.Keys(routes)) // statuses may not have a new alias yet
+	table, _ := ReadNames(ctx, s.Fetch)                                               // it only refines warnings, and is empty after an error
+	models := slices.Concat(slices.Sorted(maps.Keys(routes)), knownNames(table, all)) // statuses may not have a new alias yet
 	for _, r := range all {
 		ids = append(ids, r.ID)
 		geographies = append(geographies, r.Geographies...)
-		for _, m := range r.Models {
-			models = append(models, m.Name)
-		}
 	}
 	var list backends.List
 	isIncomplete := len(k.Providers) > 0 && (s.Fetch(ctx, backends.Path, &list) != nil || len(list.Warnings) > 0)

@@ -3,12 +3,14 @@ package access
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -40,5 +42,16 @@ func TestOnlyACompleteListOfProvidersCausesWarnings(t *testing.T) {
 		if len(got) != want {
 			t.Errorf("%s: got %q, want %d warnings", list, got, want)
 		}
+	}
+}
+
+func TestNamesAreMatchedAgainstTheTableAndTheStatuses(t *testing.T) {
+	store := cannedStore{bodies: map[string]string{
+		names.Path:  `[{"name":"smol:latest","spellings":["smol"]}]`,
+		regionsPath: `[{"models":[{"name":"route-in-a-file"}]}]`,
+	}}
+	got := unmatchedNames(t.Context(), store, &keyring.Key{Models: []regions.ModelName{"smol", "smol:latest", "route-in-a-file", "smoll"}})
+	if want := `no region has the model "smoll"; did you mean smol?`; !slices.Equal(got, []string{want}) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
