@@ -50,9 +50,7 @@ func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lea
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
 	if remotequeue.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
-		return slices.MinFunc(candidates, func(a, b regions.SpillTarget) int {
-			return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
-		}), false
+		return slices.MinFunc(candidates, s.byDistance), false
 	}
 	queues := scope.withQueues(candidates)
 	if len(queues) == 0 {
@@ -91,7 +89,11 @@ func (s *Spiller) onlyReplacesLocked(scope scope, t regions.SpillTarget) bool {
 	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(scope.req, t.Region) > 0
 }
 
-// distance orders regions by their locations, which unlike measured round trips do not vary.
+// byDistance orders regions by their locations, which unlike measured round trips do not vary.
+func (s *Spiller) byDistance(a, b regions.SpillTarget) int {
+	return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
+}
+
 func (s *Spiller) distance(to regions.ID) regions.Micros {
 	fleet := s.opts.Snapshot()
 	here, there := fleet.Region(s.opts.Region), fleet.Region(to)
@@ -170,6 +172,8 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTa
 			serving = append(serving, t)
 		}
 	}
+	slices.SortFunc(serving, s.byDistance)
+	slices.SortFunc(podless, s.byDistance)
 	mayFallBack := remotequeue.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
 	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
 	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
