@@ -65,7 +65,7 @@ func Build(s Sources, now time.Time) *Table {
 	if s.Previous != nil {
 		t.rememberDeparted(&s, now)
 	}
-	t.assignSpellings()
+	t.assignSpellings(now)
 	maps.DeleteFunc(t.removed, func(name regions.ModelName, at time.Time) bool {
 		return t.entries[name] != nil || now.Sub(at) >= rememberFor || len(t.removed) > maxRemembered
 	})
@@ -167,7 +167,7 @@ func (e *Entry) presence() presence {
 }
 
 // assignSpellings makes each short name mean its model, unless it fits two models, or pods have a model of that name.
-func (t *Table) assignSpellings() {
+func (t *Table) assignSpellings(now time.Time) {
 	rivals := map[regions.ModelName][]*Entry{}
 	for _, e := range t.ordered {
 		if e.short != "" && e.short != e.Name {
@@ -178,7 +178,9 @@ func (t *Table) assignSpellings() {
 		slices.SortFunc(all, func(a, b *Entry) int { return cmp.Compare(b.presence(), a.presence()) })
 		best, exact := all[0], t.entries[short].presence()
 		isAmbiguous := len(all) > 1 && all[1].presence() == best.presence()
-		if !isAmbiguous && exact != onPods && exact <= best.presence() {
+		if isAmbiguous {
+			t.removed[short] = now // it may have got a plan while it fitted only one
+		} else if exact != onPods && exact <= best.presence() {
 			t.entries[short] = best
 			best.Spellings = []regions.ModelName{short}
 		}

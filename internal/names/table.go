@@ -110,7 +110,8 @@ func (t *Table) BaseOf(name regions.ModelName) regions.ModelName {
 // The result must not be modified.
 func (t *Table) Entries() []*Entry { return t.ordered }
 
-// WasRemoved reports whether a model is retired, or its last copy was recently taken off its servers.
+// WasRemoved reports whether a model is retired, or its last copy was recently taken off its servers. A short name
+// that fits two models counts as removed too.
 func (t *Table) WasRemoved(name regions.ModelName) bool {
 	return !t.removed[name].IsZero() || slices.Contains(t.retired, name)
 }
