@@ -178,9 +178,12 @@ func (t *Table) assignSpellings(now time.Time) {
 		slices.SortFunc(all, func(a, b *Entry) int { return cmp.Compare(b.presence(), a.presence()) })
 		best, exact := all[0], t.entries[short].presence()
 		isAmbiguous := len(all) > 1 && all[1].presence() == best.presence()
-		if isAmbiguous {
-			t.removed[short] = now // it may have got a plan while it fitted only one
-		} else if exact != onPods && exact <= best.presence() {
+		switch {
+		case isAmbiguous && exact <= remembered:
+			// While it fitted only one, it may have got a plan, or passed for a model in a status that came before its listing.
+			delete(t.entries, short)
+			t.removed[short] = now
+		case !isAmbiguous && exact != onPods && exact <= best.presence():
 			t.entries[short] = best
 			best.Spellings = []regions.ModelName{short}
 		}

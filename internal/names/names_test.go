@@ -154,11 +154,12 @@ func TestHolders(t *testing.T) {
 
 func TestAmbiguousShortNameIsNotWaitedFor(t *testing.T) {
 	first, second := onPod("a:sql", "sql", "a"), onPod("b:sql", "sql", "b")
-	both := Build(Sources{Agents: []Source{agentIn("eu", first), agentIn("us", second)}}, epoch)
+	serves := func(regions.ID, regions.ModelName) bool { return true }
+	beforeListings := Of("eu", listing.Model{Name: "sql"})
+	both := Build(Sources{Agents: []Source{agentIn("eu", first), agentIn("us", second)}, Previous: beforeListings, Serves: serves}, epoch)
 	if !both.WasRemoved("sql") {
 		t.Error("a name that fits two adapters is still expected")
 	}
-	serves := func(regions.ID, regions.ModelName) bool { return true }
 	one := Build(Sources{Agents: []Source{agentIn("eu", first)}, Previous: both, Serves: serves}, epoch)
 	if one.WasRemoved("sql") || one.Canonical("sql") != "a:sql" {
 		t.Error("the name does not mean the remaining adapter")
