@@ -66,7 +66,7 @@ terminal asks before it applies that. It is safe to repeat.`,
 			if err != nil {
 				return err
 			}
-			return s.report(fmt.Sprintf("a million tokens of %s now cost: %s", item, price.Describe()), receipt)
+			return s.report(fmt.Sprintf("a million tokens of %s now cost: %s", item, budget.Describe(price)), receipt)
 		}),
 	}
 	addMoney := func(to *usage.Money, name, help string) {

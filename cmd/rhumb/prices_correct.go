@@ -55,7 +55,7 @@ func (f *correctionFlags) correct(ctx context.Context, s store, item budget.Item
 	if plan.IsRepeat {
 		receipt.Notes = append(receipt.Notes, "this correction had been made before")
 	}
-	return s.report(fmt.Sprintf("since %s, a million tokens of %s cost: %s", since.Format(time.DateOnly), item, price.Describe()), receipt)
+	return s.report(fmt.Sprintf("since %s, a million tokens of %s cost: %s", since.Format(time.DateOnly), item, budget.Describe(price)), receipt)
 }
 
 // confirm asks a question if the command runs in a terminal, and otherwise reports true.

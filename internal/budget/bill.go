@@ -19,11 +19,11 @@ type Terms struct {
 	Free []regions.ModelName `json:"free,omitempty"`
 }
 
-// Terms returns the book's terms.
-func (b *Book) Terms() Terms {
-	t := Terms{Corrections: b.Corrections, HasPrices: len(b.Prices) > 0}
+// TermsOf returns a book's terms.
+func TermsOf(b *Book) Terms {
+	t := Terms{Corrections: b.corrections, HasPrices: len(b.Prices) > 0}
 	for item, price := range b.Prices {
-		if price.IsFree() && item.Provider == "" {
+		if IsFree(price) && item.Provider == "" {
 			t.Free = append(t.Free, item.Model, item.Model+":latest")
 		}
 	}
@@ -158,7 +158,7 @@ func (b *Bill) Annotate(report *usage.Report) {
 	for _, c := range b.terms.Corrections {
 		subject := fmt.Sprintf("the price of %s since %s was corrected on %s", c.Item, c.Since, c.Made)
 		if e := b.effects[c.Number]; e != nil {
-			report.Corrections = append(report.Corrections, fmt.Sprintf("%s to %s; usage that cost %v costs %v", subject, c.Price.Describe(), e.before, e.after))
+			report.Corrections = append(report.Corrections, fmt.Sprintf("%s to %s; usage that cost %v costs %v", subject, Describe(c.Price), e.before, e.after))
 		}
 		if reason := b.Obstacle(&c); reason != "" {
 			warn("%s, but some costs are unchanged: %s", subject, reason)

@@ -2,6 +2,8 @@
 //
 // Operators set both as changes of the kinds [TeamKind] and [PriceKind], whose records are a [Team] and a [Price].
 // Package regions/internal/accounts enforces the limits. A [Correction] changes a price for the past, and a [Bill] applies it.
+//
+// Public types expose [Book] and [Price], so their exported fields and methods are permanent API. Add functions instead.
 package budget
 
 import (
@@ -39,14 +41,20 @@ func CheckTeamName(name string) error {
 type Book struct {
 	Teams       map[string]Team
 	Prices      map[Item]Price
-	Corrections Corrections
+	corrections Corrections
 }
+
+// CorrectionsOf returns a book's corrections.
+func CorrectionsOf(b *Book) Corrections { return b.corrections }
+
+// Correct adds a valid correction to a book. It leaves the current price as it is.
+func Correct(b *Book, c Correction) { b.corrections = b.corrections.With(c) }
 
 // Holds reports whether a book holds the changes of a kind.
 func Holds(kind string) bool { return kind == TeamKind || kind == PriceKind || kind == CorrectionKind }
 
 // Clone returns a copy that can be changed.
-func (b *Book) Clone() Book { return Book{maps.Clone(b.Teams), maps.Clone(b.Prices), b.Corrections} }
+func (b *Book) Clone() Book { return Book{maps.Clone(b.Teams), maps.Clone(b.Prices), b.corrections} }
 
 // Remove removes a team or a price.
 func (b *Book) Remove(kind, name string) {
@@ -114,6 +122,6 @@ func (b *Book) addCorrection(_ string, read func(any) error) error {
 	if err := cmp.Or(read(&c), c.Validate()); err != nil {
 		return err
 	}
-	b.Corrections = b.Corrections.With(c)
+	Correct(b, c)
 	return nil
 }

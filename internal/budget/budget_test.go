@@ -86,7 +86,7 @@ func TestBook(t *testing.T) {
 		}
 	}
 	for item, want := range map[Item]usage.Money{{"tuned", ""}: Unit, {"tuned", "other"}: Unit, {"free", "acme"}: 2 * Unit, {"free", ""}: 0} {
-		if got, basis := b.BasisOf(Sought(nil, item.Provider, item.Model, "base")); !basis.Found || got.Input != want {
+		if got, basis := BasisOf(&b, Sought(nil, item.Provider, item.Model, "base")); !basis.Found || got.Input != want {
 			t.Errorf("%v: got %v, %v, want %v", item, got, basis.Found, want)
 		}
 	}

@@ -71,10 +71,10 @@ func (p Price) Validate() error {
 }
 
 // IsFree reports whether all tokens cost nothing.
-func (p Price) IsFree() bool { return p == Price{} }
+func IsFree(p Price) bool { return p == Price{} }
 
 // Describe returns the three amounts. It spells out 0, which is also what a shell leaves of $10.
-func (p Price) Describe() string {
+func Describe(p Price) string {
 	amount := func(m usage.Money) string {
 		if m == 0 {
 			return "0 (free)"

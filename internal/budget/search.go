@@ -28,7 +28,7 @@ func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
 const UsualSought = 8
 
 // Find returns the first of the items that has a price.
-func (b *Book) Find(sought []Item) (Item, bool) {
+func Find(b *Book, sought []Item) (Item, bool) {
 	for _, item := range sought {
 		if _, ok := b.Prices[item]; ok {
 			return item, true
@@ -38,13 +38,13 @@ func (b *Book) Find(sought []Item) (Item, bool) {
 }
 
 // BasisOf returns the price of the first of the items that has one, and how it was found.
-func (b *Book) BasisOf(sought []Item) (price Price, basis pricing.Basis) {
+func BasisOf(b *Book, sought []Item) (price Price, basis pricing.Basis) {
 	for i, item := range sought {
 		if i > 0 {
 			basis.Sought += pricing.Separator
 		}
 		basis.Sought += item.String()
-		basis.Correction = max(basis.Correction, b.Corrections.Latest(item).Number)
+		basis.Correction = max(basis.Correction, b.corrections.Latest(item).Number)
 		price, basis.Found = b.Prices[item]
 		if basis.Found {
 			break

@@ -77,7 +77,7 @@ func (t *Table) IsAlias(name regions.ModelName) bool {
 
 // PriceOf returns the price of a model in the fleet, or at a provider.
 func (t *Table) PriceOf(book *budget.Book, provider string, model, asked regions.ModelName) (budget.Price, bool) {
-	item, found := book.Find(t.Sought(make([]budget.Item, 0, budget.UsualSought), provider, model, asked))
+	item, found := budget.Find(book, t.Sought(make([]budget.Item, 0, budget.UsualSought), provider, model, asked))
 	return book.Prices[item], found
 }
 

@@ -27,4 +27,4 @@ type Lot struct {
 }
 
 // IsRecorded reports whether the basis is known.
-func (b *Basis) IsRecorded() bool { return b.Sought != "" }
+func (l *Lot) IsRecorded() bool { return l.Sought != "" }

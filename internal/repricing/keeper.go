@@ -46,7 +46,7 @@ type Keeper struct {
 func (k *Keeper) Store() (*totals.Store, error) {
 	store, err := k.Totals()
 	if book := k.Book(); err == nil && book != nil {
-		store.SetTerms(book.Terms())
+		store.SetTerms(budget.TermsOf(book))
 	}
 	return store, err
 }

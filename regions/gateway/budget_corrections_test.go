@@ -25,7 +25,7 @@ func correctToday(book *budget.Book, perToken usage.Money) {
 	price := budget.Price{Output: 1e6 * perToken}
 	*book = book.Clone()
 	book.Prices[llamaItem] = price
-	book.Corrections = book.Corrections.With(book.Corrections.Next(llamaItem, price, time.Now(), time.Now()))
+	budget.Correct(book, budget.CorrectionsOf(book).Next(llamaItem, price, time.Now(), time.Now()))
 }
 
 func TestCorrectionReachesBudgetsThroughPartitionAndRestarts(t *testing.T) {
@@ -64,7 +64,7 @@ func TestCorrectionReachesBudgetsThroughPartitionAndRestarts(t *testing.T) {
 		}
 		correct := func(perToken usage.Money) {
 			correctToday(&f.policy.Book, perToken)
-			store.SetTerms(f.policy.Book.Terms())
+			store.SetTerms(budget.TermsOf(&f.policy.Book))
 			for _, m := range f.agents {
 				if m != f.cutOff {
 					m.gateway.SetPolicy(f.policy)

@@ -36,7 +36,7 @@ func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
 // setCost sets a record's cost, and how it came about.
 func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
 	price, basis := g.priceOf(v, t, rec.Provider)
-	if latest := &g.policy.Load().book; len(latest.Corrections) > len(t.book.Corrections) {
+	if latest := &g.policy.Load().book; len(budget.CorrectionsOf(latest)) > len(budget.CorrectionsOf(t.book)) {
 		// A price that was corrected while the request ran must not use up a budget.
 		if newPrice, newBasis := g.priceOf(v, tariff{t.key, latest}, rec.Provider); newBasis.Correction > basis.Correction {
 			price, basis = newPrice, newBasis
@@ -56,10 +56,10 @@ func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
 // the chosen model applies, so that a fallback is no way around a budget.
 func (g *Gateway) priceOf(v *requestState, t tariff, provider string) (budget.Price, pricing.Basis) {
 	sought := v.names.Sought(make([]budget.Item, 0, budget.UsualSought), provider, v.route.model, v.asked)
-	if _, found := t.book.Find(sought); found {
-		return t.book.BasisOf(sought)
+	if _, found := budget.Find(t.book, sought); found {
+		return budget.BasisOf(t.book, sought)
 	}
 	highest, at, _ := g.quoteModel(v, t, v.chosen)
-	_, basis := t.book.BasisOf(v.names.Sought(sought, at, v.chosen, v.asked))
+	_, basis := budget.BasisOf(t.book, v.names.Sought(sought, at, v.chosen, v.asked))
 	return highest, basis
 }

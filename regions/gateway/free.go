@@ -22,9 +22,9 @@ func (g *Gateway) isFree(v *requestState, t tariff) bool {
 // isFreeAt reports whether a model has the price 0 at a provider, or in the fleet if that is "". That the fleet's own pods are
 // free says nothing about a provider.
 func (g *Gateway) isFreeAt(v *requestState, book *budget.Book, provider string, model regions.ModelName) bool {
-	item, found := book.Find(v.names.Sought(nil, provider, model, v.asked))
+	item, found := budget.Find(book, v.names.Sought(nil, provider, model, v.asked))
 	isFleetsPrice := item.Provider != provider && g.isInFleet(v, model)
-	return found && book.Prices[item].IsFree() && !isFleetsPrice
+	return found && budget.IsFree(book.Prices[item]) && !isFleetsPrice
 }
 
 // affords reports whether a request's budgets let it use a model at a provider, or in the fleet if that is "".

@@ -50,7 +50,7 @@ func PlanCorrection(ctx context.Context, s Store, item budget.Item, price budget
 	for _, c := range records {
 		readInto(&v.book, c)
 	}
-	p := &CorrectionPlan{store: s, known: v.book.Corrections, savedTotals: savedTotals}
+	p := &CorrectionPlan{store: s, known: budget.CorrectionsOf(&v.book), savedTotals: savedTotals}
 	p.correction = p.known.Next(item, price, since, time.Now())
 	old, hadPrice := v.book.Prices[item]
 	delete(v.book.Prices, item) // it is wrong, and so no measure for the new one

@@ -17,7 +17,7 @@ import (
 // setPrice puts a price into the survey's book, and returns the doubts about it.
 func (v *survey) setPrice(ctx context.Context, s Store, item budget.Item, price budget.Price) []string {
 	known := slices.Collect(maps.Values(v.book.Prices))
-	if old := v.book.Prices[item]; !old.IsFree() {
+	if old := v.book.Prices[item]; !budget.IsFree(old) {
 		known = []budget.Price{old}
 	}
 	unit := doubtUnit(price, known)
@@ -49,11 +49,11 @@ const (
 func doubtUnit(price budget.Price, others []budget.Price) []string {
 	size := func(p budget.Price) usage.Money { return max(p.Input, p.Output) }
 	areFar := func(a, b usage.Money) bool { return min(a, b) > 0 && max(a, b) >= unitFactor*min(a, b) }
-	others = slices.DeleteFunc(others, budget.Price.IsFree)
+	others = slices.DeleteFunc(others, budget.IsFree)
 	isNear := func(other budget.Price) bool { return !areFar(size(price), size(other)) }
 	isUnusual := size(price) < leastUsualPrice || size(price) > mostUsualPrice
 	switch {
-	case price.IsFree():
+	case budget.IsFree(price):
 		return nil
 	case price.Cached > price.Input:
 		return []string{"the price of cached tokens is above that of other input" + unitRemedy}
@@ -69,7 +69,7 @@ func doubtUnit(price budget.Price, others []budget.Price) []string {
 
 // applies reports whether an item's price is that of a model, if the client asks for it by the given name.
 func (v *survey) applies(item budget.Item, model, asked regions.ModelName) bool {
-	found, _ := v.book.Find(v.names.Sought(nil, item.Provider, model, asked))
+	found, _ := budget.Find(&v.book, v.names.Sought(nil, item.Provider, model, asked))
 	return found == item
 }
 

@@ -37,7 +37,7 @@ func SetPrice(ctx context.Context, s Store, item budget.Item, price budget.Price
 		return Receipt{}, err
 	}
 	if old, had := v.book.Prices[item]; had && old != price {
-		r.Notes = []string{"replaces " + old.Describe() + "; earlier requests keep their cost, unless you add --since"}
+		r.Notes = []string{"replaces " + budget.Describe(old) + "; earlier requests keep their cost, unless you add --since"}
 	}
 	r.Warnings = append(r.Warnings, v.setPrice(ctx, s, item, price)...)
 	return r, nil

@@ -26,7 +26,7 @@ func withGatewayTerms(terms budget.Terms, stores, changeFiles []string) (_ budge
 		if err != nil && !errors.Is(err, os.ErrPermission) { // a user may be allowed to read only the usage
 			warnings = append(warnings, "the latest corrections of prices may be missing: "+err.Error())
 		}
-		terms = terms.Union(o.Book.Terms())
+		terms = terms.Union(budget.TermsOf(&o.Book))
 	}
 	return terms, warnings
 }

@@ -28,7 +28,7 @@ func (m *months) errOrCorrect() {
 	if !m.since.IsZero() {
 		item := m.items[len(m.items)-1]
 		m.book.Prices[item] = rightPrice
-		m.book.Corrections = m.book.Corrections.With(m.book.Corrections.Next(item, rightPrice, m.since, m.time))
+		budget.Correct(&m.book, budget.CorrectionsOf(&m.book).Next(item, rightPrice, m.since, m.time))
 		m.since = time.Time{}
 		return
 	}
@@ -60,7 +60,7 @@ func (m *months) serveNewestModel(a *testAgent, r usage.Record) {
 		return
 	}
 	book, newest := m.heard[a.Region], m.items[len(m.items)-1:]
-	price, basis := book.BasisOf(newest)
+	price, basis := budget.BasisOf(&book, newest)
 	r.Model = string(newest[0].Model)
 	r.Cached = r.Input / 3
 	r.Pricing = basis

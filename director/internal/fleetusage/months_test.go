@@ -160,7 +160,7 @@ func (m *months) check(since, until string) (warnings []string) {
 		q.Model = "steady"
 	}
 	for _, d := range m.directors {
-		d.store.SetTerms(m.book.Terms())
+		d.store.SetTerms(budget.TermsOf(&m.book))
 		report, err := d.Report(m.t.Context(), q)
 		m.must(err)
 		billed := map[string]usage.Row{}
