@@ -48,6 +48,7 @@ func TestWhichUsageACorrectionCovers(t *testing.T) {
 		"older, perhaps on a route":  {model: "target", cost: 5, want: 5, warning: "by route"},
 		"older and free":             {model: "free"},
 		"older and without any cost": {model: "new", warning: "had no price"},
+		"the remedy has all flags":   {model: "new", warning: "prices set MODEL --input PRICE --output PRICE --since 2026-12-10"},
 	} {
 		lot := pricing.Lot{
 			Basis: pricing.Basis{Sought: c.sought, Found: c.cost > 0, Correction: c.knew},
