@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -145,7 +146,8 @@ func check(list string, baselines []string) error {
 	if err != nil {
 		return err
 	}
-	added := exportedNames(current, module)
+	names := exportedNames(current, module)
+	added := maps.Clone(names)
 	for _, file := range baselines {
 		released, err := read(file)
 		if err != nil {
@@ -154,7 +156,11 @@ func check(list string, baselines []string) error {
 		if err := compare(released, current); err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
-		for name := range exportedNames(released, module) {
+		releasedNames := exportedNames(released, module)
+		if err := checkKept(releasedNames, names); err != nil {
+			return fmt.Errorf("%s: %w", file, err)
+		}
+		for name := range releasedNames {
 			delete(added, name)
 		}
 		fmt.Printf("ok\tAPI of %d released packages\n", len(released.Packages))

@@ -99,6 +99,20 @@ func (w *walker) named(t *types.Named) {
 	w.walk(name, t.Underlying())
 }
 
+// checkKept fails if a released member of an internal type is gone. Package apidiff does not look into those types.
+func checkKept(released, current map[string]bool) error {
+	var lost []string
+	for _, name := range slices.Sorted(maps.Keys(released)) {
+		if strings.Contains(name, "internal/") && !current[name] {
+			lost = append(lost, name)
+		}
+	}
+	if len(lost) > 0 {
+		return fmt.Errorf("released names are gone; restore them:\n%s", strings.Join(lost, "\n"))
+	}
+	return nil
+}
+
 // checkListed fails unless the file lists exactly the added names. It skips blank lines and comments.
 func checkListed(added map[string]bool, file string) error {
 	text, err := os.ReadFile(file)
