@@ -1,0 +1,78 @@
+package scorecard
+
+import (
+	"cmp"
+	"time"
+)
+
+// These are the defaults of OpenAI's SDKs.
+const (
+	patientTimeout = 10 * time.Minute
+	retries        = 2
+	firstBackoff   = 500 * time.Millisecond
+)
+
+// client makes one call. Its timeout is for each read.
+type client struct {
+	run     *run
+	outcome outcome
+	retried int
+	ended   func()
+}
+
+func (r *run) call(c call, ended func()) {
+	c.at = r.clock.Now()
+	(&client{run: r, outcome: outcome{call: c}, ended: ended}).attempt()
+}
+
+func (c *client) attempt() {
+	r := c.run
+	heard, over := r.clock.Now(), false
+	// The choice does not use r.rng, so that it is the same for every policy.
+	to := r.proxies[(c.outcome.prompt+c.outcome.tokens/2+int(heard/time.Microsecond)/7)%len(r.proxies)]
+	hangUp := to.send(c.outcome.call, listener{
+		output: func() {
+			heard = r.clock.Now()
+			c.outcome.first = cmp.Or(c.outcome.first, heard-c.outcome.at)
+		},
+		done: func() {
+			over = true
+			c.end()
+		},
+		refused: func(retryAfter time.Duration) {
+			over = true
+			c.retry(retryAfter)
+		},
+	})
+	var watch func()
+	watch = func() {
+		switch due := heard + cmp.Or(r.Timeout, patientTimeout); {
+		case over:
+		case due > r.clock.Now():
+			r.clock.At(due, watch)
+		default:
+			hangUp()
+			c.retry(0)
+		}
+	}
+	watch()
+}
+
+func (c *client) retry(after time.Duration) {
+	if c.run.Timeout == 0 || c.retried == retries || c.outcome.first > 0 {
+		c.outcome.failed = true
+		c.end()
+		return
+	}
+	c.run.clock.After(cmp.Or(after, firstBackoff<<c.retried), c.attempt)
+	c.retried++
+}
+
+func (c *client) end() {
+	r := c.run
+	c.outcome.took = r.clock.Now() - c.outcome.at
+	c.outcome.first = cmp.Or(c.outcome.first, c.outcome.took)
+	r.outcomes = append(r.outcomes, c.outcome)
+	r.open--
+	c.ended()
+}

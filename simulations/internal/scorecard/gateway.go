@@ -1,0 +1,163 @@
+package scorecard
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/loadreport"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/signals"
+)
+
+// gateway connects the production pool and queue as an agent does.
+type gateway struct {
+	run      *run
+	name     string
+	policy   Policy
+	pool     *pool.Pool
+	prefixes prefix.Index
+	limits   admit.Options
+	queues   *admit.Lines
+	places   place.Places
+	copies   evict.Budgets
+	reports  loadreport.Schedule
+	attempts map[*pod][]*attempt // it has an entry for each discovered pod
+}
+
+func (r *run) newGateway(policy Policy) *gateway {
+	g := &gateway{run: r, name: fmt.Sprint(len(r.gateways)), policy: policy, limits: admit.DefaultOptions(), attempts: map[*pod][]*attempt{}}
+	r.gateways = append(r.gateways, g)
+	o := pool.DefaultOptions()
+	o.Infer = true
+	o.Seed = r.rng.Uint64()
+	o.Prefixes = &g.prefixes
+	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
+	g.pool = pool.New(o)
+	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
+	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
+	g.queues = admit.NewLines(g.limits)
+	g.discover(regions.PodReady)
+	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
+	r.repeat(pool.CanariesEvery, g.checkSuspicions)
+	if r.Gateways > 1 {
+		r.repeat(regions.StatusEvery, g.shareStatus)
+	}
+	return g
+}
+
+func (r *run) repeat(every time.Duration, do func()) {
+	r.clock.Every(r.clock.Now()+time.Duration(r.rng.Int64N(int64(every))), every, func() bool {
+		do()
+		return true
+	})
+}
+
+func (r *run) pod(id regions.PodID) *pod {
+	return r.pods[slices.IndexFunc(r.pods, func(p *pod) bool { return p.id == id })]
+}
+
+func (g *gateway) podsChanged() { g.discover(regions.PodWarming) }
+
+// discover gives the pool the listed pods. New ones enter in the given state.
+func (g *gateway) discover(state regions.PodState) {
+	r, now := g.run, g.run.clock.Time()
+	var specs []regions.Pod
+	engines := map[regions.PodID]string{}
+	for i, p := range r.pods {
+		if !p.listed {
+			continue
+		}
+		spec := regions.Pod{ID: p.id, OpenAI: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(1+i))}
+		for model := range r.Models {
+			spec.Models = append(spec.Models, regions.PodModel{Name: modelName(model), Slots: g.configuredSlots(p)})
+		}
+		specs, engines[p.id] = append(specs, spec), r.engineName()
+	}
+	g.pool.SetPods(now, specs)
+	g.pool.SetEngines(engines)
+	for _, p := range r.pods {
+		if _, known := g.attempts[p]; known || !p.listed {
+			continue
+		}
+		g.attempts[p] = nil
+		for model := range r.Models {
+			g.pool.SetState(now, p.id, modelName(model), state)
+		}
+		g.watch(p)
+	}
+}
+
+func (g *gateway) configuredSlots(p *pod) int {
+	switch {
+	case g.policy != TrueSlots:
+		return 0
+	case g.run.Engine == Batches:
+		return 2 * p.slots // the next batch forms while one runs
+	default:
+		return p.slots
+	}
+}
+
+// watch reads a pod's facts at the intervals of package signals.
+func (g *gateway) watch(p *pod) {
+	r, every := g.run, signals.DefaultOptions()
+	g.scrape(p)
+	scraped := r.clock.Now()
+	r.repeat(every.Busy*95/100, func() {
+		if len(g.attempts[p]) > 0 || p.load() > 0 || r.clock.Now()-scraped >= every.Idle*9/10 {
+			scraped = r.clock.Now()
+			g.scrape(p)
+		}
+	})
+}
+
+func (g *gateway) scrape(p *pod) {
+	for model := range g.run.Models {
+		g.pool.Learn(g.run.clock.Time(), p.id, modelName(model), g.run.facts(p, model))
+	}
+}
+
+func (g *gateway) peers() []*gateway {
+	return slices.DeleteFunc(slices.Clone(g.run.gateways), func(other *gateway) bool { return other == g })
+}
+
+func (g *gateway) shareStatus() {
+	now := g.run.clock.Time()
+	for _, other := range g.peers() {
+		other.pool.ShareReserves(now, &regions.Region{Models: g.pool.Models(now, nil)})
+	}
+}
+
+func (g *gateway) loadChanged() {
+	if !g.reports.Changed && g.run.Gateways > 1 {
+		g.reports.Changed = true
+		g.scheduleReport()
+	}
+}
+
+func (g *gateway) scheduleReport() {
+	if wait := g.reports.Wait(g.run.clock.Time()); wait >= 0 {
+		g.run.clock.After(max(wait, time.Millisecond), g.shareLoads)
+	}
+}
+
+func (g *gateway) shareLoads() {
+	now := g.run.clock.Time()
+	if g.reports.Wait(now) != 0 {
+		return
+	}
+	loads, prefixes := g.pool.Loads(), g.prefixes.Unshared()
+	g.reports.MarkSent(now, len(loads) > 0, 0)
+	g.scheduleReport()
+	for _, other := range g.peers() {
+		other.prefixes.Merge(now, prefixes)
+		other.pool.SetPeers(now, g.name, loads)
+	}
+}

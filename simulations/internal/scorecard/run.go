@@ -1,0 +1,159 @@
+package scorecard
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
+)
+
+// Policy is what stands between the clients and the pods.
+type Policy string
+
+// The policies.
+const (
+	Untuned          Policy = "untuned"
+	TrueSlots        Policy = "true slots"
+	LeastConnections Policy = "least connections"
+)
+
+// listener receives a response. No function is called before [proxy.send] has returned.
+type listener struct {
+	output  func()
+	done    func()
+	refused func(retryAfter time.Duration)
+}
+
+// proxy is one gateway.
+type proxy interface {
+	send(c call, to listener) (hangUp func())
+	podsChanged()
+}
+
+// outcome is what the client of a call saw.
+type outcome struct {
+	call
+	first, took time.Duration
+	failed      bool
+}
+
+// run is one workload under one policy.
+type run struct {
+	Workload
+	clock    clock.Clock
+	rng      *rand.Rand
+	pods     []*pod
+	proxies  []proxy
+	gateways []*gateway
+
+	open     int // calls that have yet to end
+	outcomes []outcome
+	// work and needless count the tokens of all attempts, and of the copies whose original went on.
+	work, needless int
+}
+
+func newRun(w Workload) *run {
+	r := &run{Workload: w, rng: rand.New(rand.NewPCG(w.Seed, 2))}
+	for _, slots := range w.Slots {
+		r.newPod(slots)
+	}
+	last := r.pods[len(r.pods)-1]
+	last.listed = w.Event != PodAdded
+	if w.Event == PodSlow {
+		last.slowdown = 5
+	}
+	return r
+}
+
+func (r *run) addProxies(policy Policy) {
+	for range r.Gateways {
+		if policy == LeastConnections {
+			r.proxies = append(r.proxies, &leastConnections{run: r, held: map[*pod]int{}})
+		} else {
+			r.proxies = append(r.proxies, r.newGateway(policy))
+		}
+	}
+}
+
+// simulate runs a workload in virtual time.
+func simulate(w Workload, policy Policy) *run {
+	r := newRun(w)
+	r.addProxies(policy)
+	r.play(r.pass)
+	return r
+}
+
+func (r *run) pass(d time.Duration) { r.clock.Run(r.clock.Now() + d) }
+
+// play sends the workload's calls until all have ended. pass lets time go by.
+func (r *run) play(pass func(time.Duration)) {
+	rng, capacity := rand.New(rand.NewPCG(r.Seed, 3)), r.capacity()
+	send := func(s script, event Event) {
+		pass(3 * time.Second)
+		r.outcomes = nil
+		for r.start(s, event); r.open > 0; {
+			pass(time.Second)
+		}
+	}
+	if r.Warm {
+		earlier := r.script(rng, capacity)
+		send(script{calls: earlier.calls[:min(len(earlier.calls), 100+4*r.totalSlots())], workers: earlier.workers}, NoEvent)
+	}
+	send(r.script(rng, capacity), r.Event)
+}
+
+func (r *run) start(s script, event Event) {
+	r.open += len(s.calls) + len(s.chats)
+	for _, c := range s.chats {
+		r.clock.After(c.at, func() { r.call(c, func() {}) })
+	}
+	var sent, ended int
+	var sendNext func()
+	onEnd := func() {
+		if ended++; ended == len(s.calls)/3 {
+			r.apply(event)
+		}
+		if s.workers > 0 {
+			sendNext()
+		}
+	}
+	sendNext = func() {
+		if sent < len(s.calls) {
+			sent++
+			r.call(s.calls[sent-1], onEnd)
+		}
+	}
+	for _, c := range s.calls[:min(len(s.calls), cmp.Or(s.workers, len(s.calls)))] {
+		r.clock.After(c.at, sendNext)
+	}
+}
+
+func (r *run) apply(event Event) {
+	switch last := r.pods[len(r.pods)-1]; event {
+	case PodAdded, PodRemoved:
+		last.listed = !last.listed
+		r.announcePods()
+	case PodFreezes:
+		last.frozen = true
+	case NoEvent, PodSlow:
+	}
+}
+
+func (r *run) announcePods() {
+	for _, p := range r.proxies {
+		p.podsChanged()
+	}
+}
+
+// forward takes a job to a pod, and its end back.
+func (r *run) forward(p *pod, j *job, done func()) {
+	j.done = func() {
+		r.clock.After(r.Distance, func() {
+			if !j.gone {
+				done()
+			}
+		})
+	}
+	r.clock.After(r.Distance+time.Duration(r.rng.Int64N(int64(r.Distance)+1)), func() { p.add(j) })
+}

@@ -1,0 +1,133 @@
+package scorecard
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	promptBudget   = 2048 // tokens that a step reads
+	promptPerToken = 100 * time.Microsecond
+	tokensPerEvent = 8
+)
+
+// scheduler starts jobs in order of arrival.
+type scheduler struct {
+	run              *run
+	pod              *pod
+	slots, kv        int
+	waiting, running []*job
+
+	stepping  bool
+	loaded    int            // the model in memory
+	cache     map[uint64]int // tokens of each conversation
+	generated int64
+	gauges    struct{ running, waiting, used int } // as of the last step, as in vLLM
+}
+
+func (s *scheduler) load() int { return len(s.waiting) + len(s.running) }
+
+func (s *scheduler) add(j *job) {
+	s.waiting = append(s.waiting, j)
+	switch {
+	case !s.run.Engine.generates():
+		s.startCalls()
+	case !s.stepping:
+		s.step()
+	}
+}
+
+// stepTime is half of Workload.Step for an empty batch, and all of it for a full one.
+func (s *scheduler) stepTime(batch, of int) time.Duration {
+	return s.run.Step * time.Duration(of+batch) / time.Duration(2*of)
+}
+
+// startCalls runs calls that generate no text. They run even if their clients have left.
+func (s *scheduler) startCalls() {
+	size, busyAt := 1, s.slots
+	if s.run.Engine == Batches {
+		size, busyAt = s.slots, 1
+	}
+	for len(s.waiting) > 0 && len(s.running) < busyAt && !s.pod.frozen {
+		batch := s.waiting[:min(size, len(s.waiting))]
+		s.running, s.waiting = append(s.running, batch...), s.waiting[len(batch):]
+		longest := slices.MaxFunc(batch, func(a, b *job) int { return a.tokens - b.tokens }).tokens
+		took := s.stepTime(len(batch), size) * time.Duration(longest) / time.Duration(s.run.Tokens)
+		s.run.clock.After(took*s.pod.slowdown, func() {
+			for _, j := range batch {
+				j.made = j.tokens
+				j.done()
+			}
+			s.running = slices.DeleteFunc(s.running, func(j *job) bool { return j.made > 0 })
+			s.startCalls()
+		})
+	}
+}
+
+// step ends one step of continuous batching, and begins the next.
+func (s *scheduler) step() {
+	if s.pod.frozen {
+		return
+	}
+	s.running = slices.DeleteFunc(s.running, s.advance)
+	s.waiting = slices.DeleteFunc(s.waiting, func(j *job) bool { return j.gone })
+	took, budget := s.schedule(), promptBudget
+	for _, j := range s.running {
+		part := min(budget, j.unread)
+		j.unread -= part
+		budget -= part
+	}
+	took += s.stepTime(len(s.running), s.slots) + time.Duration(promptBudget-budget)*promptPerToken
+	if s.stepping = len(s.running) > 0; s.stepping {
+		s.run.clock.After(took*s.pod.slowdown, s.step)
+	}
+}
+
+// advance gives a job its next token, and reports whether it has ended.
+func (s *scheduler) advance(j *job) bool {
+	if j.gone || j.unread > 0 {
+		return j.gone
+	}
+	j.made++
+	s.generated++
+	if j.streamed && j.made%tokensPerEvent == 1 {
+		j.output()
+	}
+	if j.made == j.tokens {
+		j.done()
+	}
+	return j.made == j.tokens
+}
+
+// schedule preempts the jobs that no longer fit, and starts those that do. It returns the time spent loading a model.
+func (s *scheduler) schedule() (loading time.Duration) {
+	var used, unread int
+	for _, j := range s.running {
+		used += j.prompt + j.made
+		unread += j.unread
+	}
+	for used > s.kv {
+		newest := s.running[len(s.running)-1]
+		s.running, s.waiting = s.running[:len(s.running)-1], slices.Insert(s.waiting, 0, newest)
+		used -= newest.prompt + newest.made
+	}
+	for len(s.waiting) > 0 && len(s.running) < s.slots && unread < promptBudget {
+		j := s.waiting[0]
+		awaitsOtherModel := j.model != s.loaded && len(s.running) > 0
+		if awaitsOtherModel || used+j.prompt+j.made > s.kv {
+			break
+		}
+		if j.model != s.loaded {
+			s.loaded, loading = j.model, s.run.ModelLoad
+			clear(s.cache)
+		}
+		j.cached = min(j.history, s.cache[j.conversation])
+		s.cache[j.conversation] = j.prompt
+		j.unread = j.prompt + j.made - j.cached
+		used += j.prompt + j.made
+		unread += j.unread
+		s.running, s.waiting = append(s.running, j), s.waiting[1:]
+	}
+	s.gauges.running, s.gauges.waiting, s.gauges.used = len(s.running), len(s.waiting), used
+	return loading
+}
