@@ -260,6 +260,12 @@ test-backends: build ## compare slow Ollama, llama.cpp, SGLang and LiteLLM serve
 	.ci/install nginx-light openssl
 	$(call python,sglang) -m suites.backends $(ARGS)
 
+.PHONY: test-admission
+test-admission: build ## check an untuned gateway's queue and choice of pods on real vLLM, Triton and Ollama; ARGS="--step burst"
+	.ci/tools/setup vllm
+	.ci/tools/setup fleet
+	$(call python,vllm) -m suites.admission $(ARGS)
+
 .PHONY: test-resume
 test-resume: build ## kill pods during reasoning, text and tool calls, in three APIs; ARGS="--engine vllm --every 1"
 	.ci/tools/setup resume
@@ -335,6 +341,19 @@ bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; 
 # The commit of the previous release, 0.5.0. PREVIOUS names a binary to use instead.
 PREVIOUS_COMMIT := d98a3350
 PREVIOUS ?=
+
+SCORECARD := go test -count=1 -timeout 30m -v ./simulations/internal/scorecard
+
+.PHONY: scorecard
+scorecard: ## compare untuned pods with least connections and true slots on 300 workloads; ARGS="-first 5000 -traces FILE"
+	$(SCORECARD) -run TestScorecard -args -seeds 300 $(ARGS)
+
+.PHONY: scorecard-live
+scorecard-live: build ## run ten of the scorecard's workloads beside NGINX and the previous release; ARGS="-first 5000" PREVIOUS=binary
+	.ci/install nginx-light
+	$(if $(PREVIOUS),,source .ci/tools/install.sh && install_release $(PREVIOUS_COMMIT))
+	$(SCORECARD) -run TestLiveRunsAgree -args -rhumb "$(CURDIR)/bin/rhumb" \
+		-previous "$(abspath $(or $(PREVIOUS),.tools/engines/release/rhumb))" $(ARGS)
 
 .PHONY: bench-parity
 bench-parity: build ## compare untuned throughput with NGINX and the previous release; ARGS="--row batching" PREVIOUS=binary

@@ -93,7 +93,7 @@ func (p *planner) currentBasis() *Basis {
 	if before == nil {
 		before = &Basis{}
 	}
-	if p.calm && !slices.ContainsFunc(p.places, func(x Place) bool { return x.Restricted }) {
+	if p.calm && !slices.ContainsFunc(p.places, p.keepsBursts) {
 		b.Demand = b.Demand.steadied(before.Demand)
 	}
 	stray := map[regions.ModelName][]int64{}

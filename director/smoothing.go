@@ -7,9 +7,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// spillsBursts reports whether plans leave a region's chance bursts to its gateways. A region with restricted requests
-// may have nowhere to send them.
-func (p *planner) spillsBursts(region int) bool { return p.calm && !p.places[region].Restricted }
+// spillsBursts reports whether plans leave a region's chance bursts to its gateways.
+func (p *planner) spillsBursts(region int) bool { return p.calm && !p.keepsBursts(p.places[region]) }
+
+// keepsBursts reports whether a region may have nowhere to send a burst. Every region with a geography reports that it
+// is restricted, even if none of its requests is, so there only a long queue shows this.
+func (p *planner) keepsBursts(region Place) bool {
+	isTelling := len(region.Geographies) == 0 || p.in.LegacyRules
+	return region.Restricted && isTelling
+}
 
 // failingOver reports whether a region was lost recently. Its clients arrive elsewhere too gradually to tell from
 // chance, and then use up the room that spillover needs.

@@ -13,6 +13,7 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		wait                 time.Duration
 		restricted, recorded bool
 		lostAgo              time.Duration // since another region was last heard
+		geographies          []string
 		least, most          int
 	}{
 		"a burst":                 {load: 120, least: 100, most: 101},
@@ -23,6 +24,8 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		"an old loss":             {load: 120, lostAgo: 3 * time.Minute, least: 100, most: 101},
 		"a queue":                 {load: 120, wait: 2 * time.Second, least: 120, most: 120},
 		"restricted requests":     {load: 120, restricted: true, least: 120, most: 120},
+		"a burst in a geography":  {load: 120, restricted: true, geographies: []string{"eu"}, least: 100, most: 101},
+		"a queue in a geography":  {load: 120, restricted: true, geographies: []string{"eu"}, wait: 2 * time.Second, least: 120, most: 120},
 		"a restricted lull":       {load: 80, restricted: true, least: 97, most: 99},
 		"a lull in release 0.3.0": {load: 80, recorded: true, least: 80, most: 80},
 		"a plan of release 0.3.0": {load: 120, recorded: true, least: 120, most: 120},
@@ -30,6 +33,7 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		w := newWorld().region("a", 0, model("llama", 110, 100, 0))
 		w.in.Calm = !c.recorded
 		w.status("a").Restricted = c.restricted
+		w.status("a").Geographies = c.geographies
 		m := &w.status("a").Models[0]
 		m.Residence = regions.MicrosOf(TurnEvery)
 		now := epoch

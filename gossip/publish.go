@@ -103,7 +103,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
 		m.LowInFlight, m.LowQueued = 0, 0
 		if m.SlotsSource == regions.SlotsLearned {
-			m.Slots = 0 // estimated slots move with the load
+			m.Slots, m.Proven, m.Unproven = 0, 0, false // estimated slots move with the load
 		}
 		models[i] = m
 	}

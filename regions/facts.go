@@ -16,6 +16,8 @@ type Facts struct {
 	Engine ModelName
 	// Sequences means that the model uses Triton's sequence batcher.
 	Sequences bool
+	// OwnQueue means that the model's configuration gives Triton's queue priorities, a timeout or a maximum length.
+	OwnQueue bool
 	// Fingerprint identifies the loaded version and configuration of the model.
 	Fingerprint Fingerprint
 	// Waiting and Active are the queued and running requests that the pod

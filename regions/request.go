@@ -48,6 +48,8 @@ type Request struct {
 	// Until is the client's deadline, or zero for none. The remaining time is
 	// passed on to the pod.
 	Until time.Time
+	// Timeout is how long the client says that it waits for output, or 0. Unlike Until, it is not enforced.
+	Timeout time.Duration
 	// Replayable marks a stateless request, which may be retried on another pod
 	// if the connection is lost before the first response byte.
 	Replayable bool

@@ -145,6 +145,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.LowInFlight = saturatingAdd(a.LowInFlight, b.LowInFlight)
 	a.LowQueued = saturatingAdd(a.LowQueued, b.LowQueued)
 	a.Reserves = a.Reserves || b.Reserves
+	a.Proven, a.Unproven = max(a.Proven, b.Proven), a.Unproven || b.Unproven
 	a.Arrivals += b.Arrivals
 	a.Completions += b.Completions
 	a.Failures += b.Failures

@@ -162,6 +162,10 @@ type ModelStatus struct {
 	LowQueued   uint32 `json:",omitempty"`
 	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
 	Reserves bool `json:",omitempty"`
+	// Proven is the part of learned Slots that the pods are known to run at once. Unproven means that some have never been
+	// full, so that the rest is a guess. Agents up to 0.5.0 set neither.
+	Proven   MilliSlots `json:",omitempty"`
+	Unproven bool       `json:",omitempty"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
 	Follows ModelName `json:",omitempty"`
 }

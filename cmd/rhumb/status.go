@@ -95,7 +95,7 @@ func formatRegions(all regionList, aliases map[string]string) string {
 		lines = append(lines, formatFollowers(&all[i])...)
 		all[i].Models = slices.DeleteFunc(all[i].Models, func(m adminapi.Model) bool { return aliases[m.Name] != "" || m.Follows != "" })
 	}
-	return all.String() + "\n" + strings.Join(lines, "")
+	return all.String() + "\n" + strings.Join(lines, "") + formatUnproven(all)
 }
 
 // formatFollowers returns a line for each of a region's models whose figures stand for other names too.
@@ -161,19 +161,20 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 type regionList []adminapi.Region
 
 // MarshalJSON writes the fields that are documented for -o json, which are a subset of the admin API's
-// fields. All but addresses, failing and slowdown_ms are written even if they are empty.
+// fields. All but addresses, failing, slowdown_ms, follows and proven_slots are written even if they are empty.
 func (all regionList) MarshalJSON() ([]byte, error) {
 	type model struct {
-		Name     string  `json:"name"`
-		Pods     int     `json:"pods_taking"`
-		Slots    float64 `json:"slots"`
-		InFlight uint32  `json:"in_flight"`
-		Queued   uint32  `json:"queued"`
-		TTFT     float64 `json:"ttft_ms"`
-		Share    float64 `json:"traffic_share"`
-		Failing  float64 `json:"failing,omitempty"`
-		Slowdown float64 `json:"slowdown_ms,omitempty"`
-		Follows  string  `json:"follows,omitempty"`
+		Name     string   `json:"name"`
+		Pods     int      `json:"pods_taking"`
+		Slots    float64  `json:"slots"`
+		InFlight uint32   `json:"in_flight"`
+		Queued   uint32   `json:"queued"`
+		TTFT     float64  `json:"ttft_ms"`
+		Share    float64  `json:"traffic_share"`
+		Failing  float64  `json:"failing,omitempty"`
+		Slowdown float64  `json:"slowdown_ms,omitempty"`
+		Follows  string   `json:"follows,omitempty"`
+		Proven   *float64 `json:"proven_slots,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -188,7 +189,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))

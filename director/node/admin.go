@@ -113,6 +113,9 @@ func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model 
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},
 	}
+	if m.Unproven {
+		out.Proven = new(slots(m.Proven))
+	}
 	if m.HasKV {
 		out.KV = new(fraction(m.KV))
 	}

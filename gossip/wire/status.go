@@ -231,6 +231,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		PodsReady: uint32(s.Pods.Ready), PodsWarming: uint32(s.Pods.Warming), PodsEjected: uint32(s.Pods.Ejected),
 		PodsDraining: uint32(s.Pods.Draining), PodsGone: uint32(s.Pods.Gone),
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
+		Proven: uint64(s.Proven), Unproven: s.Unproven,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -245,6 +246,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Slots:       regions.MilliSlots(m.GetSlots()), SlotsSource: regions.SlotsSource(m.GetSlotsSource()),
 		InFlight: m.GetInFlight(), Queued: m.GetQueued(),
 		LowInFlight: min(m.GetLowInFlight(), m.GetInFlight()), LowQueued: min(m.GetLowQueued(), m.GetQueued()), Reserves: m.GetReserves(),
+		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

@@ -788,6 +788,8 @@ type Model struct {
 	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"` // the part of in_flight that has low priority
 	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`         // the part of queued that has low priority
 	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                            // the agent has recently had requests of higher priority
+	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                // the part of learned slots that the pods are known to run at once
+	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                            // some pods have never been full
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1014,6 +1016,20 @@ func (x *Model) GetLowQueued() uint32 {
 func (x *Model) GetReserves() bool {
 	if x != nil {
 		return x.Reserves
+	}
+	return false
+}
+
+func (x *Model) GetProven() uint64 {
+	if x != nil {
+		return x.Proven
+	}
+	return 0
+}
+
+func (x *Model) GetUnproven() bool {
+	if x != nil {
+		return x.Unproven
 	}
 	return false
 }
@@ -2277,7 +2293,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa8\x06\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xdc\x06\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2311,7 +2327,9 @@ const file_wire_proto_rawDesc = "" +
 	"\rlow_in_flight\x18\x1a \x01(\rR\vlowInFlight\x12\x1d\n" +
 	"\n" +
 	"low_queued\x18\x1b \x01(\rR\tlowQueued\x12\x1a\n" +
-	"\breserves\x18\x1c \x01(\bR\breservesB\x05\n" +
+	"\breserves\x18\x1c \x01(\bR\breserves\x12\x16\n" +
+	"\x06proven\x18\x1d \x01(\x04R\x06proven\x12\x1a\n" +
+	"\bunproven\x18\x1e \x01(\bR\bunprovenB\x05\n" +
 	"\x03_kv\"\xb8\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

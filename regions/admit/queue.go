@@ -19,6 +19,7 @@ type queue struct {
 	polled   bool // a poll is scheduled
 	passing  bool // Try returned Pass for the queued requests, so new ones may overtake them
 	rejected rejections
+	timeouts timeouts
 }
 
 // backlogFor returns the tickets that can delay a request of a class.
@@ -102,13 +103,27 @@ func (l *queue) serve(now time.Time, o *Options) {
 		l.passing = false
 		return
 	}
+	if deferred := l.walk(now, o, true); deferred {
+		l.walk(now, o, false)
+	}
+}
+
+// walk tries the requests in order. If defers is set, it leaves out those that are about to expire, and all of a lower
+// class than theirs. It reports whether a slot may be free for those.
+func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 	l.scans++
 	s := scan{number: l.scans}
-	for i, more := 0, true; more && i < len(l.lanes); {
+	lowest := regions.ClassLow
+	for i, more := 0, true; more && i < len(l.lanes) && l.lanes[i].class >= lowest; {
 		lane := l.lanes[i]
 		t := s.next(lane)
 		if t == nil {
 			i++
+			continue
+		}
+		if defers && l.timeouts.expires(now, t) {
+			lane.skipped++
+			deferred, lowest = true, lane.class
 			continue
 		}
 		t.Extend(now)
@@ -126,7 +141,7 @@ func (l *queue) serve(now time.Time, o *Options) {
 			s.full = true
 			if l.resorts == 0 {
 				l.passing = false
-				return
+				return false
 			}
 			fallthrough
 		default:
@@ -135,4 +150,5 @@ func (l *queue) serve(now time.Time, o *Options) {
 		}
 	}
 	l.passing = l.length > 0 && !s.full
+	return deferred
 }

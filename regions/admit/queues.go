@@ -126,6 +126,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	t := &Ticket{
 		queue: l, class: req.Class, key: req.Key, needs: needsOf(&req), rank: l.lanes.rankOf(now, &req, since, &ls.opts),
 		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
+		timeout: req.Timeout, streams: req.Streams,
 		try: try, end: end, polls: !l.polled,
 	}
 	if !ls.makeRoom(now, t) {

@@ -19,6 +19,8 @@ type Ticket struct {
 	rank     rank
 	memory   int64 // bytes that the request holds
 	patience regions.Patience
+	timeout  time.Duration // as the client states it
+	streams  bool
 	enqueued time.Time // entry into the queue
 	due      time.Time // deadline
 	try      Try

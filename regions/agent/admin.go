@@ -25,6 +25,8 @@ type adminPod struct {
 	Slots    int    `json:"slots"`
 	Source   string `json:"slots_source,omitempty"`
 	Learned  int    `json:"slots_learned,omitempty"`
+	Proven   int    `json:"proven_slots"`       // requests that it is stated or has shown to run at once
+	Unproven bool   `json:"unproven,omitempty"` // it has never been full, and may run more
 	Served   uint64 `json:"served"`
 	Failed   uint64 `json:"failed"`
 
@@ -45,6 +47,7 @@ func (a *Agent) adminPods() []adminPod {
 		row := adminPod{
 			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Verdict: p.Verdict.String(), Engine: a.engine(p.ID),
 			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed, Workers: p.Workers,
+			Proven: p.Proven, Unproven: p.Unproven,
 		}
 		if r, known := a.signals.Reading(p.ID, p.Model); known {
 			row.add(&r)

@@ -74,9 +74,11 @@ type Agent struct {
 	// those in the latest status. They can differ briefly after a reload; see currentEndpoints.
 	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
 
-	providers  *provider.Set
-	fields     recent.Fields
-	boundHosts boundHosts
+	providers     *provider.Set
+	fields        recent.Fields
+	boundHosts    boundHosts
+	gaugeRequests chan regions.PodID // see wantGauges
+
 	restricted atomic.Bool // a key that is bound to regions has been used here
 
 	clients    *clients.Table

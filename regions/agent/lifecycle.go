@@ -47,6 +47,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.checkSuspicions(parts) })
+	g.Go(func() error { return a.scrapeOnRequest(parts) })
 	g.Go(func() error { return a.publish(parts) })
 	g.Go(func() error { return a.watchdog.Run(parts, a.log) })
 	g.Go(func() error { return a.guard.Run(parts) })

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// stateFiles runs the writers of the usage file and the limits file.
+// stateFiles runs the writers of the usage file, the limits file and the capacity file.
 type stateFiles struct {
 	mu      sync.Mutex         // held while the files change hands
 	cancel  context.CancelFunc // nil while the writers are stopped
@@ -18,6 +18,7 @@ func (a *Agent) startWritersLocked() {
 	a.files.cancel = cancel
 	a.files.writers.Go(func() { _ = a.counts.Run(ctx) }) // it never fails
 	a.files.writers.Go(func() { a.records.run(ctx) })
+	a.files.writers.Go(func() { a.saveProofs(ctx) })
 }
 
 // stopWritersLocked returns once the counts have been saved.

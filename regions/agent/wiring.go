@@ -80,7 +80,10 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.Prefixes = &a.prefixes
 	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
+	a.gaugeRequests = make(chan regions.PodID, maxGaugeRequests)
+	pools.WantGauges = a.wantGauges
 	a.pool = pool.New(pools)
+	a.loadProofs()
 	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
@@ -126,7 +129,7 @@ func (a *Agent) assembleProbes() {
 	probes.Policy.Every = cmp.Or(o.Probe.Interval, probes.Policy.Every)
 	probes.Round = a.inventory.Check
 	probes.Activity = func(pod regions.PodID) (int, time.Duration) { return a.pool.Activity(o.Now(), pod) }
-	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers)
+	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers, a.surveyLoaded)
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, requestsOn: a.requestsOn, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
 	probes.Canary = a.canary

@@ -9,19 +9,27 @@ import (
 // LeastConnections chooses the pod with the lowest load after adding the request. Ties go to the
 // least recently used pod, so idle pods take turns.
 //
-// Load is in-flight requests per slot, for the whole pod or for the requested model, whichever is
-// higher: a pod with 8 slots for each of two models cannot run a ninth request for one just because
-// the other is idle. Including the new request favors the larger of two idle pods, and spares a
+// Load is the pod's in-flight requests, of all models since they share its GPU, per slot of the requested
+// model. It is multiplied by the relative service time of a slow pod.
+// Including the new request favors the larger of two idle pods, and spares a
 // warming pod until the others fill up.
 //
 // An engine reads prompts one after another, so load is multiplied by the prompt bytes that the pod
 // must read before this request's first token. Otherwise a burst would all go to the pod with the
-// fewest requests and wait there, while other pods had no prompt to read.
+// fewest requests and wait there, while other pods had no prompt to read. Only streams show when their
+// prompts have been read, so others add no bytes. Nor do they weigh those of streams, or a whole job would avoid one pod.
 type LeastConnections struct{}
 
 // Select implements [Selector].
 func (LeastConnections) Select(_ time.Time, req regions.Request, among []Candidate) int {
-	return cheapest(among, func(c *Candidate) float64 { return load(c) * work(c, req.PromptBytes) })
+	own := max(1, req.PromptBytes)
+	return cheapest(among, func(c *Candidate) float64 {
+		reading := own
+		if req.Streams {
+			reading += c.Prefill
+		}
+		return load(c) * float64(reading) * float64(max(c.Pace, regions.Whole))
+	})
 }
 
 // cheapest returns the index of the candidate with the lowest cost, or of the least recently used
@@ -36,15 +44,7 @@ func cheapest(among []Candidate, cost func(*Candidate) float64) int {
 	return best
 }
 
-// work returns the prompt bytes that a pod must read before a new request gets its first token:
-// those already waiting on the pod, plus the request's own, given in prompt. The sum is multiplied
-// by the pod's relative service time, so that a slow pod costs more.
-func work(c *Candidate, prompt int) float64 {
-	return float64(c.Prefill+max(1, prompt)) * float64(max(c.Pace, regions.Whole))
-}
-
-// load returns a candidate's requests per thousandth of a slot, counting the new request. It uses
-// the whole pod's figures or the requested model's, whichever gives the higher load.
+// load returns a candidate's requests per thousandth of a slot, counting the new request.
 func load(c *Candidate) float64 {
-	return max(float64(c.InFlight+1)/float64(c.Slots), float64(c.ModelInFlight+1)/float64(c.ModelSlots))
+	return float64(max(c.InFlight, c.ModelInFlight)+1) / float64(c.ModelSlots)
 }

@@ -16,16 +16,6 @@ const (
 	// which is scraped every 5 s.
 	gaugesFor = 15 * time.Second
 
-	// frozenAfter is how long an engine's load gauges are used if they do not change and no agent
-	// has a request on the pod. Some engines update their gauges only while they serve requests. If
-	// the last values showed a full pod, it would get no more requests and the gauges would never
-	// change.
-	frozenAfter = 30 * time.Second
-
-	// gaugeTolerance is the divisor that gives how far the agents' count of a pod's running requests may
-	// exceed the engine's before the engine's count is considered out of date.
-	gaugeTolerance = 8
-
 	// A stream is overdue if it has no first token after overdueFactor times the usual delay plus
 	// overdueSlack. The margin allows for a prefix cache miss, and for the pod reading a few other
 	// prompts first.
@@ -46,11 +36,21 @@ func (s *backend) updateSlots(now time.Time, o *Options) {
 	// All pods of a model share one guess of their maximum slots. With a guess per pod, a slow pod, on
 	// which requests pile up, would seem the largest and get even more requests.
 	m := s.model
-	m.guess = max(m.guess, s.workers.each(s.estimator.Guess()))
+	if guess := s.workers.each(s.estimator.Guess()); guess > m.guess {
+		m.guess = guess
+		for _, other := range m.backends {
+			other.resize(now, o)
+		}
+	}
+	s.resize(now, o)
+}
+
+func (s *backend) resize(now time.Time, o *Options) {
+	m := s.model
 	given, source := s.given(now, o)
 	s.size = s.estimator.Size(now, given)
 	s.slots, s.source = s.size.Slots, source
-	if !s.size.Found {
+	if s.size.Basis != capacity.Found {
 		return
 	}
 	s.source = regions.SlotsLearned
@@ -75,7 +75,7 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 // given returns what is known about the pod's size without watching it, and the source of the lowest maximum.
 func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
 	f, w, m := &s.facts, s.workers, s.model
-	g := capacity.Given{Configured: max(0, s.configured), Default: w.scale(max(1, o.DefaultSlots))}
+	g := capacity.Given{Configured: max(0, s.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
 	slots, source := f.Slots, f.Source
 	if w != nil && w.Slots > 0 {
 		slots, source = w.scale(w.Slots), w.Source
@@ -98,7 +98,7 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 		g.Configured = g.Default
 		return g, regions.SlotsLearned
 	}
-	g.Guess = w.scale(m.guess)
+	g.Guess, g.Small = w.scale(m.guess), s.pod.small
 	g.Batch, g.Gauged = f.Batch, now.Sub(s.gauged) < gaugesFor
 	if m.found > 0 {
 		g.Sibling = w.scale(m.found)
@@ -108,7 +108,7 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 
 // recordServed passes a completed request to the estimator, and returns the result of [capacity.Estimator.Served].
 func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) time.Duration {
-	if !o.Infer {
+	if !o.Infer || s.mayAwaitLoad(now.Add(-sample.Took)) {
 		return sample.Took
 	}
 	given, _ := s.given(now, o)
@@ -117,11 +117,7 @@ func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options
 	return running
 }
 
-// applyGauges updates the pod's slot limit from a new load report of its engine.
-//
-// A queue is taken as a sign of a full pod only if the engine also reports its running sequences.
-// Triton's own scheduler does not report them, and it has a queue in normal operation, where it
-// collects the next batch.
+// applyGauges passes a new load report of the pod's engine to the estimator.
 func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 	e, known := &s.estimator, s.inFlight+s.reportedByPeers(now)+s.sharedLoad(now)
 	if f.Batch > 0 && f.Waiting >= 0 {
@@ -129,33 +125,41 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 		s.gauged = now
 		return
 	}
-	if gauges := [...]int{f.Active, f.Waiting, int(f.KV)}; gauges != s.gauges || known > 0 || gauges == [3]int{} {
-		s.gauges, s.gaugesMoved = gauges, now
-	} else if now.Sub(s.gaugesMoved) > frozenAfter {
-		e.Room, e.Queue = e.Room.Memory(0, 0, now), e.Queue.Queue(slots.Load{}, now)
-		return
-	}
-	if f.Active < 0 {
-		e.Room = e.Room.Memory(known, f.KV, now)
-		return
-	}
-	e.Room = e.Room.Memory(f.Active, f.KV, now)
-	if f.Waiting >= 0 {
-		// The gauges can miss short requests that start and end between two updates, so count at
-		// least the requests that the agents know to be on the pod. A small or brief excess is only the delay
-		// of the reports, and would hide that the pod always stops at the same count.
-		load := s.streamLoad(now)
-		load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
-		excess := known - f.Waiting - f.Active
-		if lasting := min(excess, s.ungauged); lasting > max(1, f.Active/gaugeTolerance) {
-			load.Running += lasting
-		}
-		s.ungauged = excess
-		if f.KV < regions.Whole/2 {
-			load.Service = 0 // memory is not what limits the pod, so a higher limit shows its effect at once
-		}
-		e.Queue, s.gauged = e.Queue.Queue(load, now), now
+	load := s.streamLoad(now)
+	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
+	if e.Reported(now, s.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
+		s.gauged = now
 		s.model.plateau = cmp.Or(e.Queue.Plateau(), s.model.plateau)
+	}
+}
+
+// holdLocked records that a request must wait for the pods in p.full.
+func (p *Pool) holdLocked(now time.Time, m *model) {
+	if now.Sub(m.held) < capacity.HoldEvery { // a queue tries again whenever a request ends
+		return
+	}
+	m.held = now
+	for _, s := range p.full {
+		s.hold(now, &p.options)
+	}
+}
+
+// hold records that a request waits for the pod, which may open its window.
+func (s *backend) hold(now time.Time, o *Options) {
+	if s.load(now)+s.unreportedByPeers(now) < s.size.Admits {
+		return
+	}
+	signs := capacity.Signs{Completion: s.model.residence.Value().Duration()}
+	if len(s.starting) > 0 {
+		signs.FirstToken = max(TickEvery, 2*s.model.firstTokenDue(s.prefill))
+	}
+	given, _ := s.given(now, o)
+	opened, wantsGauges := s.estimator.Held(now, given, s.size, signs)
+	if opened {
+		s.updateSlots(now, o)
+	}
+	if wantsGauges && o.WantGauges != nil {
+		o.WantGauges(s.pod.id)
 	}
 }
 
@@ -167,15 +171,19 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 	}
 	load := s.streamLoad(now)
 	switch {
-	case !o.Infer, s.streaming == 0, s.facts.Batch > 0:
+	case !o.Infer, s.streaming == 0, s.facts.Batch > 0, s.mayAwaitLoad(now):
 		load = slots.Load{Service: load.Service} // no evidence, so an old limit may lapse
 	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
+		s.estimator.Filled(now, s.running(now))
 		load.Running = max(capacity.MinInferred, load.Running-load.Running/10)
+	case load.Waiting >= max(minOverdue, load.Running/8):
+		s.estimator.Backlogged(now, s.running(now))
+		return
 	case load.Waiting > 0:
 		return // one slow request, or a backlog of prompts
 	default:
 		// Count only the streams that have started, because the other requests may be queued.
-		load.Running = min(load.Running, s.started(now))
+		load.Running = min(load.Running, s.running(now))
 	}
 	s.estimator.Queue = s.estimator.Queue.Queue(load, now)
 }
@@ -226,7 +234,7 @@ func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 func (l *Lease) mayBeQueued() bool {
 	s := l.backend
 	isUntuned := l.pool.options.Infer && s.configured <= 0
-	known := min(s.slots, s.workers.scale(max(1, s.model.guess/2)))
+	known := min(s.slots, max(1, s.estimator.Shown().Running))
 	isBeyond := isUntuned && l.inFlight >= known
 	return l.ahead > 0 || isBeyond
 }
@@ -235,7 +243,7 @@ func (l *Lease) mayBeQueued() bool {
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	s := l.backend
 	s.prefill += uncached
-	l.claimedAt, l.order, l.uncached, l.work = now, s.claimed, uncached, s.backlog(now)
+	l.uncached, l.work = uncached, s.backlog(now)
 	s.starting = append(s.starting, l)
 }
 
@@ -262,6 +270,7 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	l.streaming = true
 	s.streaming++
 	if l.order >= s.lastStarted {
+		s.endedUnstarted = 0
 		s.lastStarted, s.stall.readUpTo = l.order, l.claimedAt
 	}
 	own := l.ownShare(regions.MicrosOf(ttft))
@@ -271,43 +280,13 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		own = min(own, 2*m.promptTTFT.Value())
 	}
 	if o.Infer {
-		s.estimator.Queue = s.estimator.Queue.Started(min(l.inFlight+1, s.started(now)))
+		s.estimator.Started(min(l.inFlight+1, s.running(now)))
 		s.updateSlots(now, o)
 	}
 	if l.typical() {
 		m.promptTTFT.Add(now, own, o.HalfLife)
 		m.promptBytes.Add(now, int64(l.uncached), o.HalfLife)
 	}
-}
-
-// PodSize returns two means over a model's pods in rotation. fitting is how many requests fit in
-// one pod, ignoring slow start. configured is the configured maximum, or 0 unless every pod has
-// one. If no pod is in rotation, PodSize returns its previous result, so that an autoscaler can
-// size a region that has no pods.
-func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.MilliSlots) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	m := p.models[name]
-	if m == nil {
-		return 0, 0
-	}
-	var pods regions.MilliSlots // in thousandths, of a router's workers
-	all := true
-	for _, s := range m.backends {
-		if s.state().Takes() {
-			pods += regions.MilliSlots(s.workers.scale(1000))
-			fitting += regions.Slots(s.slots)
-			configured += regions.Slots(s.configured)
-			all = all && s.configured > 0
-		}
-	}
-	if !all {
-		configured = 0
-	}
-	if pods > 0 {
-		m.podSlots, m.podConfigured = fitting*1000/pods, configured*1000/pods
-	}
-	return m.podSlots, m.podConfigured
 }
 
 // Estimate returns a pod's slots if they are estimated, and 0 if they are configured or reported.

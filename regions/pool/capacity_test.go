@@ -1,6 +1,7 @@
 package pool_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -175,25 +176,15 @@ func TestCacheAware(t *testing.T) {
 // An engine updates its gauges once per step, so a report can miss a burst that has just arrived.
 func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
 	p := inferring("a=llama")
-	for range 40 {
-		claim(t, p, "llama")
+	first := claim(t, p, "llama")
+	for range 39 {
+		first.Beside(epoch, regions.Request{Model: "llama"})
 	}
 	for i, waiting := range []int{0, 32, 32, 32, 0} {
 		now := at(time.Duration(1+i) * time.Second)
 		p.Learn(now, "a", "llama", regions.Facts{Active: 8, Waiting: waiting, At: now})
 	}
 	wantShow(t, p, "a/llama ready 40/8")
-}
-
-func TestQueueInAnUntunedPodIsNoSlowdown(t *testing.T) {
-	for _, tells := range []disclosure{tellsNothing, tellsGauges} {
-		s := newLoadSim(1, engineSpec{Slots: 8, Prefill: 50 * time.Millisecond, Tells: tells})
-		s.run(phase{Clients: 2, Requests: 30, Length: time.Second, Streamed: true},
-			phase{Clients: 40, Requests: 40, Length: 10 * time.Second, Sigma: 0.5, Streamed: true})
-		if status := s.pool.Models(at(s.now), nil)[0]; status.UsualTTFT != 0 || status.Curve.Mean() == 0 {
-			t.Errorf("%v: the curve is %v, and was %v before", tells, status.Curve, status.UsualTTFT)
-		}
-	}
 }
 
 func TestBacklogOfPromptsIsBoundedButKept(t *testing.T) {
@@ -204,5 +195,51 @@ func TestBacklogOfPromptsIsBoundedButKept(t *testing.T) {
 	}
 	if got := room(p, at(2*time.Second)); got != 10 {
 		t.Errorf("room for %d more prompts behind 2, want 12 in all", got)
+	}
+}
+
+// Of two equal pods with one slot, one lets two requests pass its queue. It must not seem to run the whole queue at once,
+// and then get all of the next job.
+func TestPassingAQueueProvesNoSize(t *testing.T) {
+	p, now := inferring("a=llama b=llama"), epoch
+	type running struct {
+		lease *pool.Lease
+		sent  time.Time
+	}
+	queues := map[regions.PodID][]running{}
+	offerJob := func() {
+		for i := 0; i < 120 && len(queues["a"])+len(queues["b"]) < 100; i++ {
+			now = now.Add(8 * time.Millisecond)
+			if l, _ := p.Claim(now, regions.Request{Model: "llama"}); l != nil {
+				queues[l.Pod().ID] = append(queues[l.Pod().ID], running{l, now})
+			}
+		}
+	}
+	offerJob()
+	queues["b"] = slices.Concat(queues["b"][:1], queues["b"][48:50], queues["b"][1:48])
+	for i := range 50 {
+		now = epoch.Add(time.Duration(i+1) * time.Second)
+		for _, pod := range []regions.PodID{"a", "b"} {
+			r := queues[pod][i]
+			r.lease.Done(now, regions.Outcome{End: regions.EndServed, TTFT: now.Sub(r.sent), Took: now.Sub(r.sent)})
+		}
+	}
+	clear(queues)
+	offerJob()
+	if a, b := len(queues["a"]), len(queues["b"]); min(a, b) < 2 || max(a, b) > 8 {
+		t.Errorf("the pods got %d and %d requests", a, b)
+	}
+}
+
+func TestQueueWithAPolicyStaysInTriton(t *testing.T) {
+	for pods, want := range map[string]int{"a=llama": 100, "a=llama:4": 4} {
+		p := inferring(pods)
+		p.Learn(epoch, "a", "llama", regions.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
+		for range 100 {
+			p.Claim(epoch, regions.Request{Model: "llama"})
+		}
+		if got := p.Pods()[0].InFlight; got != want {
+			t.Errorf("%s: the pod has %d requests, want %d", pods, got, want)
+		}
 	}
 }

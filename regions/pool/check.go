@@ -1,10 +1,11 @@
 package pool
 
 import (
-	"cmp"
 	"slices"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 )
 
 // Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile, and [Claimed]
@@ -60,8 +61,22 @@ func (s *backend) hasAPI(req *regions.Request) bool {
 func (p *Pool) SetEngines(engines map[regions.PodID]string) {
 	p.mu.Lock()
 	for _, pod := range p.pods {
-		pod.engine = cmp.Or(engines[pod.id], pod.engine)
+		if name := engines[pod.id]; name != "" && name != pod.engine {
+			pod.setEngine(p.ticked, name, &p.options)
+		}
+		for _, s := range pod.backends {
+			s.model.loading.onDemand = s.model.loading.onDemand || pod.memory.onDemand
+		}
 	}
 	p.mu.Unlock()
 	p.notifyAllFree()
+}
+
+func (p *pod) setEngine(now time.Time, name string, o *Options) {
+	e := engine.Named(name)
+	p.engine, p.small = name, e.Small
+	p.memory = podMemory{onDemand: e.Small && e.LoadsOnDemand}
+	for _, s := range p.backends {
+		s.updateSlots(now, o)
+	}
 }

@@ -48,7 +48,7 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 // Claim assigns a pod to a request and holds a slot until [Lease.Done]. The
 // lease is nil unless the result is [Claimed].
 //
-// A pod must have a free slot both for the model and across all its models,
+// A pod must have a free slot for the model,
 // counting the known requests of other agents. Requests with Aside set need no
 // slot. A request may also get a full pod that has its prompt cached, if waiting there is quicker.
 // For requests of low priority, see [Pool.SetLowShare].
@@ -71,6 +71,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	refusal := p.findCandidatesLocked(now, m, req)
 	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
+		p.holdLocked(now, m)
 		return nil, refusal
 	}
 	p.claims++
@@ -124,7 +125,9 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 	s.claim()
 	p.notifyLoaded()
 	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: sender.Of(req)})
-	l.ticket = ticket
+	l.ticket, l.order = ticket, s.claimed
+	l.onlyOwn = s.pod.load(now) == s.inFlight
+	l.loads = s.expectLoad(now)
 	if req.Class < regions.ClassNormal {
 		l.low = p.reserves[s.model.name]
 	}
@@ -149,6 +152,9 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
 	p.findHomeLocked(now, m, req)
+	if m.loading.onDemand && !req.Aside {
+		return p.examineLoadedLocked(now, m, req)
+	}
 	for i := 0; i < maxSamples && m.maySample(req); i++ {
 		if _, trusted := p.examineLocked(now, req, p.sampleLocked(now, m, req)); trusted {
 			return Claimed

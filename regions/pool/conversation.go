@@ -85,11 +85,9 @@ func nearlyAsGood(c, best *balance.Candidate, runsOneMore bool) bool {
 	return !isLoaded && !isReading && !isSlow
 }
 
-// slotShare returns the share of its slots that a candidate would use with one more request: those of the pod or of the
-// model, whichever is higher.
+// slotShare returns a candidate's requests per slot, with one more request.
 func slotShare(c *balance.Candidate) float64 {
-	ofPod := float64(regions.Slots(c.InFlight+1)) / float64(c.Slots)
-	return max(ofPod, float64(regions.Slots(c.ModelInFlight+1))/float64(c.ModelSlots))
+	return float64(regions.Slots(c.InFlight+1)) / float64(c.ModelSlots)
 }
 
 // recordTurn records that the lease's pod is now the home of the request's conversation. stays means that it was before.

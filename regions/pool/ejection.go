@@ -149,6 +149,7 @@ func (p *Pool) maybeEjectLocked(now time.Time, s *backend) {
 	}
 	policy, m := &p.options.Outlier, s.model
 	pace, n := s.record.Pace(now)
+	isConfirmed := pace <= s.plausiblePace
 	evidence := n
 	if s.slow && s.outlier.Trial() {
 		evidence = policy.Samples // a trial only has to confirm the samples that ejected the pod
@@ -157,13 +158,39 @@ func (p *Pool) maybeEjectLocked(now time.Time, s *backend) {
 	switch {
 	case policy.Errs(&s.outlier):
 		reason, why = "errors", "consecutive requests failed"
-	case !m.saturated(now) && policy.Slow(&s.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, s)):
+	case isConfirmed && !m.saturated(now) && policy.Slow(&s.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, s)):
 		reason = "slow"
 		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
 	default:
 		return
 	}
 	p.ejectLocked(now, s, reason, why)
+}
+
+// showsSpeed reports whether the request's latency is the pod's own. A request that has waited behind others, or has run in
+// one batch with them, shows only how long those are.
+func (l *Lease) showsSpeed() bool {
+	runsBesideOthers := l.streaming || l.backend.facts.Generated > 0
+	endedMeanwhile := l.backend.ended - l.ended
+	if l.done {
+		endedMeanwhile--
+	}
+	waitedForNone := l.onlyOwn && (l.inFlight == 0 || endedMeanwhile == 0)
+	startedAtOnce := waitedForNone || runsBesideOthers && !l.mayBeQueued()
+	return startedAtOnce && !l.loads
+}
+
+// plausiblePace returns the highest median pace that a request which shows its pod's speed bears out. First tokens need no
+// such check, because their pace leaves out the wait for other prompts.
+func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
+	switch {
+	case l.streaming:
+		return slowestPace
+	case pace > regions.Whole:
+		return 2 * pace
+	default:
+		return 0
+	}
 }
 
 // ejectLocked ejects a backend, and reports false if more than half of the pool would then be ejected.

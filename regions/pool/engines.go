@@ -13,10 +13,10 @@ import (
 
 // engineGroup holds the backends of a pod that use the same slots. Most backends are alone in theirs.
 type engineGroup struct {
-	members []*backend // sorted by model
-	awake   []*backend // those that do not rest
-	isAwake bool       // it is in pod.awake
-	room    room       // what the group has added to pod.restingRoom
+	members []*backend         // sorted by model
+	awake   []*backend         // those that do not rest
+	isAwake bool               // it is in pod.awake
+	room    regions.MilliSlots // what the group has added to pod.restingRoom
 }
 
 // sharedEngine returns the engine whose slots the backend may share, or "". Slots that the operator gives a model are its own.

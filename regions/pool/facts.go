@@ -61,6 +61,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		s.forgetLimits()
 	}
 	s.incarnation.fingerprint = f.Fingerprint
+	s.checkProof(f.Fingerprint)
 	given, source := s.given(now, &p.options)
 	fresh := f.At.After(s.facts.At)
 	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 && !s.resting {

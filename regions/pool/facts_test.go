@@ -465,16 +465,15 @@ func TestSelectorsOfModels(t *testing.T) {
 // TestDrainingModelCountsTowardPodLoad checks that a draining model's requests still count toward
 // the pod's load.
 func TestDrainingModelCountsTowardPodLoad(t *testing.T) {
-	p := ready("a=llama:4,mistral:4")
+	p := ready("a=llama:4,mistral:4 b=llama:4")
 	for range 3 {
 		claim(t, p, "mistral")
 	}
-	if got := room(p, epoch); got != 4 {
-		t.Errorf("eight slots for two models: room for %d", got)
-	}
 	p.SetState(epoch, "a", "mistral", regions.PodGone)
-	if got := room(p, epoch); got != 1 {
-		t.Errorf("four slots, and three taken by the other: room for %d", got)
+	for i := range 3 {
+		if got := claim(t, p, "llama").Pod().ID; got != "b" {
+			t.Errorf("request %d went to %s", i, got)
+		}
 	}
 }
 

@@ -33,17 +33,19 @@ type Lease struct {
 	ticket      capacity.Ticket
 	low         *reserve // counts its slots; nil unless the request has low priority
 
+	order     uint64 // position among the backend's claims
+	onlyOwn   bool   // the pod held no request of another agent or model
+	loads     bool   // the pod had to load the model
 	claimedAt time.Time
 	size      requestSize
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
 	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
 
 	// These are set only for streams.
-	order     uint64 // position among the backend's claims
-	uncached  int    // prompt bytes that the pod must read
-	work      int    // uncached plus the uncached bytes of earlier streams awaiting a first token
-	sampled   bool   // its wait for the first token is in the model's speed; guarded by the pool's lock
-	streaming bool   // counted in backend.streaming; guarded by the pool's lock
+	uncached  int  // prompt bytes that the pod must read
+	work      int  // uncached plus the uncached bytes of earlier streams awaiting a first token
+	sampled   bool // its wait for the first token is in the model's speed; guarded by the pool's lock
+	streaming bool // counted in backend.streaming; guarded by the pool's lock
 
 	more    int  // extra slots taken by More; guarded by the pool's lock
 	timed   bool // its requests are measured by Time; guarded by the pool's lock
@@ -121,6 +123,11 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 	}
 	s.model.first.Add(now, took, p.options.HalfLife)
 	s.record.Answered(now, pace, l.inFlight)
+	if l.showsSpeed() {
+		s.plausiblePace = l.plausiblePace(pace)
+	} else if s.plausiblePace == slowestPace {
+		s.plausiblePace = 0 // the stream does not vouch for requests that have waited
+	}
 	s.step(now, outlier.Answered, &p.options)
 	if s.outlier.Trial() {
 		p.maybeEjectLocked(now, s)
@@ -137,6 +144,7 @@ func (l *Lease) More(now time.Time) bool {
 		return false
 	}
 	if _, room := s.candidate(now, s.open()); !room {
+		s.hold(now, &p.options)
 		return false
 	}
 	if l.low != nil && p.isReservedLocked(now, s, &regions.Request{Model: s.model.name, Class: regions.ClassLow}) {
@@ -269,6 +277,9 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 			l.countLow(-1)
 			s.release()
 		}
+		if l.order > s.lastStarted {
+			s.endedUnstarted++
+		}
 		if l.endPrefill(); l.streaming {
 			s.streaming--
 		}
@@ -352,14 +363,14 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	}
 	running := residence
 	if s := l.backend; !l.timed {
-		running = min(running, regions.MicrosOf(s.recordServed(now, l.ticket.Sample(s.ended-1, out.Took), o)))
+		sample := l.ticket.Sample(s.ended-1, out.Took)
+		sample.Streamed = l.streaming
+		running = min(running, regions.MicrosOf(s.recordServed(now, sample, o)))
 	}
 	if !out.Parts {
 		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
 	}
-	if l.low != nil {
-		l.low.recordServed(now, l)
-	}
+	l.measureLoad(now, out, running)
 	m.residence.Add(now, residence, o.HalfLife)
 	m.service.add(now, residence, m.residence.Value(), m.residence.Samples(now, o.HalfLife))
 	l.backend.record.Residence.Add(now, pace, o.HalfLife)

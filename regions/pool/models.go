@@ -46,5 +46,5 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.Mode
 	if part.backends = nil; len(pods) > 0 {
 		part.backends = p.allowedLocked(&part, pods)
 	}
-	return part.status(p.ticked, 0)
+	return part.status(p.ticked, 0, &p.options)
 }

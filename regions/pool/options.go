@@ -19,7 +19,7 @@ type Options struct {
 	// DefaultSlots is the slot count of a pod with no reported, configured or
 	// learned value. It is a limit unless Infer is set.
 	DefaultSlots int
-	// Infer makes DefaultSlots a first guess, which ranks pods but holds no request back. The pool
+	// Infer makes DefaultSlots a first guess, which grows while the pod starts what it is sent. The pool
 	// then finds a full pod by Triton's configuration, late first tokens or its throughput.
 	Infer bool
 	// Prefixes, if not nil, records which prompts each pod was sent. Conversations need it to stay on their pods.
@@ -41,6 +41,9 @@ type Options struct {
 	// free slot. It must be fast and tolerate spurious calls. A slot that one of
 	// several peers has freed is announced by the next [Pool.Tick].
 	OnFree func(regions.ModelName)
+	// WantGauges is called when a new report from a pod could let waiting requests start. It runs under the pool's lock,
+	// and must not block.
+	WantGauges func(regions.PodID)
 	// OnDone is called, without the pool's lock, when a request that held a slot
 	// ends.
 	OnDone func(now time.Time, r Result)

@@ -22,6 +22,7 @@ type peerLoad struct {
 	starting int // streams that await their first token
 	prefill  int // their uncached prompt bytes
 	own      int
+	earlier  int // inFlight in the report before
 }
 
 // SetPeers replaces a peer agent's in-flight counts with a report received at
@@ -33,7 +34,7 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	from.at = now
 	for _, current := range p.pods {
 		for s := range current.eachAwake {
-			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight}
+			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight, earlier: s.peerEntry(from).inFlight}
 		}
 	}
 	for _, l := range loads {
@@ -43,6 +44,9 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
 			entry.prefill = int(min(l.Prefill, maxPrefill))
+			if entry.inFlight > entry.earlier {
+				s.expectPeerLoad(now)
+			}
 		}
 	}
 	// Several receivers of this report would all take the same freed slot. They find it one after
@@ -121,13 +125,19 @@ func (s *backend) reportedByPeers(now time.Time) int {
 	return sum
 }
 
-// started returns the requests of all agents that are known to be past the pod's queue: this
-// agent's streams that have had their first token, and the peers' requests that do not await one.
-func (s *backend) started(now time.Time) int {
-	sum := s.streaming
+// running returns the requests of all agents that first tokens show to be past the pod's queue. Engines start requests in
+// order, so those are all that were sent up to the newest stream with a token. The peers' requests are assumed to fare
+// like this agent's, unless gauges make that unnecessary.
+func (s *backend) running(now time.Time) int {
+	if now.Sub(s.gauged) < gaugesFor {
+		return s.streaming
+	}
+	later := int(s.claimed-s.lastStarted) - s.endedUnstarted
+	own := max(s.streaming, s.inFlight-max(later, len(s.starting)))
+	sum := own
 	for i := range s.peerLoads {
 		f := &s.peerLoads[i]
-		sum += f.weigh(now, f.inFlight-f.starting)
+		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*own/max(1, s.inFlight)))
 	}
 	return sum
 }

@@ -42,7 +42,7 @@ func TestPeerQueueDoesNotRaiseSlots(t *testing.T) {
 	p.Learn(epoch, "a", "llama", regions.Facts{Active: 20, At: epoch})
 	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 30, Starting: 9}})
 	runStreams(t, p, 1)
-	wantShow(t, p, "a/llama ready 1/44")
+	wantShow(t, p, "a/llama ready 1/40")
 }
 
 // The agents' counts lag behind the engine's, so they may exceed the batch size by a few requests.

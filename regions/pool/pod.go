@@ -25,11 +25,13 @@ type pod struct {
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // empty until it is known
+	small        bool         // see engine.Engine.Small
+	memory       podMemory
 
 	engines          map[regions.ModelName]*engineGroup
-	awake            []*engineGroup // those that are not in restingRoom
-	restingRoom      room           // the sum of the groups that rest
-	restingDelivered time.Time      // when any of them last had output
+	awake            []*engineGroup     // those that are not in restingRoom
+	restingRoom      regions.MilliSlots // the sum of the groups that rest
+	restingDelivered time.Time          // when any of them last had output
 }
 
 // backend is the state of one model on one pod. Claim scans every backend of a
@@ -58,10 +60,12 @@ type backend struct {
 	outlier     outlier.State // derived from request results
 
 	model          *model
-	pendingRetries int    // failed requests being retried on another pod
-	why            string // reason for the last ejection
-	slow           bool   // the last ejection was for latency
-	configured     int    // slots from discovery; 0 if unset
+	pendingRetries int              // failed requests being retried on another pod
+	why            string           // reason for the last ejection
+	plausiblePace  regions.Permille // by the latest request that waited for no other
+	loaded         bool             // see loaded.go
+	slow           bool             // the last ejection was for latency
+	configured     int              // slots from discovery; 0 if unset
 	source         regions.SlotsSource
 	facts          regions.Facts
 	incarnation    *incarnation
@@ -70,17 +74,16 @@ type backend struct {
 
 	wanted time.Time // when a request last found it full
 
-	estimator   capacity.Estimator
-	arrivals    capacity.Arrivals
-	refusesIdle bool      // its latest refusal came while it held no request, and it has served none since
-	fullUntil   time.Time // until when it has no room, having refused a request as full
-	gauged      time.Time // when the engine last reported its queue
-	gauges      [3]int    // active, waiting and KV in the last report
-	ungauged    int       // requests of the agents that it did not include
-	gaugesMoved time.Time // when gauges last changed, or an agent last had requests on the pod
-	starting    []*Lease  // streams that await their first token
-	lastStarted uint64    // Lease.order of the newest stream that has had its first token
-	streaming   int       // running streams that have had their first token
+	estimator      capacity.Estimator
+	provenFor      regions.Fingerprint // the latest that was known
+	arrivals       capacity.Arrivals
+	refusesIdle    bool      // its latest refusal came while it held no request, and it has served none since
+	fullUntil      time.Time // until when it has no room, having refused a request as full
+	gauged         time.Time // when the engine last reported its queue
+	starting       []*Lease  // streams that await their first token
+	lastStarted    uint64    // Lease.order of the newest stream that has had its first token
+	endedUnstarted int       // later requests that have ended since
+	streaming      int       // running streams that have had their first token
 
 	wentDown time.Time // when the checks last found the server down
 	outages  uint32    // times that probes took the pod out of rotation
@@ -136,11 +139,14 @@ type model struct {
 	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
 	median      regions.Permille // median relative latency at the last comparison
 	compared    int              // number of pods in that median
-	fullSince   time.Time        // when the pool became full; zero while a slot is free
+	held        time.Time        // when a request last found no pod with room
+	loading     loading
+	fullSince   time.Time // when the pool became full; zero while a slot is free
 
 	contextsDiffer bool // between the backends
 
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
+	shownSize               regions.MilliSlots // of a pod, when one last showed that it was full
 }
 
 // open returns the number of usable slots, occupied or not. It is zero exactly
@@ -155,7 +161,8 @@ func (s *backend) open() int {
 // admits returns the load at which the backend gets no more requests, given its open slots. Slow start lowers a
 // limit, but sets none of its own except for a pod that has been failing.
 func (s *backend) admits(open int) int {
-	isLimited := s.size.Admits < capacity.Unlimited || s.outlier.Trial()
+	hasLimit := s.size.Basis != capacity.Guessed && s.size.Admits < capacity.Unlimited
+	isLimited := hasLimit || s.outlier.Trial()
 	if isSlowed := open < s.slots && isLimited; isSlowed || open == 0 {
 		return open
 	}
@@ -179,7 +186,7 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 	}
 	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, s.backlog(now)
 	admits := s.admits(open)
-	others := s.pod.restingRoom.minus(s.group.room)
+	others := s.pod.restingRoom - s.group.room
 	for _, g := range s.pod.awake {
 		for _, other := range g.awake {
 			if other != s {
@@ -189,14 +196,22 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		if g != s.group {
 			leader := g.leader()
 			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
-			others = others.plus(leader.room())
+			others += leader.room()
 		}
 	}
-	c.Slots += others.weight
-	isBelowLimit := c.ModelInFlight < admits && int64(c.InFlight) < int64(admits)+others.admits
+	c.Slots += others
+	isBelowLimit := c.ModelInFlight < admits
 	isBelowShare := s.size.Shared && open == s.slots && s.ownLoad()*(1+len(s.peerLoads)) < admits
 	room = isBelowLimit || isBelowShare
 	return c, room && !now.Before(s.fullUntil)
+}
+
+// load returns the requests of all agents and models.
+func (p *pod) load(now time.Time) (sum int) {
+	for _, g := range p.awake {
+		sum += g.leader().load(now)
+	}
+	return sum
 }
 
 // trusted reports whether the pod is not suspect. Suspect pods get requests

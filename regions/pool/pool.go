@@ -41,6 +41,7 @@ type Pool struct {
 	awake      []*model                     // those that the next tick visits
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	reserves   map[regions.ModelName]*reserve
+	saved      savedProofs // those of pods and models that have yet to be discovered
 	peers      []*peer
 	claims     uint64
 	leases     []Lease // preallocated and unused
@@ -116,6 +117,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 		p.leaving = append(p.leaving, gone)
 		changed = true
 	}
+	p.applySavedLocked(now)
 	p.crowded = nil
 	for _, current := range p.pods {
 		if current.sweep(); current.isCrowded() {

@@ -37,7 +37,7 @@ func (s *backend) recordRefusal(now time.Time, by sender.ID, o *Options) {
 		}
 		own.alone = own.held < agreed
 		if agreed > 0 {
-			s.estimator.Room = s.estimator.Room.Refused(agreed, now)
+			s.estimator.Refusals = s.estimator.Refusals.Refused(agreed, now)
 			s.updateSlots(now, o)
 		}
 	}
@@ -79,5 +79,5 @@ func (s *backend) recoverFromRefusal(now time.Time) {
 	for i, r := range s.refused {
 		s.refused[i].limit, _ = r.limit.Recover(s.load(now), now)
 	}
-	s.estimator.Room, _ = s.estimator.Room.Recover(s.load(now), now)
+	s.estimator.Refusals, _ = s.estimator.Refusals.Recover(s.load(now), now)
 }

@@ -15,29 +15,12 @@ const (
 
 	// peerReserveFor is how long another agent's word on that holds. It is repeated with every status.
 	peerReserveFor = 10 * regions.StatusEvery
-
-	// A guess has settled once so many requests per pod, or two rounds of them, went beyond the proven concurrency without
-	// raising it. It is tested again after settledFor.
-	minFruitless = 16
-	settledFor   = 15 * time.Minute
-
-	// minOvertaken is the fewest requests among which one that ends early is more than chance.
-	minOvertaken = 3
 )
 
 // reserve is the state with which a model keeps slots free for requests above low priority.
 type reserve struct {
 	until, peerUntil time.Time // by this agent's requests, and by those of the region's other agents
 	lowInFlight      int
-
-	// The reserve keeps a pod without metrics below the overload at which the estimator finds it full. These fields
-	// notice instead that the proven concurrency has stopped growing.
-	mostProven   int
-	fruitless    int
-	settledUntil time.Time
-	// overtakes means that responses show how many requests run at once, being streams or of widely varying length.
-	overtakes   bool
-	mostStreams int // that one pod has generated at once
 }
 
 // SetLowShare sets how full a pod may be for a request of low priority to start on it, while its model has other
@@ -108,56 +91,13 @@ func (p *Pool) isReservedLocked(now time.Time, s *backend, req *regions.Request)
 		return false
 	}
 	r := p.reserves[req.Model]
-	return r.lowInFlight > 0 && s.load(now)+s.unreportedByPeers(now) >= p.lowLimitLocked(now, s, r)
+	return r.lowInFlight > 0 && s.load(now)+s.unreportedByPeers(now) >= p.lowLimitLocked(now, s)
 }
 
 // lowLimitLocked returns the load at which s gets no more low requests.
-func (p *Pool) lowLimitLocked(now time.Time, s *backend, r *reserve) int {
+func (p *Pool) lowLimitLocked(now time.Time, s *backend) int {
 	given, _ := s.given(now, &p.options)
-	running, known := s.estimator.Running(given, s.size)
-	share, proven := p.currentLowShare(), r.provenByOrder(s)
-	isBlind := !given.Gauged && given.Batch == 0 && given.Configured == 0 && given.Reported == 0
-	isSettled := known || now.Before(r.settledUntil)
-	switch {
-	case isBlind && r.overtakes && isSettled:
-		running = min(s.slots, proven)
-	case known:
-	case isBlind && !r.overtakes:
-		return 2 * s.open() // only an overload lets the estimator measure such a pod
-	case isBlind:
-		running = min(running, max(given.Default, 2*proven))
-		fallthrough
-	default:
-		share = max(share, defaultLowShare) // a guess is twice the proven load, so half of it would never prove more
-	}
-	return max(1, s.outlier.Open(running)*int(share)/int(regions.Whole))
-}
-
-// provenByOrder returns the most requests that the order of responses has shown s to run at once.
-func (r *reserve) provenByOrder(s *backend) int {
-	seen := max(s.model.parallel, r.mostStreams)
-	return min(seen, s.workers.scale(s.model.guess/2))
-}
-
-// recordServed notes a completed low request.
-func (r *reserve) recordServed(now time.Time, l *Lease) {
-	if l.streaming {
-		r.mostStreams = max(r.mostStreams, l.backend.streaming+1)
-	}
-	endedMeanwhile := int(l.backend.ended - 1 - l.ended)
-	overtookMost := l.inFlight >= minOvertaken && endedMeanwhile <= l.inFlight/4
-	isShort := now.Sub(l.claimedAt) < l.backend.model.residence.Value().Duration()/3
-	showsSpread := overtookMost && isShort
-	r.overtakes = r.overtakes || l.streaming || showsSpread
-	switch proven := r.provenByOrder(l.backend); {
-	case proven > r.mostProven+r.mostProven/8:
-		r.mostProven, r.fruitless, r.settledUntil = proven, 0, time.Time{}
-	case !r.overtakes, l.inFlight < proven, now.Before(r.settledUntil):
-	case r.fruitless < max(minFruitless, 2*proven)*len(l.backend.model.backends):
-		r.fruitless++
-	default:
-		r.fruitless, r.settledUntil = 0, now.Add(settledFor)
-	}
+	return max(1, s.estimator.Share(now, given, s.size, p.currentLowShare())*s.open()/s.slots)
 }
 
 // countLow adjusts the number of slots that low requests hold, if the lease is for one.

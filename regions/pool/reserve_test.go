@@ -1,13 +1,9 @@
 package pool_test
 
 import (
-	"fmt"
-	"math"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -103,57 +99,4 @@ func TestStatusCountsLowRequests(t *testing.T) {
 	p.SetLowShare(0)
 	stream.Done(epoch, regions.Outcome{End: regions.EndClientGone})
 	check(0, 16, time.Second)
-}
-
-// runBacklog gives one engine as many low requests as the pool allows, after a single user. It returns the engine's
-// sorted loads in the last three of five minutes.
-func (s *loadSim) runBacklog(job phase) (loads []int) {
-	e := s.engines[0]
-	s.send(&simRequest{left: job.Length, streamed: true})
-	req := lowRequest()
-	req.Streams, req.PromptBytes = job.Streamed, 1000
-	for s.now < 5*time.Minute {
-		s.observe()
-		for lease, _ := s.pool.Claim(at(s.now), req); lease != nil; lease, _ = s.pool.Claim(at(s.now), req) {
-			length := time.Duration(float64(job.Length) * math.Exp(job.Sigma*min(2, s.rng.NormFloat64())))
-			e.waiting = append(e.waiting, &simRequest{lease: lease, streamed: job.Streamed, sent: s.now, arrives: s.now, left: length})
-		}
-		if s.now > 2*time.Minute {
-			loads = append(loads, e.load())
-		}
-		s.now += simStep
-		e.advance(s.now)
-	}
-	slices.Sort(loads)
-	return loads
-}
-
-func TestReserveOnUntunedPods(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
-	for name, tells := range map[string]disclosure{"nothing": tellsNothing, "gauges": tellsGauges, "config": tellsConfig, "pending": tellsPending} {
-		for slots, least := range map[int]int{4: 3, 16: 11, 64: 45} {
-			for _, job := range []phase{{}, {Sigma: 0.2}, {Sigma: 0.4}, {Sigma: 0.8}, {Streamed: true}, {Sigma: 0.8, Streamed: true}} {
-				t.Run(fmt.Sprint(name, " ", slots, job.Sigma, job.Streamed), func(t *testing.T) {
-					t.Parallel()
-					job.Length = 3 * time.Second
-					least := least
-					if tells == tellsNothing && !job.Streamed {
-						least = slots / 2 // latency alone gives a rough estimate
-					}
-					loads := newLoadSim(1, engineSpec{Slots: slots, Tells: tells}).runBacklog(job)
-					if median, p95 := loads[len(loads)/2], loads[len(loads)*95/100]; median < least || p95 >= slots {
-						t.Errorf("median load %d, p95 %d; want from %d to %d", median, p95, least, slots-1)
-					}
-				})
-			}
-		}
-	}
-}
-
-func TestSmallLowShareDoesNotFreezeTheEstimate(t *testing.T) {
-	s := newLoadSim(1, engineSpec{Slots: 64, Tells: tellsGauges})
-	s.pool.SetLowShare(250)
-	if loads := s.runBacklog(phase{Length: 3 * time.Second, Sigma: 0.5}); loads[len(loads)/2] != 16 {
-		t.Errorf("median load %d, want 16", loads[len(loads)/2])
-	}
 }

@@ -22,22 +22,13 @@ const (
 	wantedFor = 2 * time.Second
 )
 
-// room is what backends add to their pod's capacity.
-type room struct {
-	admits int64
-	weight regions.MilliSlots
-}
-
-func (r room) plus(other room) room  { return room{r.admits + other.admits, r.weight + other.weight} }
-func (r room) minus(other room) room { return room{r.admits - other.admits, r.weight - other.weight} }
-
 // room returns what the backend adds to its pod's capacity if it leads its group.
-func (s *backend) room() room {
+func (s *backend) room() regions.MilliSlots {
 	open := s.open()
 	if open == 0 {
-		return room{}
+		return 0
 	}
-	return room{int64(s.admits(open)), s.weight(open)}
+	return s.weight(open)
 }
 
 func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
@@ -86,7 +77,7 @@ func (p *pod) restIdleGroups(now time.Time) {
 			return false
 		}
 		g.isAwake, g.room = false, g.leader().room()
-		p.restingRoom = p.restingRoom.plus(g.room)
+		p.restingRoom += g.room
 		return true
 	})
 }
@@ -102,8 +93,8 @@ func (p *Pool) wakeLocked(s *backend) {
 func (s *backend) wake() {
 	g, p := s.group, s.pod
 	if !g.isAwake {
-		p.awake, p.restingRoom = append(p.awake, g), p.restingRoom.minus(g.room)
-		g.isAwake, g.room = true, room{}
+		p.awake, p.restingRoom = append(p.awake, g), p.restingRoom-g.room
+		g.isAwake, g.room = true, 0
 	}
 	s.resting, g.awake = false, append(g.awake, s)
 }
@@ -125,9 +116,9 @@ func (p *Pool) wakeModelsLocked(of *pod) {
 
 // wakeAll ends the rest of the pod's backends, but not that of their models.
 func (p *pod) wakeAll() {
-	p.awake, p.restingRoom = p.awake[:0], room{}
+	p.awake, p.restingRoom = p.awake[:0], 0
 	for _, s := range p.backends {
-		s.group.isAwake, s.group.awake, s.group.room = false, s.group.awake[:0], room{}
+		s.group.isAwake, s.group.awake, s.group.room = false, s.group.awake[:0], 0
 	}
 	for _, s := range p.backends {
 		s.wake()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
@@ -64,6 +65,7 @@ type stall struct {
 	wasFull bool
 	slots   int         // when the silence began
 	limit   slots.Limit // likewise
+	proof   capacity.Proof
 }
 
 // Progress is a pod's flag for output since the pool last looked.
@@ -132,7 +134,7 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 	if st.silent <= passed { // a stall itself lowers the estimate of the slots
 		st.slots = s.slots
 		if !st.stalled {
-			st.limit = s.estimator.Queue
+			st.limit, st.proof = s.estimator.Queue, s.estimator.Shown()
 		}
 		st.halted = s.streaming > 0
 	}
@@ -148,6 +150,7 @@ func (s *backend) watchProgress(now time.Time, passed time.Duration) {
 func (s *backend) endSilence() {
 	if s.stall.stalled {
 		s.estimator.Queue = s.stall.limit
+		s.estimator.Restore(s.stall.stalledAt, s.stall.proof)
 	}
 	s.stall.silent, s.stall.stalled = 0, false
 }

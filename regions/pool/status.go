@@ -24,7 +24,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	out := make([]regions.ModelStatus, 0, len(p.models))
 	for _, m := range p.sortedModelsLocked() {
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
-		status := m.status(now, max(0, queued[m.name]))
+		status := m.status(now, max(0, queued[m.name]), &p.options)
 		status.Failing = m.health.withheld(now)
 		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
 		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {
@@ -35,7 +35,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	return out
 }
 
-func (m *model) status(now time.Time, queued int) regions.ModelStatus {
+func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatus {
 	out := regions.ModelStatus{
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.service.value, Arrivals: m.arrivals, Completions: m.completions,
@@ -49,6 +49,11 @@ func (m *model) status(now time.Time, queued int) regions.ModelStatus {
 		default:
 			count(&out.Pods, v.State, uint16(s.workers.scale(1)))
 			out.Slots += regions.Slots(max(min(1, s.open()), s.open()-s.sharedLoad(now)))
+			if s.open() > 0 {
+				proof := s.proof(now, o)
+				out.Proven += regions.Slots(proof.Running)
+				out.Unproven = out.Unproven || !proof.Full
+			}
 		}
 		out.InFlight += uint32(s.inFlight)
 		if s.sharedLoad(now) > 0 {
@@ -57,6 +62,10 @@ func (m *model) status(now time.Time, queued int) regions.ModelStatus {
 		if s.listed {
 			out.SlotsSource = max(out.SlotsSource, s.source)
 		}
+	}
+	out.Proven = min(out.Proven, out.Slots)
+	if out.SlotsSource != regions.SlotsLearned {
+		out.Proven = 0
 	}
 	out.Wait = expectedWait(&out)
 	return out
@@ -131,6 +140,9 @@ type PodInfo struct {
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start
 	Source   regions.SlotsSource
+	// Proven is how many requests the pod is stated or has shown to run at once. Unproven means that it may run more.
+	Proven   int
+	Unproven bool
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
 	Workers  int    // ready workers behind a router; 0 for other pods
@@ -159,7 +171,7 @@ func (p *Pool) Pods() []PodInfo {
 	out := slices.Grow([]PodInfo(nil), max(len(p.pods), len(p.models)))
 	for _, m := range p.sortedModelsLocked() {
 		for _, s := range m.backends {
-			out = append(out, s.info(p.ticked))
+			out = append(out, s.info(p.ticked, &p.options))
 		}
 	}
 	if len(p.models) > 1 && len(p.pods)+len(p.leaving) > 1 { // models are in order, and so are the backends of each
@@ -176,15 +188,17 @@ func (p *Pool) Pod(id regions.PodID, name regions.ModelName) (_ PodInfo, known b
 	if s == nil {
 		return PodInfo{}, false
 	}
-	return s.info(p.ticked), true
+	return s.info(p.ticked, &p.options), true
 }
 
-func (s *backend) info(now time.Time) PodInfo {
+func (s *backend) info(now time.Time, o *Options) PodInfo {
 	v := s.verdict(now)
 	info := PodInfo{
 		ID: s.pod.id, Model: s.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
 		InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
 	}
+	proof := s.proof(now, o)
+	info.Proven, info.Unproven = proof.Running, !proof.Full
 	if s.workers != nil {
 		info.Workers = s.workers.Count
 	}

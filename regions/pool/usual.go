@@ -42,7 +42,9 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 	showsTokens := firstToken || l.backend.countsTokens(now)
 	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
 	writesMore := !showsTokens && l.size.output/2 > largest.output
-	if isUnprecedented := readsMore || writesMore; isUnprecedented && usual > 0 {
+	// Such a pod gets no canary, so nothing tells a hang from a model that reasons at length.
+	mayReason := !showsTokens && l.size.output == math.MaxInt64 && l.backend.pod.memory.onDemand
+	if isUnprecedented := readsMore || writesMore || mayReason; isUnprecedented && usual > 0 {
 		return max(usual, usualIfUnprecedented)
 	}
 	return usual

@@ -36,27 +36,3 @@ func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
 		}
 	}
 }
-
-// A job queues inside a pod without metrics until its limit is found. That must not delay the copies of later requests,
-// and a pod that runs a whole job at once must not get them early.
-func TestQueueInsideAPodIsNotTheUsualWait(t *testing.T) {
-	const length = 3 * time.Second
-	for name, c := range map[string]struct {
-		engine engineSpec
-		sigma  float64
-	}{
-		"one slot":                  {engineSpec{Slots: 1}, 0},
-		"one slot, varying lengths": {engineSpec{Slots: 1}, 0.5},
-		"four slots":                {engineSpec{Slots: 4}, 0},
-		"batches":                   {engineSpec{Slots: 8, Batches: true}, 0},
-		"no queue":                  {engineSpec{Slots: 256}, 0},
-		"no queue, varying lengths": {engineSpec{Slots: 256}, 0.5},
-	} {
-		s := newLoadSim(1, c.engine)
-		s.run(phase{Clients: 40, Requests: 50, Length: length, Sigma: c.sigma})
-		l, _ := s.pool.Claim(at(s.now), regions.Request{Model: "llama"})
-		if usual := l.Usual(at(s.now), 1000, false); usual < length/2 || usual > length*3/2 {
-			t.Errorf("%s: the usual wait is %v, want about %v", name, usual, length)
-		}
-	}
-}

@@ -64,7 +64,7 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		}
 		p.wakeLocked(s)
 		if last == nil || last.Count != next.Count {
-			s.forgetLimits()
+			s.forgetSize()
 		}
 		switch {
 		case !counted:
@@ -84,10 +84,17 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 	return changed
 }
 
-// forgetLimits drops what was learned about the pod's size.
+// forgetLimits drops the limits that were found for the pod. What it has proven holds until it shows otherwise.
 func (s *backend) forgetLimits() {
-	s.estimator, s.refused, s.refusesIdle = capacity.Estimator{}, nil, false
-	s.stall.limit = s.estimator.Queue
+	s.estimator.DropLimits()
+	s.refused, s.refusesIdle = nil, false
+	s.stall.limit, s.stall.proof = s.estimator.Queue, s.estimator.Shown()
+}
+
+// forgetSize drops all that was learned about the pod's size.
+func (s *backend) forgetSize() {
+	s.estimator = capacity.Estimator{}
+	s.forgetLimits()
 }
 
 // divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
@@ -99,7 +106,7 @@ func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 		for i, s := range group {
 			if w := s.workers; w.frontends != len(group) || w.index != i {
 				w.frontends, w.index, changed = len(group), i, true
-				s.forgetLimits()
+				s.forgetSize()
 				s.updateSlots(now, o)
 			}
 		}

@@ -60,6 +60,7 @@ func (x *exchange) queued(now time.Time) regions.Request {
 	x.search.BusyWait = x.busyWait()
 	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
 	queued.BodyMemory = x.body.Memory()
+	queued.Timeout = x.clientTimeout()
 	return queued
 }
 

@@ -185,6 +185,7 @@ func (x *exchange) finish() {
 	if x.end != regions.EndServed {
 		x.search.End(x.proxy.opts.Now())
 	}
+	x.reportWait()
 	x.fillRecord()
 	if x.known {
 		x.proxy.budgets.End(x.req.Model)

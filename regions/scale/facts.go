@@ -32,6 +32,7 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
 			Low: m.LowInFlight + m.LowQueued, LowSpilledOut: t.LowSpilledOut[m.Name],
 			Failover: failover, HasFailover: hasFailover,
+			backlog: backlogOf(&m),
 		})
 	}
 	return f

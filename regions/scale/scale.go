@@ -63,6 +63,8 @@ type Model struct {
 	// fits. It comes from the directors, and is valid only if HasFailover is set.
 	Failover    regions.MilliSlots
 	HasFailover bool
+
+	backlog backlog
 }
 
 // Slots is the demand for one model.
@@ -77,6 +79,8 @@ type Slots struct {
 // Load that one region carries for another counts in both. The first needs the pods now, and for as
 // long as the second cannot get any. Once the second has scaled up, the load returns to it and the first
 // scales down again.
+//
+// A backlog counts as the slots that clear it in two minutes.
 //
 // A request normally counts as one slot. If pods become full before all their configured slots are
 // in use, it counts as proportionally more, so that dividing by the configured slots still gives
@@ -113,7 +117,7 @@ func (m *Model) PodsOrFirst() float64 { return m.podsOrFirst(m.requests()) }
 
 // LowPods returns the part of [Model.PodsOrFirst] that is due to requests of low priority.
 func (m *Model) LowPods() float64 {
-	others := m.requestsHere() - regions.Slots(int(m.Low)) + max(0, m.SpilledOut-m.LowSpilledOut, m.Diverted)
+	others := m.requestsHere(int(m.Low)) + max(0, m.SpilledOut-m.LowSpilledOut, m.Diverted)
 	return m.PodsOrFirst() - m.podsOrFirst(others)
 }
 
@@ -139,9 +143,10 @@ func (m *Model) demand() regions.MilliSlots {
 // requests totals a model's requests. Directors measure Diverted by where clients are, so it includes the
 // requests that still arrive here and are spilled out. Adding the two would count those twice.
 func (m *Model) requests() regions.MilliSlots {
-	return m.requestsHere() + max(0, m.SpilledOut, m.Diverted)
+	return m.requestsHere(0) + max(0, m.SpilledOut, m.Diverted)
 }
 
-func (m *Model) requestsHere() regions.MilliSlots {
-	return regions.Slots(int(m.InFlight) + int(m.Queued) + int(m.Refused))
+// requestsHere returns the demand of the requests in this region, but for so many.
+func (m *Model) requestsHere(without int) regions.MilliSlots {
+	return m.backlog.demand(int(m.InFlight)+int(m.Queued)-without) + regions.Slots(int(m.Refused))
 }

@@ -107,6 +107,7 @@ func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now 
 func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
 	f.Batch, f.Engine, f.Sequences = m.layout.Batch, m.layout.Engine, m.layout.Sequences
+	f.OwnQueue = m.layout.OwnQueue
 	if llm := w.engineLocked(name); llm != "" && f.Engine != "" {
 		f.Batch, f.Engine = 0, llm
 	}

@@ -134,13 +134,37 @@ func (s *Signals) scrape(ctx context.Context, w *watch) {
 	case now.Sub(tried) < s.options.Idle*9/10 && (failing || !reported && !s.busy(pod.ID)):
 		return
 	}
+	s.readMetrics(ctx, w, pod.Metrics, now)
+}
+
+// ScrapeNow reads a pod's metrics ahead of the schedule, unless they are being read, fail, or need [Options.Pause].
+func (s *Signals) ScrapeNow(ctx context.Context, pod regions.PodID) {
+	w := s.find(pod)
+	if needsPause := s.options.Pause != nil && s.options.Pause(pod) > 0; w == nil || needsPause {
+		return
+	}
+	select {
+	case w.turn <- struct{}{}:
+	default:
+		return
+	}
+	defer func() { <-w.turn }()
+	w.mu.Lock()
+	at, failing := w.pod.Metrics, w.failing
+	w.mu.Unlock()
+	if at.IsValid() && !failing {
+		s.readMetrics(ctx, w, at, s.options.Now())
+	}
+}
+
+func (s *Signals) readMetrics(ctx context.Context, w *watch, at netip.AddrPort, now time.Time) {
 	within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
-	page, err := s.asker.Metrics(within, pod.Metrics)
+	page, err := s.asker.Metrics(within, at)
 	if ctx.Err() != nil {
 		return // shutting down
 	}
-	s.applyScrape(w, pod.Metrics, page, err, now)
+	s.applyScrape(w, at, page, err, now)
 }
 
 // applyScrape records the result of a scrape that began at now.

@@ -66,6 +66,7 @@ func newAgent(r *region, i int) *agent {
 	}
 	o.Seed = r.w.rng.Uint64()
 	o.OnFree = a.free
+	o.WantGauges = a.wantGauges
 	o.Infer, o.Prefixes = r.w.native(), &a.prefixes
 	r.setSelector(&o)
 	a.pool = pool.New(o)

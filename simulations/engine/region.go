@@ -87,7 +87,7 @@ func (r *region) autoscale() {
 			if r.down {
 				return // the cluster's autoscaler is down too
 			}
-			total, err := r.demand(m.Name)
+			total, err := r.demand(m)
 			have, now := len(r.replicas(m.Name)), r.w.clock.Now()
 			if spec.Failover > 0 {
 				// An HPA follows the highest of its metrics, and does not scale down while one is missing.
@@ -107,9 +107,9 @@ func (r *region) autoscale() {
 
 // demand returns the number of slots that a model's requests need, summed over the region's agents. It
 // fails if any agent's demand is unknown.
-func (r *region) demand(m regions.ModelName) (float64, error) {
+func (r *region) demand(m *simulations.Model) (float64, error) {
 	if r.w.balancer != nil {
-		return r.outstanding(m), nil
+		return r.outstanding(m.Name), nil
 	}
 	total := 0.0
 	for _, a := range r.agents {
@@ -117,8 +117,12 @@ func (r *region) demand(m regions.ModelName) (float64, error) {
 		if err != nil {
 			return 0, fmt.Errorf("agent %s: %w", a.id, err)
 		}
-		for _, s := range slots {
-			if s.Model == m {
+		for i, s := range slots {
+			switch {
+			case s.Model != m.Name:
+			case m.LearnSlots && r.w.native(): // an operator who does not know the slots scales by pods
+				total += a.facts.Models[i].PodsOrFirst() * float64(m.Slots)
+			default:
 				total += float64(s.Demand) / float64(regions.Slots(1))
 			}
 		}

@@ -13,19 +13,33 @@ var scrapeEvery = signals.DefaultOptions().Busy
 
 // scrape passes the engine metrics of every responsive pod to the pool.
 func (a *agent) scrape() {
-	now := a.w.clock.Time()
 	for _, p := range a.region.pods {
-		if p.state != up || p.model.NoMetrics {
-			continue
-		}
-		running, waiting, kv := p.gpu.Gauges()
-		if running > 0 && !p.halted() {
-			p.counter++
-		}
-		a.pool.Learn(now, p.id, p.model.Name, regions.Facts{
-			Active: running, Waiting: waiting, KV: regions.Permille(kv * float64(regions.Whole)), Generated: p.counter, At: now,
-		})
+		a.scrapePod(p)
 	}
+}
+
+// wantGauges schedules an extra scrape.
+func (a *agent) wantGauges(id regions.PodID) {
+	const scrapeTime = 10 * time.Millisecond
+	a.w.clock.After(scrapeTime, func() {
+		if p := a.region.pod(id); p != nil && !a.ended {
+			a.scrapePod(p)
+		}
+	})
+}
+
+func (a *agent) scrapePod(p *pod) {
+	if p.state != up || p.model.NoMetrics {
+		return
+	}
+	now := a.w.clock.Time()
+	running, waiting, kv := p.gpu.Gauges()
+	if running > 0 && !p.halted() {
+		p.counter++
+	}
+	a.pool.Learn(now, p.id, p.model.Name, regions.Facts{
+		Active: running, Waiting: waiting, KV: regions.Permille(kv * float64(regions.Whole)), Generated: p.counter, At: now,
+	})
 }
 
 // cacheReport returns the token counts that the engine reports for a completed request. Like the proxy,

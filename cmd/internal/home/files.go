@@ -72,6 +72,9 @@ func gatewayFiles(g *Gateway) []File {
 		{Changes, RoutesName, g.Routes, func() error { return routesfile.Apply(g.Routes, new(agent.Options)) }},
 		{Counts, LimitsName, g.Limits, nil},
 	}
+	if g.Limits != "" {
+		all = append(all, patterns(Disposable, "", g.Limits+".capacity")...)
+	}
 	if g.Usage != "" {
 		all = append(all, usageFiles(UsageName, g.Usage)...)
 	}
@@ -103,7 +106,7 @@ func memberFiles(dir string) []File {
 			{Counts, "member/director.state.limits", state + ".limits", nil},
 			{FleetTotals, "member/director.state.usage", state + totals.DirectorSuffix, nil},
 		},
-		patterns(Disposable, "", state, state+".changes"),
+		patterns(Disposable, "", state, state+".changes", a.CountsFile()+".capacity"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
 		patterns(Setup, dir, scaffold.AdminTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),

@@ -29,6 +29,8 @@ type Sample struct {
 	// It ended before at least Overtook requests that had arrived earlier, and at most MayHaveOvertaken.
 	Overtook, MayHaveOvertaken int
 	Took                       time.Duration
+	// Streamed means that its first token has shown how many requests ran beside it.
+	Streamed bool
 }
 
 // Add returns the ticket of a new request. The pod holds so many of this agent's requests and of other senders', and

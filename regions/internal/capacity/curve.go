@@ -55,3 +55,20 @@ func (c *curve) knee(top int) (concurrency int, rises bool) {
 	}
 	return int(math.Round(lowest.position)), false
 }
+
+// hasQueue reports whether requests take at least twice as long at the level top as at the given concurrency.
+func (c *curve) hasQueue(top, concurrency int) bool {
+	return c[top].seconds >= 2*c[levelOf(concurrency)].seconds
+}
+
+// leastRunning returns how many requests must run at once for the throughput at the level top, by Little's law. It takes their
+// duration from well below the knee, where none waits. A fuller pod runs them more slowly, so the result errs on the low side.
+func (c *curve) leastRunning(top, knee int) int {
+	unqueued := 0.0
+	for i, l := range c[:top] {
+		if l.samples > 0 && 1<<i <= knee*2/3 {
+			unqueued = l.seconds
+		}
+	}
+	return min(knee, int(c[top].throughput()*unqueued))
+}

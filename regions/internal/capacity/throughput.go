@@ -1,9 +1,6 @@
 package capacity
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // overload is the multiple of its knee that a pod must hold to be found full. It spans more than two levels of the
 // curve, so a workload that only slows down at a constant concurrency does not reach it.
@@ -18,7 +15,9 @@ type throughput struct {
 	parallel   recentMax // requests that may have run side by side
 	together   together
 	overtaking overtaking
-	proven     int // the most requests known to have run side by side
+	spread     spread
+	proven     int       // the highest concurrency that has raised the throughput
+	running    recentMax // requests that have certainly run side by side
 
 	found   int  // the knee of a pod that was found full; otherwise 0
 	refuted bool // a trial has shown that the last limit, measured or configured, was too low
@@ -50,14 +49,7 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	}
 	top := levelOf(s.Position)
 	t.curve[top].add(s, max(s.Position/2, minRound)) // a load that rises through the level renews it
-	t.proven = max(t.proven, sideBySide)
-
-	knee, rises := t.curve.knee(top)
-	known := t.knee(batch)
-	if rises && known == 0 {
-		t.proven = max(t.proven, knee)
-	}
-	knee = max(knee, t.parallel.value(), batch)
+	knee, known := max(t.measure(s, top, confirmed, sideBySide), batch), t.knee(batch)
 	isFull := t.curve[top].position >= float64(max(overload*knee, MinInferred+1))
 	isNews := known == 0 || knee < known
 	switch {
@@ -69,61 +61,45 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	case t.trial.usual == 0 && knee <= known && s.Position > known+known/2+1:
 		t.trial.usual = t.curve[top].throughput() // the curve confirms the configuration, so no trial is urgent
 	default:
-		t.refuted = t.trial.refutes(withNextBatch(known), s)
+		if size := t.together.batch; size > 0 {
+			s.Position = (s.Position + size - 1) / size * size // it has ended with the last of its batch
+		}
+		if t.refuted = t.trial.refutes(withNextBatch(known), s); t.refuted {
+			t.spread.share = 0
+		}
 	}
+}
+
+// measure updates what the pod has proven, and returns the concurrency beyond which its throughput does not seem to rise.
+func (t *throughput) measure(s Sample, top, overtaken, sideBySide int) (knee int) {
+	running := max(overtaken+1, 1+min(s.Overtook, 2*overtaken), t.together.batch)
+	t.proven = max(t.proven, running, sideBySide)
+	knee, rises := t.curve.knee(top)
+	bound := t.spread.add(s, max(running, sideBySide))
+	if bound < knee && t.curve.hasQueue(top, bound) {
+		knee, rises = bound, false
+	}
+	if at := &t.curve[levelOf(max(1, knee))]; rises && t.knee(0) == 0 && at.samples >= minRound/2 {
+		// The more requests differ, the more of them would overtake others at that concurrency.
+		plausible := float64(t.parallel.value()) / max(at.scatter, 1.0/maxGuess)
+		t.proven = max(t.proven, min(knee, bound, int(plausible)))
+	}
+	if t.curve[top].samples >= minRound {
+		running = max(running, min(bound, t.curve.leastRunning(top, min(knee, max(t.proven, t.found)))))
+	}
+	t.running.add(running, max(2*s.Position, 4*minRound))
+	if size := t.together.batch; size > 0 && s.Position > 2*size && t.curve.hasQueue(top, size) {
+		return max(size, running)
+	}
+	return max(knee, t.parallel.value())
 }
 
 // withoutQueue returns how long the request would have taken without waiting for others. Up to its position, the pod is
 // assumed to have run as many at a time as it is known to.
 func (t *throughput) withoutQueue(s Sample, batch int) time.Duration {
 	running := max(1, t.parallel.value(), batch)
-	if t.found == 0 { // the knee of a full pod's curve errs on the high side
+	if t.found == 0 && t.together.batch < 2 { // the knee of a full pod's curve errs on the high side
 		running = max(running, t.proven)
 	}
 	return s.Took * time.Duration(running) / time.Duration(max(running, s.Position))
 }
-
-// witnesses is how many recent requests must have overtaken as many others. A semaphore that is not fair lets the odd
-// request pass a whole queue.
-const witnesses = 3
-
-// overtaking holds how many others each of the latest requests has overtaken.
-type overtaking [minRound]int
-
-// add records a request, and returns the largest number that has enough witnesses.
-func (o *overtaking) add(s Sample) int {
-	copy(o[1:], o[:])
-	o[0] = s.Overtook
-	sorted := *o
-	slices.Sort(sorted[:])
-	return sorted[len(sorted)-witnesses]
-}
-
-// together counts requests that end at nearly the same time, as those of one batch do.
-type together struct {
-	began time.Time
-	count int
-}
-
-// add returns the number of requests that have ended with this one, at more than eight times the pod's mean rate.
-func (t *together) add(now time.Time, s Sample) int {
-	if now.Sub(t.began) > s.Took/time.Duration(8*s.Position)*time.Duration(t.count) {
-		*t = together{began: now}
-	}
-	t.count++
-	return t.count
-}
-
-// recentMax is the largest value in the current and the previous round of samples.
-type recentMax struct{ current, previous, samples, round int }
-
-// add records a value. The current round lasts for at least the given number of samples.
-func (r *recentMax) add(value, round int) {
-	if r.samples >= r.round {
-		*r = recentMax{previous: r.current}
-	}
-	r.samples++
-	r.current, r.round = max(r.current, value), max(r.round, round)
-}
-
-func (r *recentMax) value() int { return max(r.current, r.previous) }

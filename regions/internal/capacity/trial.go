@@ -3,8 +3,9 @@ package capacity
 import "math"
 
 const (
-	// roundsBetweenTrials is how many rounds of requests a pod serves at its limit until a higher one is tried.
-	roundsBetweenTrials = 8
+	// roundsBetweenTrials is how many rounds of requests a pod serves at its limit until a higher one is tried. A trial
+	// keeps a longer queue in the pod for about eight.
+	roundsBetweenTrials = 24
 
 	// minGain is the factor by which throughput must differ, beyond its noise, to count as changed.
 	minGain = 1.05

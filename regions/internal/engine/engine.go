@@ -46,6 +46,10 @@ type Engine struct {
 	UnreadyMeansPaused bool
 	// LoadsOnDemand reports that a request may have to wait for its model to be loaded.
 	LoadsOnDemand bool
+	// LoadedPath is the HTTP path that lists the loaded models as an [ollama.List]. It is empty if there is none.
+	LoadedPath string
+	// Small reports that the engine runs one or a few requests at once by default, and does not say how many.
+	Small bool
 	// InfoPath is the HTTP path at which the engine serves an [Info]. It is empty if there is none. OldInfoPath is for
 	// releases that lack InfoPath.
 	InfoPath, OldInfoPath string
@@ -184,17 +188,17 @@ var engines = []Engine{
 	{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
-		HealthPath: ollama.VersionPath, LoadsOnDemand: true,
+		HealthPath: ollama.VersionPath, LoadsOnDemand: true, LoadedPath: ollama.RunningPath, Small: true,
 		DefaultTag: ":latest", NeedsMaxTokens: true, LeavesUnfinished: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.
 		Name: LlamaCPPPython, Owners: []string{"me"}, SendsFinishReasons: true,
-		ProbesInterrupt: true, NeedsMaxTokens: true,
+		ProbesInterrupt: true, Small: true, NeedsMaxTokens: true,
 	},
 	{
 		Name: LlamaSwap, Owners: []string{"llama-swap"},
-		HealthPath: "/health", LoadsOnDemand: true,
+		HealthPath: "/health", LoadsOnDemand: true, Small: true,
 	},
 	{
 		// /health sends a paid completion to every model. The servers behind it may load their models on demand.
@@ -205,7 +209,7 @@ var engines = []Engine{
 	{
 		// It responds to every unknown path with 200 and an error text.
 		Name: LMStudio, Owners: []string{"organization_owner"},
-		LoadsOnDemand: true,
+		LoadsOnDemand: true, Small: true,
 	},
 	{Name: Generic}, // its /health might generate
 	llmdRow("llm_d_epp_", "ready_endpoints", "per_endpoint_queue_size", "llm_d_epp_flow_control_queue_size"),

@@ -78,13 +78,14 @@ const maxCounter = 1 << 48
 // Parse reads the gauges from a Prometheus text page. Other metrics are skipped unparsed, and impossible values are
 // ignored.
 //
-// A data-parallel server has one series per replica: their requests add up, and the fullest KV cache counts.
+// A data-parallel server has one series per replica: their requests add up, and their KV caches are averaged.
 func (m Metrics) Parse(text []byte) (Page, error) {
 	samples, err := m.samples(text)
 	if err != nil {
 		return Page{}, err
 	}
 	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
+	caches := map[regions.ModelName]float64{}
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
 		if name == m.Generated {
@@ -118,7 +119,8 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		case m.Waiting:
 			g.Waiting = max(0, g.Waiting) + value
 		case m.KVCache:
-			g.KVCache = max(g.KVCache, min(1, value))
+			caches[of]++
+			g.KVCache = max(0, g.KVCache) + (min(1, value)-max(0, g.KVCache))/caches[of]
 		}
 		page.Models[of] = g
 	}

@@ -19,7 +19,7 @@ vllm:num_requests_waiting_by_reason{model_name="a/b",reason="capacity"} 2.0
 vllm:kv_cache_usage_perc{engine="0",model_name="a/b"} 0.75
 vllm:kv_cache_usage_perc{engine="1",model_name="a/b"} 0.25
 other{ not even valid
-`, map[regions.ModelName]Gauges{"a/b": {42, 2, 0.75}}},
+`, map[regions.ModelName]Gauges{"a/b": {42, 2, 0.5}}},
 	{SGLang, `sglang:num_running_reqs{model_name="m",tp_rank="0"} 7
 sglang:num_running_reqs{model_name="m",tp_rank="1"} 7
 `, map[regions.ModelName]Gauges{"m": {7, -1, -1}}},

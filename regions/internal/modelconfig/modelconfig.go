@@ -28,6 +28,8 @@ type Layout struct {
 	Steps []regions.ModelName
 	// Sequences means that a step uses the sequence batcher.
 	Sequences bool
+	// OwnQueue means that the queue of a step has priorities, a timeout or a maximum length.
+	OwnQueue bool
 
 	// A Python model can call others (business logic scripting, or BLS), which its configuration does not list.
 	mentions  []regions.ModelName // the values of its parameters
@@ -82,6 +84,7 @@ func (l *Layout) addStep(name regions.ModelName, c *config) {
 		l.Engine, l.Batch = name, batch
 	}
 	l.Sequences = l.Sequences || c.Sequence != nil
+	l.OwnQueue = l.OwnQueue || c.Dynamic.hasPolicy()
 	if c.Backend != "python" {
 		return
 	}
@@ -104,7 +107,7 @@ type config struct {
 		GPUs    []int32 `json:"gpus"`
 		Passive bool    `json:"passive"`
 	} `json:"instance_group"`
-	Dynamic  *struct{} `json:"dynamic_batching"`
+	Dynamic  *batcher `json:"dynamic_batching"`
 	Sequence *struct {
 		Oldest struct {
 			Candidates int32 `json:"max_candidate_sequences"`
@@ -121,6 +124,25 @@ type config struct {
 	Parameters map[string]struct {
 		Value regions.ModelName `json:"string_value"`
 	} `json:"parameters"`
+}
+
+// batcher is the configuration of the dynamic batcher. Triton writes some 64-bit numbers as strings.
+type batcher struct {
+	Levels json.Number `json:"priority_levels"`
+	Policy struct {
+		Timeout  json.Number `json:"default_timeout_microseconds"`
+		Override bool        `json:"allow_timeout_override"`
+		Length   uint32      `json:"max_queue_size"`
+	} `json:"default_queue_policy"`
+}
+
+// hasPolicy reports whether the queue is more than first in, first out. b may be nil.
+func (b *batcher) hasPolicy() bool {
+	isSet := func(n json.Number) bool { return n != "" && n != "0" }
+	if b == nil {
+		return false
+	}
+	return isSet(b.Levels) || isSet(b.Policy.Timeout) || b.Policy.Override || b.Policy.Length > 0
 }
 
 type tensor struct {

@@ -71,3 +71,21 @@ func FuzzResolve(f *testing.F) {
 		}
 	})
 }
+
+func TestOwnQueue(t *testing.T) {
+	for batcher, want := range map[string]bool{
+		`null`: false,
+		`{"priority_levels":0,"default_queue_policy":{"timeout_action":"REJECT","default_timeout_microseconds":0}}`: false,
+		`{"priority_levels":"0"}`:                                        false,
+		`{"priority_levels":2}`:                                          true,
+		`{"priority_levels":"18446744073709551615"}`:                     true,
+		`{"default_queue_policy":{"default_timeout_microseconds":1000}}`: true,
+		`{"default_queue_policy":{"allow_timeout_override":true}}`:       true,
+		`{"default_queue_policy":{"max_queue_size":4}}`:                  true,
+	} {
+		l, err := Resolve("m", func(regions.ModelName) ([]byte, error) { return []byte(`{"dynamic_batching":` + batcher + `}`), nil })
+		if l.OwnQueue != want || err != nil {
+			t.Errorf("%s: %t, %v", batcher, l.OwnQueue, err)
+		}
+	}
+}

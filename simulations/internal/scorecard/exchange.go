@@ -45,6 +45,7 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	a.enter(a.search.Queued(x.arrived, g.limits.WaitLimit(a.request)), a.search.Try)
 	return func() {
 		x.dropCopy()
+		x.current.reportWait(x.current.first == 0)
 		x.current.release(regions.EndClientGone)
 	}
 }
@@ -53,6 +54,9 @@ func (w Workload) request(c call) regions.Request {
 	req := regions.Request{
 		Model: modelName(c.model), Frontend: regions.OpenAI, Key: "job", Replayable: true,
 		Streams: c.streamed, PromptBytes: c.prompt * bytesPerToken,
+	}
+	if w.StatesTimeout {
+		req.Timeout = cmp.Or(w.Timeout, patientTimeout)
 	}
 	if c.chat {
 		req.Key = "chat"
@@ -139,8 +143,16 @@ func (a *attempt) complete() {
 	a.prevail()
 	a.lease.Progress().Mark()
 	a.lease.Report(a.now(), &a.request, pool.Served)
+	a.reportWait(false)
 	a.release(regions.EndServed)
 	a.to.done()
+}
+
+func (a *attempt) reportWait(left bool) {
+	sent := cmp.Or(a.sent, a.now())
+	if queued, ran := sent.Sub(a.arrived), cmp.Or(a.first, a.now().Sub(sent)); queued > 0 {
+		a.gateway.queues.Ended(a.now(), &a.request, queued+ran, ran, left)
+	}
 }
 
 func (a *attempt) release(end regions.End) {

@@ -39,6 +39,7 @@ func (r *run) newGateway(policy Policy) *gateway {
 	o.Seed = r.rng.Uint64()
 	o.Prefixes = &g.prefixes
 	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
+	o.WantGauges = func(id regions.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
 	g.pool = pool.New(o)
 	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
@@ -118,7 +119,12 @@ func (g *gateway) watch(p *pod) {
 	})
 }
 
+const scrapeTime = 10 * time.Millisecond
+
 func (g *gateway) scrape(p *pod) {
+	if g.run.Engine == OnDemand {
+		g.pool.SetLoaded(g.run.clock.Time(), p.id, []regions.ModelName{modelName(p.schedulers[0].loaded)})
+	}
 	for model := range g.run.Models {
 		g.pool.Learn(g.run.clock.Time(), p.id, modelName(model), g.run.facts(p, model))
 	}

@@ -1,14 +1,30 @@
 package scorecard
 
+import "slices"
+
 // leastConnections is NGINX's least_conn: it holds nothing back, and pods with equal counts take turns.
 type leastConnections struct {
 	run  *run
 	held map[*pod]int
+	at   map[*job]*pod
 	next int
 }
 
 func (l *leastConnections) send(c call, to listener) (hangUp func()) {
-	var best *pod
+	j := &job{call: c, output: to.output}
+	hangUp = func() {
+		l.held[l.at[j]]--
+		delete(l.at, j)
+		j.gone = true
+	}
+	l.run.forward(l.assign(j), j, func() {
+		hangUp()
+		to.done()
+	})
+	return hangUp
+}
+
+func (l *leastConnections) assign(j *job) (best *pod) {
 	pods, first := l.run.pods, l.next
 	for i := first; i < first+len(pods); i++ {
 		p := pods[i%len(pods)]
@@ -17,16 +33,23 @@ func (l *leastConnections) send(c call, to listener) (hangUp func()) {
 		}
 	}
 	l.held[best]++
-	j := &job{call: c, output: to.output}
-	hangUp = func() {
-		l.held[best]--
-		j.gone = true
-	}
-	l.run.forward(best, j, func() {
-		hangUp()
-		to.done()
-	})
-	return hangUp
+	l.at[j] = best
+	return best
 }
 
-func (*leastConnections) podsChanged() {}
+// podsChanged moves the backlog of a removed pod, at no cost. The pod would otherwise go on working for minutes.
+func (l *leastConnections) podsChanged() {
+	move := func(j *job) bool {
+		from := l.at[j]
+		if from == nil || from.listed {
+			return false
+		}
+		l.assign(j).add(j)
+		return true
+	}
+	for _, p := range l.run.pods {
+		for _, s := range p.schedulers {
+			s.waiting = slices.DeleteFunc(s.waiting, move)
+		}
+	}
+}

@@ -3,7 +3,6 @@ package scorecard
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -23,7 +22,7 @@ type pod struct {
 	id         regions.PodID
 	slots      int
 	schedulers []*scheduler
-	slowdown   time.Duration // a factor
+	slowdown   int // a factor
 	frozen     bool
 	listed     bool
 }
@@ -110,7 +109,7 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 			f.Active += s.gauges.running
 			f.Waiting += s.gauges.waiting
 			f.Generated += s.generated
-			f.KV = max(f.KV, regions.Permille(s.gauges.used*int(regions.Whole)/s.kv))
+			f.KV += regions.Permille(s.gauges.used * int(regions.Whole) / s.kv / len(p.schedulers))
 		}
 	}
 	return f

@@ -69,7 +69,7 @@ func newRun(w Workload) *run {
 func (r *run) addProxies(policy Policy) {
 	for range r.Gateways {
 		if policy == LeastConnections {
-			r.proxies = append(r.proxies, &leastConnections{run: r, held: map[*pod]int{}})
+			r.proxies = append(r.proxies, &leastConnections{run: r, held: map[*pod]int{}, at: map[*job]*pod{}})
 		} else {
 			r.proxies = append(r.proxies, r.newGateway(policy))
 		}
@@ -98,6 +98,9 @@ func (r *run) play(pass func(time.Duration)) {
 	}
 	if r.Warm {
 		earlier := r.script(rng, capacity)
+		for i := range earlier.calls {
+			earlier.calls[i].conversation <<= 16 // others than the later ones
+		}
 		send(script{calls: earlier.calls[:min(len(earlier.calls), 100+4*r.totalSlots())], workers: earlier.workers}, NoEvent)
 	}
 	send(r.script(rng, capacity), r.Event)

@@ -53,7 +53,7 @@ func (s *scheduler) startCalls() {
 		s.running, s.waiting = append(s.running, batch...), s.waiting[len(batch):]
 		longest := slices.MaxFunc(batch, func(a, b *job) int { return a.tokens - b.tokens }).tokens
 		took := s.stepTime(len(batch), size) * time.Duration(longest) / time.Duration(s.run.Tokens)
-		s.run.clock.After(took*s.pod.slowdown, func() {
+		s.run.clock.After(took*time.Duration(s.pod.slowdown), func() {
 			for _, j := range batch {
 				j.made = j.tokens
 				j.done()
@@ -79,7 +79,7 @@ func (s *scheduler) step() {
 	}
 	took += s.stepTime(len(s.running), s.slots) + time.Duration(promptBudget-budget)*promptPerToken
 	if s.stepping = len(s.running) > 0; s.stepping {
-		s.run.clock.After(took*s.pod.slowdown, s.step)
+		s.run.clock.After(took*time.Duration(s.pod.slowdown), s.step)
 	}
 }
 

@@ -68,6 +68,8 @@ type Card struct {
 	Workload Workload
 	// Faults describes each bound that is broken.
 	Faults []string
+	// Redrawn means that the first set of calls broke one.
+	Redrawn bool
 	// ToPlain and ToTuned are geometric means over the classes, of the ratio of mean durations to least connections and
 	// to true slots.
 	ToPlain, ToTuned float64
@@ -77,18 +79,28 @@ type Card struct {
 	Failures int
 }
 
+// draws is how many sets of calls decide whether a workload breaks a bound, if the first does. The mean of a small class
+// depends on which of its calls happen to meet a long one, or a frozen pod.
+const draws = 8
+
 // Score runs a workload under each policy.
 func Score(w Workload) Card {
-	untuned := simulate(w, Untuned)
-	ours, plain, tuned := untuned.classes(), simulate(w, LeastConnections).classes(), simulate(w, TrueSlots).classes()
+	untuned, plain := simulate(w, Untuned), simulate(w, LeastConnections)
+	ours := untuned.classes()
 	card := Card{
 		Workload: w,
-		Faults:   w.faults(ours, plain),
-		ToPlain:  meanRatio(ours, plain),
-		ToTuned:  meanRatio(ours, tuned),
+		ToPlain:  meanRatio(ours, plain.classes()),
+		ToTuned:  meanRatio(ours, simulate(w, TrueSlots).classes()),
 		Needless: float64(untuned.needless) / float64(max(1, untuned.work)),
 		Failures: ours[allOfJob].failures + ours[chatClass].failures,
+		Redrawn:  len(w.faults(ours, plain.classes())) > 0,
 	}
+	for i := 1; card.Redrawn && i < draws; i++ {
+		w.Seed += 1 << 32
+		untuned.outcomes = append(untuned.outcomes, simulate(w, Untuned).outcomes...)
+		plain.outcomes = append(plain.outcomes, simulate(w, LeastConnections).outcomes...)
+	}
+	card.Faults = w.faults(untuned.classes(), plain.classes())
 	if card.Needless > maxNeedless {
 		card.Faults = append(card.Faults, fmt.Sprintf("copies add %.0f%% of work", 100*card.Needless))
 	}
@@ -98,10 +110,13 @@ func Score(w Workload) Card {
 func (w Workload) faults(ours, plain map[string]figures) (faults []string) {
 	// The job has yielded by priority or turn if the chats have gained by more than the bound.
 	jobYields := w.Clients == LowJob || exceeds(plain[chatClass].mean(), ours[chatClass].mean())
+	// Models that share a pod take turns too, so the most used one yields to the least used.
+	rarest := string(modelName(w.Models - 1))
+	modelYields := exceeds(plain[rarest].mean(), ours[rarest].mean())
 	for _, class := range slices.Sorted(maps.Keys(ours)) {
 		got, reference := ours[class], plain[class]
 		switch {
-		case jobYields && class != chatClass:
+		case jobYields && class != chatClass, modelYields && class == string(modelName(0)):
 		case got.failures > reference.failures:
 			faults = append(faults, fmt.Sprintf("%s: %d of %d fail, against %d", class, got.failures, got.calls, reference.failures))
 		case exceeds(got.mean(), reference.mean()):

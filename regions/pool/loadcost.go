@@ -1,0 +1,129 @@
+package pool
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// examineLoadedLocked is findCandidatesLocked for a model that is loaded on demand.
+func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request) Refusal {
+	all, l := p.allowedLocked(m, req.Pods), &m.loading
+	var warm, cold []*backend
+	wait := never
+	for _, s := range all {
+		switch {
+		case !s.isUsable(req):
+		case s.mustLoad():
+			cold = append(cold, s)
+		default:
+			warm, wait = append(warm, s), min(wait, s.expectedDelay(now, &p.options))
+		}
+	}
+	if len(cold) == 0 {
+		refusal, _ := p.examineLocked(now, req, all)
+		return refusal
+	}
+	if !m.isHeld(now) {
+		l.waitingSince = time.Time{}
+	}
+	waited := now.Sub(cmp.Or(l.waitingSince, now))
+	if s, cost := p.cheapestLoadLocked(now, cold, len(warm)); s != nil && wait > cost-waited {
+		if p.examineLocked(now, req, []*backend{s}); len(p.backends) > 0 {
+			return Claimed
+		}
+	}
+	if p.examineLocked(now, req, warm); len(p.backends) > 0 {
+		l.forgone = min(l.forgone+wait, l.loadTime())
+		return Claimed
+	}
+	l.waitingSince = cmp.Or(l.waitingSince, now)
+	return Full
+}
+
+// cheapestLoadLocked returns the best pod on which to load a model that so many others have, or nil if none may.
+func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (best *backend, least time.Duration) {
+	least = never
+	for _, s := range among {
+		cost := p.loadCostLocked(now, s, warm)
+		if isIdleLonger := best != nil && cost == least && s.pod.lastClaim < best.pod.lastClaim; cost < least || isIdleLonger {
+			best, least = s, cost
+		}
+	}
+	return best, least
+}
+
+func (m *model) isHeld(now time.Time) bool { return now.Sub(m.held) < 2*TickEvery }
+
+// isUsable reports whether the pod can serve the request, and is under no suspicion.
+func (s *backend) isUsable(req *regions.Request) bool {
+	return s.open() > 0 && s.fits(req) && s.trusted() && !s.stall.stalled && !slices.Contains(req.Tried, s.pod.id)
+}
+
+// expectedDelay returns how much longer than on an idle pod a request would take.
+func (s *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration) {
+	for other := range s.pod.eachAwake {
+		if load := other.load(now); load > 0 {
+			service := max(cmp.Or(other.model.loading.service.Value().Duration(), assumedLoad), other.stall.silent)
+			delay += service * time.Duration(load) / time.Duration(max(1, other.proof(now, o).Running))
+		}
+	}
+	return delay
+}
+
+// never is the cost of a load that must not happen now.
+const never = time.Duration(math.MaxInt64)
+
+// loadCostLocked returns the wait that justifies loading a model on s, if so many pods have it.
+func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration {
+	l, delay := &s.model.loading, s.expectedDelay(now, &p.options)
+	cost := l.loadTime() - l.forgone // a load that displaces nothing serves all later requests too
+	for _, other := range s.pod.backends {
+		m := other.model
+		isWorthTrying := m.loading.fate == unknownFate && s.pod.memory.lists && delay == 0
+		switch {
+		case m.loading.fate == displaced && s.awaitsTurn(now, other):
+			return never
+		case !other.loaded, m.loading.fate == stays, isWorthTrying, now.Sub(m.loading.used) >= inUseFor:
+		case m.canSpareCopy(now, warm):
+			cost = max(cost, displaceLoads*l.loadTime())
+		case warm > 0 && other.load(now) > 0:
+			return never
+		default:
+			cost = max(cost, 2*displaceLoads*l.loadTime())
+		}
+	}
+	return cost + delay
+}
+
+// awaitsTurn reports whether s must leave its pod to another model for now, or else the pod would do little but load them.
+func (s *backend) awaitsTurn(now time.Time, other *backend) bool {
+	m := other.model
+	if other.loaded {
+		return m.isHeld(now) && other.load(now) > 0 && now.Sub(s.pod.memory.changed) < m.loading.loadTime()
+	}
+	since := m.loading.waitingSince
+	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(s.model.loading.waitingSince, now))
+	isNext := hasWaitedLonger && m.loadedCopies() == 0
+	return isNext || other.load(now) > 0
+}
+
+// canSpareCopy reports whether the model should give up a pod for one that has so many.
+func (m *model) canSpareCopy(now time.Time, others int) bool {
+	if m.isHeld(now) {
+		return m.loadedCopies() > others+1
+	}
+	return m.loadedCopies() > 1
+}
+
+func (m *model) loadedCopies() (count int) {
+	for _, s := range m.backends {
+		if s.open() > 0 && !s.mustLoad() {
+			count++
+		}
+	}
+	return count
+}

@@ -1,0 +1,54 @@
+package pool_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+func ollamas(text string, loaded map[regions.PodID][]regions.ModelName) *pool.Pool {
+	p := inferring(text)
+	for pod, models := range loaded {
+		p.SetEngines(map[regions.PodID]string{pod: "ollama"})
+		p.SetLoaded(epoch, pod, models)
+	}
+	return p
+}
+
+func TestModelIsLoadedOnceWaitingCostsMore(t *testing.T) {
+	p := ollamas("a=llama b=llama", map[regions.PodID][]regions.ModelName{"a": nil, "b": {"llama"}})
+	served := regions.Outcome{End: regions.EndServed, TTFT: time.Second / 2, Took: time.Second / 2}
+	var got regions.PodID
+	for i := range 7 {
+		l := claim(t, p, "llama")
+		if got += l.Pod().ID; i < 3 {
+			l.Done(epoch, served)
+		}
+	}
+	if got += claim(t, p, "llama").Pod().ID; got != "bbbbbbba" {
+		t.Errorf("three requests in turn and five at once went to %s", got)
+	}
+}
+
+func TestModelsThatFitTogetherDoNotWaitForEachOther(t *testing.T) {
+	for name, after := range map[string][]regions.ModelName{"both in memory": {"llama", "mistral"}, "one is hosted elsewhere": {"llama"}} {
+		p := ollamas("a=llama,mistral", map[regions.PodID][]regions.ModelName{"a": {"llama"}})
+		for i := range 8 {
+			now := at(time.Duration(i) * time.Second)
+			if l, refusal := p.Claim(now, regions.Request{Model: []regions.ModelName{"llama", "mistral"}[i%2]}); l == nil {
+				t.Errorf("%s: request %d: %v", name, i, refusal)
+			}
+			p.SetLoaded(now, "a", after)
+		}
+	}
+}
+
+func TestSuspectPodDoesNotKeepItsModel(t *testing.T) {
+	p := ollamas("a=llama b=llama", map[regions.PodID][]regions.ModelName{"a": nil, "b": {"llama"}})
+	p.SetSuspect("b", "llama", true)
+	if got := claim(t, p, "llama").Pod().ID; got != "a" {
+		t.Errorf("got pod %s", got)
+	}
+}

@@ -1,0 +1,91 @@
+package pool
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+)
+
+// steadyUse is just below the documented target of autoscalers, 0.7, so that they keep their pods.
+const steadyUse regions.Permille = 690
+
+// proof returns what can be relied on of the pod's size.
+func (s *backend) proof(now time.Time, o *Options) capacity.Proof {
+	given, _ := s.given(now, o)
+	return s.estimator.Proof(given, s.size)
+}
+
+// PodSize returns two means over a model's pods in rotation. fitting is how many requests an autoscaler should count
+// for one pod, ignoring slow start. configured is the configured maximum, or 0 unless every pod has one. If no pod is in
+// rotation, PodSize returns its previous result, so that an autoscaler can size a region that has no pods.
+//
+// Until a pod has been full, fitting is what the pods have proven. If that would add pods without a sign that they are
+// filling, it is instead the size at which the present ones are just right for their load.
+func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.MilliSlots) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil {
+		return 0, 0
+	}
+	var load, limits, settings, full, shown, proven meanPerPod
+	for _, s := range m.backends {
+		if !s.state().Takes() {
+			continue
+		}
+		load.add(s, s.inFlight+s.reportedByPeers(p.ticked))
+		// A pod that has had the time to prove its load is filling if it holds more than twice its proof.
+		if hasHadTime := s.served > uint64(s.inFlight); hasHadTime || s.size.Basis != capacity.Guessed || s.pod.small {
+			limits.add(s, s.slots)
+		}
+		if s.configured > 0 {
+			settings.add(s, s.configured)
+		}
+		proof := s.proof(p.ticked, &p.options)
+		if proof.Running > 0 {
+			proven.add(s, proof.Running)
+		}
+		if proof.Full {
+			full.add(s, proof.Running)
+		}
+		if s.estimator.Shown().Full {
+			shown.add(s, proof.Running)
+		}
+	}
+	if load.pods == 0 {
+		return m.podSlots, m.podConfigured
+	}
+	if m.podConfigured = 0; settings.pods == load.pods {
+		m.podConfigured = settings.mean()
+	}
+	if isOutdated := shown.pods > 0 || proven.mean() > m.shownSize; isOutdated {
+		m.shownSize = shown.mean()
+	}
+	steady := load.mean() * regions.MilliSlots(regions.Whole) / regions.MilliSlots(steadyUse)
+	switch known := cmp.Or(full.mean(), m.shownSize); {
+	case known > 0:
+		m.podSlots = max(known, proven.mean())
+	case limits.pods > 0:
+		m.podSlots = min(max(steady, proven.mean(), regions.Slots(1)), limits.mean())
+	default:
+		m.podSlots = max(steady, proven.mean(), regions.Slots(1))
+	}
+	return m.podSlots, m.podConfigured
+}
+
+// meanPerPod averages a count over pods, or over a router's workers.
+type meanPerPod struct {
+	sum  regions.MilliSlots
+	pods int // in thousandths
+}
+
+func (m *meanPerPod) add(s *backend, count int) {
+	m.sum += regions.Slots(count)
+	m.pods += s.workers.scale(1000)
+}
+
+func (m *meanPerPod) mean() regions.MilliSlots {
+	return m.sum * 1000 / regions.MilliSlots(max(1, m.pods))
+}

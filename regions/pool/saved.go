@@ -1,0 +1,105 @@
+package pool
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+)
+
+// savedVersion is the format of [Pool.Proofs].
+const savedVersion = 1
+
+type savedProofs struct {
+	Version int          `json:"version"`
+	Proofs  []savedProof `json:"proofs"`
+}
+
+// savedProof is what a pod has shown. Without a pod, it is the size of the model's full pods, which outlives them.
+type savedProof struct {
+	Model   regions.ModelName `json:"model"`
+	Pod     regions.PodID     `json:"pod,omitempty"`
+	Version uint32            `json:"model_version,omitempty"`
+	Config  uint64            `json:"config,omitempty,string"`
+	Running int               `json:"running"`
+	Full    bool              `json:"full,omitempty"`
+}
+
+// Proofs encodes what the pods have shown of their capacity, for [Pool.RestoreProofs]. It returns nil if that is nothing.
+func (p *Pool) Proofs() []byte {
+	saved := savedProofs{savedVersion, p.listProofs()}
+	if len(saved.Proofs) == 0 {
+		return nil
+	}
+	data, _ := json.Marshal(saved) // strings and numbers always marshal
+	return data
+}
+
+func (p *Pool) listProofs() (all []savedProof) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		if m.shownSize > 0 {
+			all = append(all, savedProof{Model: m.name, Running: int(m.shownSize / regions.Slots(1)), Full: true})
+		}
+		for _, s := range m.backends {
+			if proof := s.estimator.Shown(); proof.Running > 1 || proof.Full {
+				all = append(all, savedProof{m.name, s.pod.id, s.provenFor.Version, s.provenFor.ConfigHash, proof.Running, proof.Full})
+			}
+		}
+	}
+	return all
+}
+
+// RestoreProofs applies an earlier result of [Pool.Proofs] to the pods as they are discovered.
+func (p *Pool) RestoreProofs(data []byte) error {
+	var saved savedProofs
+	if err := json.Unmarshal(data, &saved); err != nil {
+		return err
+	}
+	if saved.Version != savedVersion {
+		return fmt.Errorf("unknown format version %d", saved.Version)
+	}
+	for _, proof := range saved.Proofs {
+		if proof.Running < 1 || proof.Running > maxPeerLoad {
+			return fmt.Errorf("model %q: running is %d, and must be from 1 to %d", proof.Model, proof.Running, maxPeerLoad)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.saved = saved
+	return nil
+}
+
+func (p *Pool) applySavedLocked(now time.Time) {
+	p.saved.Proofs = slices.DeleteFunc(p.saved.Proofs, func(saved savedProof) (applied bool) {
+		if m := p.models[saved.Model]; m != nil && saved.Pod == "" {
+			m.shownSize = regions.Slots(saved.Running)
+			m.podSlots = m.shownSize
+			return true
+		}
+		s := p.backendLocked(saved.Pod, saved.Model)
+		if s != nil {
+			s.provenFor = regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
+			s.estimator.Restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full})
+			s.updateSlots(now, &p.options)
+		}
+		return s != nil
+	})
+}
+
+// checkProof drops what the pod has shown if it now has another version or configuration of the model.
+func (s *backend) checkProof(current regions.Fingerprint) {
+	var unknown regions.Fingerprint
+	if current == unknown {
+		return
+	}
+	if s.provenFor != unknown && s.provenFor != current {
+		s.forgetSize()
+		s.model.shownSize, s.model.guess = 0, 0
+	}
+	s.provenFor = current
+}

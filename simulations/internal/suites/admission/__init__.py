@@ -1,0 +1,1 @@
+"""Checks on real engines which requests an untuned gateway holds back, and where it sends them."""

@@ -1,0 +1,29 @@
+"""Checks admission and balancing without settings, on real vLLM, Triton and Ollama."""
+
+import argparse
+from functools import partial
+from pathlib import Path
+
+from harness.fleet import ROOT, open_fleet
+from harness.steps import Steps
+from suites.admission.context import long_context
+from suites.admission.on_demand import burst, loading
+from suites.admission.priority import priority
+
+STEPS = {step.__name__.replace("_", "-"): step for step in (long_context, priority, burst, loading)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="make test-admission", description=__doc__)
+    parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
+    parser.add_argument("--step", action="append", choices=STEPS, help="run only this step; may be repeated")
+    args = parser.parse_args()
+    steps = Steps(name_width=14)
+    for name in args.step or STEPS:
+        with open_fleet(args.rhumb, f"admission-{name}") as fleet:
+            steps.run(name, partial(STEPS[name], fleet))
+    steps.finish()
+
+
+if __name__ == "__main__":
+    main()
