@@ -38,7 +38,8 @@ type attempt struct {
 
 	load *streamLoad // nil unless the request is a gRPC stream to a pod
 
-	turn peerTurn
+	turn       peerTurn
+	endPodTurn func() // stops what reportPodTurn has started; may be nil
 
 	scheme, host string // of the destination
 
@@ -154,6 +155,9 @@ func (a *attempt) seat() regions.Seat {
 // begin sends the request and waits until its response begins, which for a stream means its first event.
 func (a *attempt) begin() (*http.Response, error) {
 	res, err := a.send()
+	if a.endPodTurn != nil {
+		defer a.endPodTurn()
+	}
 	switch s := a.x.stream; {
 	case err != nil:
 		return nil, err
@@ -172,10 +176,10 @@ func (a *attempt) send() (*http.Response, error) {
 		ctx = context.WithoutCancel(ctx)
 	}
 	a.ctx, a.stop = context.WithCancelCause(ctx)
-	a.x.reportTurn(turnStarted)
 	firstByte := a.x.limits.FirstByte + a.expectTurn()
 	a.tokenDue = time.Now().Add(firstByte)
 	a.x.proxy.inFlight.begin(a)
+	a.reportPodTurn()
 	if a.x.awaitsPod() {
 		a.watchdog.Wait(firstByte, errFirstByteTimeout)
 	}
@@ -226,7 +230,7 @@ func (a *attempt) send() (*http.Response, error) {
 	if a.x.stream != nil && a.x.stream.calls != nil {
 		a.x.prompt = a.x.stream.calls.Size()
 	}
-	a.turn.waiting.Store(false)
+	a.turn.place.Store(runningThere)
 	a.body, a.res = a.load.responses(res.Body), res
 	if !a.awaitsToken() {
 		a.reportOutput()

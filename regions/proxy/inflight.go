@@ -36,6 +36,12 @@ func (f *inFlight) end(a *attempt) {
 	}
 }
 
+func (f *inFlight) count(at regions.Seat) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.at[at])
+}
+
 // list returns the running attempts of each destination and model that has any.
 func (f *inFlight) list() map[regions.Seat][]*attempt {
 	f.mu.Lock()

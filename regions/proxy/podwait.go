@@ -1,6 +1,10 @@
 package proxy
 
 import (
+	"context"
+	"sync"
+	"time"
+
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -12,7 +16,8 @@ import (
 // request's account learns how long it had waited inside the pod.
 func (a *attempt) notePodWait(outcome *regions.Outcome) {
 	x, f := a.x, &a.x.proxy.inFlight
-	x.account.PodWait = meter.PodWait{}
+	waitedInPeer := a.turn.place.Load() == presumedWaiting && !x.produced
+	x.account.PodWait = meter.PodWait{Only: waitedInPeer, Presumed: waitedInPeer}
 	if !a.takesTurnInPod() {
 		return
 	}
@@ -20,33 +25,90 @@ func (a *attempt) notePodWait(outcome *regions.Outcome) {
 	if outcome.TTFT > 0 {
 		r.Output = a.begun.Add(outcome.TTFT)
 	}
-	isSerial := engine.IsSerial(x.proxy.opts.Engine(a.dest.PodID()))
 	hasLeft := outcome.End == regions.EndClientGone || outcome.End == regions.EndOverdue
-	mayHaveWaited := hasLeft && !x.produced && !a.detached // a detached request runs although its client has left
-	var facts regions.Facts
-	var configured int
-	if mayHaveWaited {
-		facts, configured = a.dest.Pod.Facts()
+	if hasLeft && !x.produced && !a.detached { // a detached request runs although its client has left
+		x.account.PodWait = a.podWait(r)
 	}
+	showsWidth := outcome.TTFT > 0 && a.podIsSerial()
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	history := f.historyLocked(a.seat())
-	switch wait := &x.account.PodWait; {
-	case mayHaveWaited:
-		width := podqueue.ReportedWidth(&facts, r)
-		if width == 0 && isSerial {
-			width = max(configured, history.Width(r.Ended))
-			wait.Presumed = true
-		}
-		wait.Took, wait.Only = history.Wait(r, f.othersLocked(a), width)
-	case isSerial && outcome.TTFT > 0:
+	if showsWidth {
 		history.Widen(r, f.othersLocked(a))
 	}
 	history.End(r)
 	if !a.detached {
 		delete(f.at[a.seat()], a) // at once, so that it is never both held and in the history
 	}
+}
+
+func (a *attempt) podIsSerial() bool {
+	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Serial
+}
+
+// podWidth returns how many requests the pod runs at once while it holds r, or 0 if that is unknown.
+func (a *attempt) podWidth(r podqueue.Request) (width int, presumed bool) {
+	facts, configured := a.dest.Pod.Facts()
+	if width := podqueue.ReportedWidth(&facts, r); width > 0 || !a.podIsSerial() {
+		return width, false
+	}
+	f := &a.x.proxy.inFlight
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return max(configured, f.historyLocked(a.seat()).Width(r.Ended)), true
+}
+
+// podWait returns how long an attempt without output has waited inside its pod. It is safe for any goroutine.
+func (a *attempt) podWait(r podqueue.Request) meter.PodWait {
+	width, presumed := a.podWidth(r)
+	f := &a.x.proxy.inFlight
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	took, only := f.historyLocked(a.seat()).Wait(r, f.othersLocked(a), width)
+	return meter.PodWait{Took: took, Only: only, Presumed: presumed}
+}
+
+// podTurnEvery is how often the wait of another region's request is examined. It bounds the work that goes unbilled.
+const podTurnEvery = 100 * time.Millisecond
+
+// reportPodTurn tells the region that bills the request when the pod starts it. That region cannot ask once its client has left.
+func (a *attempt) reportPodTurn() {
+	x := a.x
+	if !x.turn.granted {
+		return
+	}
+	var width int
+	var presumed bool
+	if a.kind == retry.Pod && !a.detached {
+		width, presumed = a.podWidth(podqueue.Request{Sent: a.begun, Ended: a.begun})
+	}
+	if width == 0 || x.proxy.inFlight.count(a.seat()) <= width {
+		x.reportTurn(turnStarted)
+		return
+	}
+	if presumed {
+		x.reportTurn(turnPresumed)
+	}
+	ctx, cancel := context.WithCancel(a.ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() { a.awaitPodTurn(ctx) })
+	a.endPodTurn = func() {
+		cancel()
+		watching.Wait()
+	}
+}
+
+func (a *attempt) awaitPodTurn(ctx context.Context) {
+	for waits := true; waits; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(podTurnEvery):
+			waits = a.podWait(podqueue.Request{Sent: a.begun, Ended: a.x.proxy.opts.Now()}).Only
+		}
+	}
+	a.x.reportTurn(turnStarted)
 }
 
 // takesTurnInPod reports whether the attempt is one request in the line of one engine. It is safe for any goroutine.

@@ -1,6 +1,8 @@
 package proxy_test
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -9,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -75,6 +79,57 @@ func TestPresumedWaitCountsTowardLimits(t *testing.T) {
 		g.want(usage.Refused, usage.Tokens{})
 	})
 }
+
+func TestWaitInsideAnotherRegionsPodIsNotBilled(t *testing.T) {
+	const stay = 8 * time.Second
+	for name, c := range map[string]struct {
+		engine      string
+		firstLeaves time.Duration
+		want        usage.Tokens
+	}{
+		"behind another":        {engine.Ollama, 2 * stay, usage.Tokens{}},
+		"both leave together":   {engine.Ollama, stay - 10*time.Millisecond, usage.Tokens{}},
+		"started late":          {engine.Ollama, stay - 2150*time.Millisecond, estimated(3, 40)},
+		"the engine may run it": {engine.VLLM, 2 * stay, estimated(3, 160)},
+	} {
+		runInVirtualTime(t, name, func(t *testing.T) {
+			peer := newWaitRig(t, c.engine, 0)
+			origin := newForwardingRig(t, peer)
+			first := peer.sendSilent("")
+			<-time.After(time.Second)
+			second := origin.sendSilent("")
+			time.AfterFunc(c.firstLeaves, func() { _ = first.Close() })
+			time.AfterFunc(stay, func() { _ = second.Close() })
+			<-time.After(3 * stay)
+			origin.want(usage.Abandoned, c.want)
+		})
+	}
+}
+
+// newForwardingRig returns a rig without pods, whose requests take their turn at peer.
+func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
+	t.Helper()
+	addr := startPod(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == "PRI" {
+			http.Error(w, "only HTTP/1.1", http.StatusHTTPVersionNotSupported)
+			return
+		}
+		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
+		peer.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, From: "here"})
+	})
+	to := queueingPeer{&fakeSpiller{urls: []string{"http://" + addr}}}
+	return newRecordingRig(t, engine.Generic, func(o *proxy.Options) { o.Spill = to })
+}
+
+type queueingPeer struct{ *fakeSpiller }
+
+func (p queueingPeer) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+	lease, ok := p.Spill(now, req, true)
+	return &remotequeue.Lease{SpillLease: lease, MayWait: true}, ok
+}
+
+func (queueingPeer) Expects(time.Time, regions.Request) bool { return false }
+func (queueingPeer) HasRoom(time.Time, regions.Request) bool { return false }
 
 func newWaitRig(t *testing.T, engineName string, slots int) *recordingRig {
 	t.Helper()

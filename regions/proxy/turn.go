@@ -15,9 +15,10 @@ import (
 // This file has both ends of a request that waits in another region's queue; see place/forward.go.
 
 const (
-	// turnHeader asks a peer to queue the request, and gives its age. In a 103 response, it has one of the next two values.
+	// turnHeader asks a peer to queue the request, and gives its age. In a 103 response, it has one of the next three values.
 	turnHeader               = "Rhumb-Turn"
 	turnWaiting, turnStarted = "waiting", "started"
+	turnPresumed             = "presumed-waiting" // inside a pod that does not say how many requests it runs
 	maxWaitHeader            = "Rhumb-Max-Wait"
 	// turnOver is the value of NotStartedHeader if the queue has refused the request. That refusal is the client's.
 	turnOver = "queue"
@@ -25,17 +26,26 @@ const (
 
 // peerTurn is what an attempt knows of its wait in another region.
 type peerTurn struct {
-	limit   time.Duration // of the wait; zero if the request does not queue there
-	waiting atomic.Bool   // no pod has the request
-	waited  atomic.Int64  // nanoseconds until one got it, if the region has said so
+	limit  time.Duration // of the wait; zero if the request does not queue there
+	place  atomic.Int32
+	waited atomic.Int64 // nanoseconds until a pod started it, if the region has said so
 }
+
+// The values of peerTurn.place.
+const (
+	runningThere = iota
+	waitingThere
+	presumedWaiting
+)
 
 // expectTurn prepares an attempt whose region may queue it, and returns the longest that it may wait there.
 func (a *attempt) expectTurn() time.Duration {
 	if lease, ok := a.dest.Region.(*remotequeue.Lease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
 		a.turn.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
-		a.turn.waiting.Store(lease.IsFull)
+		if lease.IsFull {
+			a.turn.place.Store(waitingThere)
+		}
 	}
 	return a.turn.limit
 }
@@ -52,10 +62,15 @@ func (a *attempt) askForTurn(h http.Header) {
 	}
 }
 
-// hearTurn notes whether a pod of the region has the request.
+// hearTurn notes whether a pod of the region has started the request.
 func (a *attempt) hearTurn(state string) {
-	a.turn.waiting.Store(state != turnStarted)
-	if state == turnStarted {
+	switch state {
+	case turnWaiting:
+		a.turn.place.Store(waitingThere)
+	case turnPresumed:
+		a.turn.place.Store(presumedWaiting)
+	default:
+		a.turn.place.Store(runningThere)
 		a.turn.waited.Store(int64(a.x.proxy.opts.Now().Sub(a.begun)))
 	}
 }

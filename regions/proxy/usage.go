@@ -268,7 +268,7 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	// So has one whose handover is rejected after a probe.
 	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
-	hasStarted := a.delivered.Load() && !a.turn.waiting.Load()
+	hasStarted := a.delivered.Load() && a.turn.place.Load() != waitingThere
 	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
 	switch wait := &x.account.PodWait; {

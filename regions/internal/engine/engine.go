@@ -50,6 +50,8 @@ type Engine struct {
 	LoadedPath string
 	// Small reports that the engine runs one or a few requests at once by default, and does not say how many.
 	Small bool
+	// Serial reports that the default of such an engine is one.
+	Serial bool
 	// InfoPath is the HTTP path at which the engine serves an [Info]. It is empty if there is none. OldInfoPath is for
 	// releases that lack InfoPath.
 	InfoPath, OldInfoPath string
@@ -188,13 +190,13 @@ var engines = []Engine{
 	{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
-		HealthPath: ollama.VersionPath, LoadsOnDemand: true, LoadedPath: ollama.RunningPath, Small: true,
+		HealthPath: ollama.VersionPath, LoadsOnDemand: true, LoadedPath: ollama.RunningPath, Small: true, Serial: true,
 		DefaultTag: ":latest", NeedsMaxTokens: true, LeavesUnfinished: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.
 		Name: LlamaCPPPython, Owners: []string{"me"}, SendsFinishReasons: true,
-		ProbesInterrupt: true, Small: true, NeedsMaxTokens: true,
+		ProbesInterrupt: true, Small: true, Serial: true, NeedsMaxTokens: true,
 	},
 	{
 		Name: LlamaSwap, Owners: []string{"llama-swap"},
