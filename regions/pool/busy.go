@@ -40,6 +40,9 @@ func (m *model) isBusy(now time.Time) bool {
 // isBusy reports whether the pod is in rotation and has work, for any model, on which it does not seem to have stalled.
 // Responses that are not streamed show no progress until they end, so silence counts only once it is overdue.
 func (s *backend) isBusy(now time.Time) bool {
+	if s.mayRunLongCall(now) {
+		return true
+	}
 	if s.open() == 0 || s.stall.stalled || s.model.health.breaker.open {
 		return false
 	}
@@ -50,6 +53,23 @@ func (s *backend) isBusy(now time.Time) bool {
 		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
 		holdsWork := other.load(now) > 0 && !other.overdue()
 		if justDelivered || holdsWork {
+			return true
+		}
+	}
+	return false
+}
+
+// mayRunLongCall reports whether the gateway holds the backlog of a silent pod by its own estimate, and no canary has shown
+// that pod to be stalled. A direct client would wait there, behind what may be one long call.
+func (s *backend) mayRunLongCall(now time.Time) bool {
+	isAtEstimate := s.source == regions.SlotsLearned && s.load(now) >= s.size.Admits
+	isHeldBack := isAtEstimate || s.mustLoad()
+	isUsable := s.open() > 0 || s.mayBeBusy()
+	if !isHeldBack || !isUsable || !s.probed.Pass() {
+		return false
+	}
+	for other := range s.pod.eachAwake {
+		if st := &other.stall; other.inFlight > 0 && st.isSilent() && !st.failing && !st.timedOut.After(st.lastOutput) {
 			return true
 		}
 	}

@@ -84,8 +84,9 @@ func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration
 	for _, other := range s.pod.backends {
 		m := other.model
 		isWorthTrying := m.loading.fate == unknownFate && s.pod.memory.lists && delay == 0
+		contends := m.loading.fate == displaced || l.fate == displaced && !other.loaded && m.loading.fate != stays
 		switch {
-		case m.loading.fate == displaced && s.awaitsTurn(now, other):
+		case contends && s.awaitsTurn(now, other):
 			return never
 		case !other.loaded, m.loading.fate == stays, isWorthTrying, now.Sub(m.loading.used) >= inUseFor:
 		case m.canSpareCopy(now, warm):
@@ -103,7 +104,7 @@ func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration
 func (s *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
-		return m.isHeld(now) && other.load(now) > 0 && now.Sub(s.pod.memory.changed) < m.loading.loadTime()
+		return m.isHeld(now) && other.load(now) > 0 && now.Sub(s.pod.memory.changed) < displaceLoads*m.loading.loadTime()
 	}
 	since := m.loading.waitingSince
 	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(s.model.loading.waitingSince, now))

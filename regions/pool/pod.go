@@ -178,6 +178,9 @@ func (s *backend) weight(open int) regions.MilliSlots {
 	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(s.slots))
 }
 
+// idleBatcherWeight favors a small idle Triton pod over a large one, which would first have to end its batch.
+const idleBatcherWeight = 4
+
 // candidate describes the backend for a selector and reports whether it may be given a request.
 func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
@@ -200,6 +203,9 @@ func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		}
 	}
 	c.Slots += others
+	if isIdleBatcher := s.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == s.slots && s.pace <= regions.Whole {
+		c.ModelSlots *= idleBatcherWeight
+	}
 	isBelowLimit := c.ModelInFlight < admits
 	isBelowShare := s.size.Shared && open == s.slots && s.ownLoad()*(1+len(s.peerLoads)) < admits
 	room = isBelowLimit || isBelowShare

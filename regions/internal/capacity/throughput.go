@@ -64,9 +64,18 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 		if size := t.together.batch; size > 0 {
 			s.Position = (s.Position + size - 1) / size * size // it has ended with the last of its batch
 		}
-		if t.refuted = t.trial.refutes(withNextBatch(known), s); t.refuted {
-			t.spread.share = 0
+		if t.trial.refutes(withNextBatch(known), s) {
+			t.raise(known, batch)
 		}
+	}
+}
+
+// raise acts on a trial that has shown a knee to be too low. It takes two to discard the pod's configuration: of many pods,
+// one wins a trial by chance, and would then get the backlog of all.
+func (t *throughput) raise(knee, batch int) {
+	t.spread.share = 0
+	if t.refuted = knee >= 2*batch; !t.refuted {
+		t.found, t.trial = 2*knee, trial{}
 	}
 }
 

@@ -172,3 +172,19 @@ func TestWaitingBehindABatchEjectsNoPod(t *testing.T) {
 		r.play(r.pass)
 	}
 }
+
+func TestBacklogOutwaitsOneLongCall(t *testing.T) {
+	for models := 1; models <= 2; models++ {
+		w := plain(t, OnDemand, TellsKind, 1)
+		w.Models, w.ModelLoad = models, 2*time.Second
+		r := begin(w)
+		r.send(20, call{prompt: 10, tokens: 50})
+		r.pass(time.Minute)
+		r.send(1, call{prompt: 10, tokens: 8000})
+		r.pass(time.Second)
+		r.send(20, call{model: models - 1, prompt: 10, tokens: 50})
+		if job := r.finish()[allOfJob]; job.failures > 0 {
+			t.Errorf("with %d models, %d calls failed", models, job.failures)
+		}
+	}
+}

@@ -115,11 +115,12 @@ func (w Workload) faults(ours, plain map[string]figures) (faults []string) {
 	modelYields := exceeds(plain[rarest].mean(), ours[rarest].mean())
 	for _, class := range slices.Sorted(maps.Keys(ours)) {
 		got, reference := ours[class], plain[class]
+		yields := jobYields && class != chatClass || modelYields && class == string(modelName(0))
 		switch {
-		case jobYields && class != chatClass, modelYields && class == string(modelName(0)):
+		case yields && w.Timeout > 0: // patient calls may take longer for it, but must not fail
 		case got.failures > reference.failures:
 			faults = append(faults, fmt.Sprintf("%s: %d of %d fail, against %d", class, got.failures, got.calls, reference.failures))
-		case exceeds(got.mean(), reference.mean()):
+		case !yields && exceeds(got.mean(), reference.mean()):
 			faults = append(faults, fmt.Sprintf("%s: %d take %.2f s, against %.2f s", class, got.calls, got.mean().Seconds(), reference.mean().Seconds()))
 		}
 	}
