@@ -14,11 +14,13 @@ func newLive(t *testing.T, w Workload) *live {
 	l := &live{run: newRun(w), keys: map[bool]string{}}
 	l.proxies = []proxy{l}
 	for _, p := range l.pods {
-		listener := listen(t)
 		server := &http.Server{Handler: livePod{l, p}}
-		go func() { _ = server.Serve(listener) }()
 		t.Cleanup(func() { _ = server.Close() })
-		l.podAddrs = append(l.podAddrs, listener.Addr().String())
+		for _, addrs := range []*[]string{&l.podAddrs, &l.metricsAddrs} {
+			listener := listen(t)
+			go func() { _ = server.Serve(listener) }()
+			*addrs = append(*addrs, listener.Addr().String())
+		}
 	}
 	l.front = freeAddr(t)
 	return l

@@ -44,14 +44,22 @@ func command(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 }
 
 func (l *live) startProxy(t *testing.T, cmd *exec.Cmd, config []byte, readyPath string) *live {
+	var output bytes.Buffer
+	cmd.Stderr = &output
 	if err := cmp.Or(os.WriteFile(filepath.Join(cmd.Dir, "config.yaml"), config, 0o600), cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() })
+	l.showsLog = true
+	t.Cleanup(func() {
+		if _ = cmd.Wait(); l.showsLog {
+			t.Logf("%v\n%s", l.Workload, &output)
+		}
+	})
 	regionstest.Eventually(t, time.Minute, func() bool {
 		res, err := liveClient.Get("http://" + l.front + readyPath)
 		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
 	}, cmd.String()+" is ready")
+	l.showsLog = false
 	return l
 }
 
@@ -88,7 +96,7 @@ func (l *live) behind(t *testing.T, rhumb string) *live {
 	for i, addr := range l.podAddrs {
 		pod := object{"name": l.pods[i].id, "openai": addr}
 		if l.engineName() == "triton" {
-			pod = object{"name": l.pods[i].id, "http": addr, "metrics": addr}
+			pod = object{"name": l.pods[i].id, "http": addr, "metrics": l.metricsAddrs[i]}
 		}
 		pods = append(pods, pod)
 	}

@@ -3,6 +3,8 @@ package scorecard
 import (
 	"flag"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -13,17 +15,14 @@ var (
 	previousBinary = flag.String("previous", "", "the binary of the previous release")
 )
 
-const (
-	liveWorkloads = 10
-	// maxDisagreement bounds the factor between a live and a simulated ratio to least connections.
-	maxDisagreement = 1.2
-)
+// maxDisagreement bounds the factor between a live and a simulated ratio to least connections.
+const maxDisagreement = 1.2
 
 // pickLive returns the first workloads that need one gateway and little time, and whose calls are so few and long that the
 // machine's speed does not matter. Each is shortened, and at most three have the same engine.
 func pickLive() (picked []Workload) {
 	perEngine := map[Engine]int{}
-	for seed := *firstSeed; len(picked) < liveWorkloads; seed++ {
+	for seed := *firstSeed; len(picked) < *seeds; seed++ {
 		w := Generate(seed)
 		w.Lasts = time.Minute
 		keepsItsPods := w.Event == NoEvent || w.Event == PodSlow
@@ -62,7 +61,11 @@ func TestLiveRunsAgree(t *testing.T) {
 		line := fmt.Sprintf("%v\n%.2f of NGINX's duration, against %.2f simulated and %.2f for the previous release; failures %d, NGINX %d",
 			w, got, want, meanRatio(previous, nginx), ours[allOfJob].failures, nginx[allOfJob].failures)
 		if max(got/want, want/got) > maxDisagreement || ours[allOfJob].failures > nginx[allOfJob].failures {
+			runs[i][1].showsLog = true
 			t.Error("disagrees:", line)
+			for _, class := range slices.Sorted(maps.Keys(ours)) {
+				t.Logf("%s: %v, NGINX %v", class, ours[class].mean(), nginx[class].mean())
+			}
 		} else {
 			t.Log(line)
 		}
@@ -75,9 +78,12 @@ type live struct {
 	*run
 	began time.Time
 
-	podAddrs []string
-	front    string
-	keys     map[bool]string // by call.chat
+	showsLog bool // of the proxy, when the test ends
+
+	podAddrs     []string
+	metricsAddrs []string
+	front        string
+	keys         map[bool]string // by call.chat
 }
 
 // do brings the run up to date, and calls f in it.
