@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from harness.fleet import Fleet
+from harness.fleet import POD_PORT, Fleet
 from harness.observe import wait_until
 from suites.admission.calls import chat, require, start_gateway
 from suites.vllm import launcher
@@ -19,7 +19,7 @@ def long_context(fleet: Fleet) -> str:
     pod = Pod(fleet, "vllm", fleet.host(1, 11), MODEL)
     pod.start(FLAGS, ENVIRONMENT)
     pod.wait_until_ready()
-    gateway = start_gateway(fleet, [pod.config])
+    gateway = start_gateway(fleet, [{"name": "vllm", "openai": f"{pod.host}:{POD_PORT}"}])
 
     with ThreadPoolExecutor(CHATS + 1) as threads:
 
