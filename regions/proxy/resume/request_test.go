@@ -272,11 +272,11 @@ func decoded(t *testing.T, body []byte) map[string]any {
 
 // The documentation contains the current parameter table.
 func TestDocs(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/resume-parameters.md")
+	page, err := os.ReadFile("../../../docs/resume.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := resume.Table(); !bytes.Contains(page, []byte(want)) {
-		t.Errorf("docs/resume-parameters.md does not have this table:\n%s", want)
+		t.Errorf("docs/resume.md does not have this table:\n%s", want)
 	}
 }

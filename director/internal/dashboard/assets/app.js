@@ -554,7 +554,7 @@ log of the last job, and check that it can reach the director's admin API and th
 
 ### RhumbRegionLost
 
-**Page.** Most directors have [marked the region lost](region-health.md) for 30 s and send its
+**Page.** Most directors have [marked the region lost](failures.md#lost-regions) for 30 s and send its
 clients elsewhere. If Prometheus scrapes no director, the alert instead means that none of the region's agents can be
 scraped.
 
@@ -566,7 +566,7 @@ Drain a region before you shut it down, or [retire it](operating.md#retire-a-mod
 ### RhumbModelFailing
 
 **Page.** For over a minute the model's pods in this region have passed their health checks but
-[failed or stalled requests](failing-regions.md#failing). Its clients use other regions as far as those have room.
+[failed or stalled requests](failures.md#failing). Its clients use other regions as far as those have room.
 
 Read the pods' logs, and roll back the region's last change. \`rhumb_pool_failing_total\` tells errors from stalls. If every
 region alerts, the model itself is broken. Clients return gradually once the pods work.
@@ -648,7 +648,7 @@ directors are probably down and the zone does not resolve: restart them. If it f
 ### RhumbDirectorCutOff
 
 **Ticket.** A director has reached no region for two minutes, and
-[answers from its last view](region-health.md#when-a-director-is-cut-off). Check its routes and firewall to the
+[answers from its last view](failures.md#when-a-director-is-cut-off). Check its routes and firewall to the
 regions' endpoints and to the gossip port. Keep its state file, which holds that view. If all directors are cut off,
 \`RhumbRegionLost\` pages.
 
@@ -758,7 +758,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 |---|---|
 | \`model-unlisted\` | No region lists the model; critical if clients were using it. Restore or retire it |
 | \`host-unavailable\` | Restore a region that the host's rules allow |
-| \`address\` | Check the load balancer at that [address](region-health.md#addresses) |
+| \`address\` | Check the load balancer at that [address](failures.md#addresses) |
 | \`billing\` | [Set or correct the price](prices.md), or raise the budget |
 | \`director-down\` | Start the director, or retire it |
 | \`geography\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`model-retired\` | Follow the finding's text |
