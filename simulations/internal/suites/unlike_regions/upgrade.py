@@ -17,7 +17,7 @@ from harness.retrying import eventually
 from suites.unlike_regions.client import Client
 from suites.unlike_regions.regions import MODEL_OF, Regions
 
-PAGE = ROOT / "docs/production.md"
+PAGE = ROOT / "docs/upgrading.md"
 PAUSE_SECONDS = 3  # between a client's calls
 STOP_SECONDS = 120
 
