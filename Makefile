@@ -20,8 +20,8 @@ PACKAGES ?= ./...
 # The groups of make help, as TITLE:PATTERN. A target is listed in the first group whose pattern matches its name.
 HELP_GROUPS := \
 	'Build and run:help|build|release|demo.*' \
-	'Check:check|test|race.*|lint.*|compat|fuzz' \
-	'Regenerate:docs|dashboard|manifests|geodata|tidy' \
+	'Check:check.*|test|race.*|lint.*|compat|fuzz' \
+	'Regenerate:docs|plot|dashboard|manifests|geodata|tidy' \
 	'Test with real programs:test-.*' \
 	'Run drills and inject faults:drill-.*|hunt|attrition|abuse' \
 	'Measure:.*'
@@ -291,6 +291,7 @@ test-tutorials: build ## run the tutorials on llama-server and Triton and the re
 	$(call python,latest) -m tutorials.certificates
 	$(call python,latest) -m tutorials.growth
 	$(call python,latest) -m tutorials.recipes
+	$(call python,latest) -m tutorials.examples
 	.ci/install openssh-client libwrap0
 	source .ci/tools/install.sh && once sshd openssh-server unpack_deb openssh-server
 	$(call python,latest) -m tutorials.tunnel_recipe
@@ -457,6 +458,10 @@ docs: ## regenerate docs/reference and the OpenAPI document from the code
 	go test -count=1 ./cmd/rhumb -run TestReference -update
 	go test -count=1 ./director/node -run TestOpenAPIIsCurrent -update-openapi
 
+.PHONY: plot
+plot: ## draw docs/benchmarks.svg from the tables of docs/benchmarks.md
+	$(WITH_HARNESS) python3 -m benchmarks.plot
+
 APICHECK := .tools/bin/apicheck
 $(APICHECK): .tools/go.mod .tools/go.sum $(wildcard .tools/apicheck/*.go)
 	cd .tools && go build -o bin/apicheck ./apicheck
@@ -480,3 +485,15 @@ tidy: ## format the code and tidy the modules
 
 .PHONY: check
 check: lint compat-api test race ## run all checks of the Go code
+
+BASE ?= main
+
+# A file in testdata counts for the package above it. Other modules are left out.
+.PHONY: check-changed
+check-changed: build ## test the packages that differ from BASE, and check links and layers; BASE=HEAD
+	@files=$$(git diff --name-only --no-renames --merge-base $(BASE) && git ls-files --others --exclude-standard); \
+	packages=$$(printf '%s\n' cmd/internal/repocheck/ "$$files" | sed -nE 's,/(testdata/.*|[^/]*)$$,,p' | sort -u | \
+		while read -r dir; do if [[ -d $$dir && $$(go -C "$$dir" list -f '{{.Module.Dir}}' 2>/dev/null) -ef . ]]; then echo "./$$dir"; fi; done); \
+	unformatted=$$(gofmt -l $$packages); \
+	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi; \
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) -p $(JOBS) $$packages
