@@ -187,14 +187,16 @@ func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
 	wantShow(t, p, "a/llama ready 40/8")
 }
 
-func TestBacklogOfPromptsIsBoundedButKept(t *testing.T) {
-	p := inferring("a=llama")
-	for i, running := range []int{97, 96} {
-		now := at(time.Duration(1+i) * time.Second)
-		p.Learn(now, "a", "llama", regions.Facts{Active: running, Waiting: 2, At: now})
-	}
-	if got := room(p, at(2*time.Second)); got != 10 {
-		t.Errorf("room for %d more prompts behind 2, want 12 in all", got)
+func TestPodKeepsAShortQueueWhileItsLimitDips(t *testing.T) {
+	for running, want := range map[int]int{96: 0, 70: 0, 68: 2, 20: 6} {
+		p := inferring("a=llama")
+		for i, active := range []int{97, running + 1, running} {
+			now := at(time.Duration(1+i) * time.Second)
+			p.Learn(now, "a", "llama", regions.Facts{Active: active, Waiting: min(2, 2*i), KV: 600, At: now})
+		}
+		if got := room(p, at(3*time.Second)); got != want {
+			t.Errorf("with %d of 97 running, there is room for %d behind 2, want %d", running, got, want)
+		}
 	}
 }
 

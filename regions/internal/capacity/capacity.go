@@ -100,7 +100,8 @@ func (e *Estimator) Size(now time.Time, g Given) Size {
 	size.Shared = size.Shared && fits >= size.Admits
 	size.Weight = min(size.Weight, fits)
 	limit := min(size.Admits, queue)
-	keepsBusy := min(limit+e.margin(now, g, limit), memory)
+	keepsBusy := min(limit+e.margin(now, g), memory)
+	keepsBusy += e.dipMargin(g, keepsBusy)
 	size.Admits = min(max(keepsBusy, e.gauges.beyond(now)), refusals, cmp.Or(g.Configured, Unlimited))
 	if g.OwnQueue && g.Configured == 0 {
 		size.Admits = Unlimited

@@ -12,8 +12,7 @@ const (
 	// engines update them only while they serve requests. If the last values showed a full pod, it would get no more.
 	frozenAfter = 30 * time.Second
 
-	// gaugeTolerance is the divisor that gives how far the agents' count of a pod's running requests may
-	// exceed the engine's before the engine's count is considered out of date.
+	// gaugeTolerance is the divisor that gives how far the engine's count of running requests may lag behind the agents'.
 	gaugeTolerance = 8
 
 	// reportGap is the least time between two reports that show a lasting queue. Closer ones may fall within one step.
@@ -37,10 +36,9 @@ type Report struct {
 
 // gauges follows an engine's reports.
 type gauges struct {
-	values   [3]int    // running, waiting and KV
-	moved    time.Time // when they last changed, or an agent last had requests on the pod
-	counted  time.Time // when a report last went into the limit from the queue
-	ungauged int       // requests of the agents that it did not include
+	values  [3]int    // running, waiting and KV
+	moved   time.Time // when they last changed, or an agent last had requests on the pod
+	counted time.Time // when a report last went into the limit from the queue
 
 	hasRoom bool // the latest report shows no queue, and free memory
 	// The limits from memory and from a queue assume that the next request is like the earlier ones. If the pod has room
@@ -100,14 +98,7 @@ func (e *Estimator) findRoom(now time.Time, size Size, r Report) {
 }
 
 func (e *Estimator) countQueue(now time.Time, r Report) {
-	// The gauges can miss short requests that start and end between two updates, so count at least the requests that the
-	// agents know to be on the pod. A small or brief excess is only the delay of the reports, and would hide that the pod
-	// always stops at the same count.
-	load, excess := r.Load, r.Known-r.Waiting-r.Running
-	if lasting := min(excess, e.gauges.ungauged); lasting > max(1, r.Running/gaugeTolerance) {
-		load.Running += lasting
-	}
-	e.gauges.ungauged = excess
+	load := r.Load
 	hasMemory := r.KV < regions.Whole/2
 	if hasMemory {
 		load.Service = 0 // a higher limit shows its effect at once

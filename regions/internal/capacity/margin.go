@@ -6,22 +6,26 @@ import "time"
 // engine. A full pod is given the work of this time in advance. A longer wait inside it would delay spillover.
 const refillTime = 100 * time.Millisecond
 
-// backlogPart is the ratio of a pod's running sequences to the prompts that may wait for it to read them.
-const backlogPart = 8
-
 // margin returns how many requests beyond its limit a pod needs to stay busy.
-func (e *Estimator) margin(now time.Time, g Given, limit int) int {
+func (e *Estimator) margin(now time.Time, g Given) int {
 	refill := e.completions.inRefillTime(now)
-	switch {
-	case g.Batch > 0:
+	if g.Batch > 0 {
 		// One batch is waiting already, and part of a batch would take as long as a whole one.
 		return max(0, refill/g.Batch-1) * g.Batch
-	case g.Gauged && e.Queue.Batch() == 0:
-		// The queue may be a backlog of prompts. Without one, fewer sequences would run after each report.
-		return max(refill, limit/backlogPart)
-	default:
-		return refill
 	}
+	return refill
+}
+
+// maxDipMargin bounds the queue that dipMargin keeps inside a pod.
+const maxDipMargin = 8
+
+// dipMargin returns how many more requests a pod gets while its gauges put its limit far below what it has run. The cause is
+// usually one large request, and the pod would be idle from the end of that until its next report.
+func (e *Estimator) dipMargin(g Given, limit int) int {
+	if !g.Gauged {
+		return 0
+	}
+	return min(max(0, e.proof.Running*3/4-limit), maxDipMargin)
 }
 
 // completions counts a pod's completed requests in the current and the previous second.
