@@ -24,11 +24,15 @@ func TermsOf(b *Book) Terms {
 	t := Terms{Corrections: b.corrections, HasPrices: len(b.Prices) > 0}
 	for item, price := range b.Prices {
 		if IsFree(price) && item.Provider == "" {
-			t.Free = append(t.Free, item.Model, item.Model+":latest")
+			t.Free = append(t.Free, item.Model)
 		}
 	}
 	slices.Sort(t.Free)
 	return t
+}
+
+func (t Terms) isFree(model regions.ModelName) bool {
+	return slices.Contains(t.Free, model) || slices.Contains(t.Free, withoutTag(model))
 }
 
 // Union combines the terms that two members have saved.
@@ -84,7 +88,7 @@ func (b *Bill) Add(row *usage.Row, lot *pricing.Lot) Repricing {
 	b.prepare(row, lot)
 	r := Repricing{Cost: row.Cost, IsPriced: lot.Found}
 	if !lot.IsRecorded() {
-		r.IsPriced = row.Cost > 0 || slices.Contains(b.terms.Free, regions.ModelName(row.Model))
+		r.IsPriced = row.Cost > 0 || b.terms.isFree(regions.ModelName(row.Model))
 	}
 	for i, s := range b.steps {
 		if s.obstacle == "" {

@@ -13,8 +13,7 @@ import (
 func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
 	for _, at := range [...]string{provider, ""} {
 		for _, name := range names {
-			untagged := regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
-			for _, item := range [...]Item{{name, at}, {untagged, at}} {
+			for _, item := range [...]Item{{name, at}, {withoutTag(name), at}} {
 				if item.Model != "" && !slices.Contains(items, item) {
 					items = append(items, item)
 				}
@@ -22,6 +21,10 @@ func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
 		}
 	}
 	return items
+}
+
+func withoutTag(name regions.ModelName) regions.ModelName {
+	return regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
 }
 
 // UsualSought is a capacity for the result of [Sought] that nearly always avoids an allocation.
