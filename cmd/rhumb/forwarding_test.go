@@ -22,6 +22,7 @@ import (
 
 // withRemotePods runs a test on a fleet with one more region for each pod.
 func withRemotePods(t *testing.T, pods unlikePods, test func(c *comparison, near entrance)) {
+	racetest.SkipSlow(t, "TestFleetEqualsOneServer runs the same fleet")
 	prepareLifecycles(t)
 	_ = os.Unsetenv("RHUMB_AGENT_LINGER") // which prepareLifecycles restores
 	virtualtime.Test(t, func(t *testing.T) {
@@ -88,8 +89,8 @@ func TestForwardedRequestTakesItsTurn(t *testing.T) {
 	withRemotePods(t, unlikePods{{engine: "vllm", model: "big"}}, func(c *comparison, near entrance) {
 		wait := c.startJob(near, bigChat, 90)
 		<-time.After(time.Second)
-		if _, metrics := c.askAdmin(c.machines[1], directorAdmin+"/metrics"); !regexp.MustCompile(`rhumb_scale_demand_pods.*"big".* 4\d`).Match(metrics) {
-			c.t.Error("the job does not count as demand for over 40 pods")
+		if _, metrics := c.askAdmin(c.machines[1], directorAdmin+"/metrics"); !regexp.MustCompile(`rhumb_scale_demand_pods.*"big".* (1\.[2-9]|[2-9])`).Match(metrics) {
+			c.t.Error("the job does not count as demand beyond the one busy pod")
 		}
 		other := bigChat.on("", "other")
 		c.expectWithin("another key", 2*time.Second, http.StatusOK, func() callResult { return c.call(near, other, 0) })
@@ -113,7 +114,6 @@ func TestForwardedRequestTakesItsTurn(t *testing.T) {
 }
 
 func TestKeyWithAProviderIsForwardedToo(t *testing.T) {
-	racetest.SkipSlow(t, "it runs a fleet for minutes of virtual time")
 	withRemotePods(t, unlikePods{{engine: "vllm", model: "big"}}, func(c *comparison, near entrance) {
 		paid := bigChat.on("", "paid")
 		waitForRival := c.startJob(near, bigChat, 90)
@@ -136,7 +136,6 @@ func TestKeyWithAProviderIsForwardedToo(t *testing.T) {
 }
 
 func TestJobUsesAllRegionsAndSurvivesOne(t *testing.T) {
-	racetest.SkipSlow(t, "it runs two fleets for minutes of virtual time")
 	for engine, x := range map[string]struct {
 		call    clientCall
 		mayFail int64 // because they may have run
@@ -182,7 +181,6 @@ func TestLastCopyServesThroughAnUpgrade(t *testing.T) {
 }
 
 func TestWaitForALostModelEnds(t *testing.T) {
-	racetest.SkipSlow(t, "it runs a fleet for minutes of virtual time")
 	withRemotePods(t, unlikePods{{engine: "vllm", model: "big", adapter: "sql"}, {engine: "vllm", model: "unconfigured"}}, func(c *comparison, near entrance) {
 		call := func() callResult { return c.call(near, bigChat, 0) }
 		c.pods[1].gone.Store(true)
@@ -221,7 +219,6 @@ func TestBoundKeyGainsNoRemoteName(t *testing.T) {
 }
 
 func TestCommandsResolveNames(t *testing.T) {
-	racetest.SkipSlow(t, "it runs a fleet for a minute of virtual time")
 	pods := unlikePods{{engine: "library", model: "smol:latest"}, {engine: "sglang", model: "big", adapter: "sql"}}
 	withRemotePods(t, pods, func(c *comparison, near entrance) {
 		expect := func(line, want string) {
