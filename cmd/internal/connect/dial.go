@@ -85,12 +85,16 @@ func (c *regionConn) Close() error {
 	return c.Conn.Close()
 }
 
-// closeConns closes all connections to the region.
+// closeConns closes all connections to the region, and discards what it has not received. The kernel would deliver that when
+// the region is back, and a request that another region has long served would run and be billed again.
 func (r *region) closeConns() {
 	r.mu.Lock()
 	conns := slices.Collect(maps.Keys(r.conns))
 	r.mu.Unlock()
 	for _, c := range conns {
+		if tcp, ok := c.Conn.(interface{ SetLinger(seconds int) error }); ok {
+			_ = tcp.SetLinger(0) // fails only on a closed socket
+		}
 		_ = c.Close()
 	}
 }
