@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/operatorport"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -165,6 +166,7 @@ func (l *lifecycle) revokeThroughOthers(id string) commandResult {
 }
 
 func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
+	racetest.SkipSlow(t, "TestKeyLifecycle runs the same fleet")
 	prepareLifecycles(t)
 	// Without a director, the command cannot know that the first machine's gateway is down too.
 	for director, wantCode := range map[string]int{"ns2": exitOK, "": exitFailed} {

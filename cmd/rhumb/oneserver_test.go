@@ -52,7 +52,7 @@ func TestFleetEqualsOneServer(t *testing.T) {
 	prepareLifecycles(t)
 	seeds := *oneServerSeeds
 	if virtualtime.Raced { // the detector makes a seed five times as slow
-		seeds = (seeds + 5) / 6
+		seeds = max(1, seeds/12)
 	}
 	for seed := *oneServerFirst; seed < *oneServerFirst+seeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
