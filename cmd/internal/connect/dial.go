@@ -78,23 +78,24 @@ func (c *regionConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Close discards what the gateway has not received. The kernel would deliver that after a partition, and a request that
+// another gateway has long served would run and be billed again.
 func (c *regionConn) Close() error {
+	if tcp, ok := c.Conn.(interface{ SetLinger(seconds int) error }); ok {
+		_ = tcp.SetLinger(0) // fails only on a closed socket
+	}
 	c.region.mu.Lock()
 	delete(c.region.conns, c)
 	c.region.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// closeConns closes all connections to the region, and discards what it has not received. The kernel would deliver that when
-// the region is back, and a request that another region has long served would run and be billed again.
+// closeConns closes all connections to the region.
 func (r *region) closeConns() {
 	r.mu.Lock()
 	conns := slices.Collect(maps.Keys(r.conns))
 	r.mu.Unlock()
 	for _, c := range conns {
-		if tcp, ok := c.Conn.(interface{ SetLinger(seconds int) error }); ok {
-			_ = tcp.SetLinger(0) // fails only on a closed socket
-		}
 		_ = c.Close()
 	}
 }

@@ -18,14 +18,10 @@ func (c *lingeringConn) SetLinger(seconds int) error {
 	return nil
 }
 
-func TestLostRegionGetsNoLateRequest(t *testing.T) {
-	retired, open := new(lingeringConn), new(lingeringConn)
-	r := new(region)
-	first := &regionConn{Conn: retired, region: r}
-	r.conns = map[*regionConn]struct{}{first: {}, {Conn: open, region: r}: {}}
-	_ = first.Close()
-	r.closeConns()
-	if retired.discards || !open.discards {
-		t.Errorf("data is discarded by an ordinary close: %t, and at the loss of the region: %t", retired.discards, open.discards)
+func TestLostGatewayGetsNoLateRequest(t *testing.T) {
+	socket := new(lingeringConn)
+	conn := &regionConn{Conn: socket, region: new(region)}
+	if err := conn.Close(); err != nil || !socket.discards {
+		t.Errorf("closing returned %v, and discards data: %t", err, socket.discards)
 	}
 }
