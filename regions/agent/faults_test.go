@@ -272,7 +272,9 @@ func TestLaterAttemptNoticesASilentPeer(t *testing.T) {
 	t.Run("after an error", func(t *testing.T) {
 		withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
 			g.home.pods[0].ErrorRate(1000)
-			g.expectServed(1, unstreamed, noticed+time.Second, func() { g.loseBusyPeer(2*time.Second, g.silence) })
+			// The delay includes the work that is lost. At a whole second, the silence would race with a ping.
+			const betweenPings = 1500 * time.Millisecond
+			g.expectServed(1, unstreamed, noticed+time.Second, func() { g.loseBusyPeer(betweenPings, g.silence) })
 		})
 	})
 	t.Run("after the death of a pod", func(t *testing.T) {
