@@ -3,7 +3,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 30m # in CI it gets only the CPU time that the tests leave
   modules-download-mode: readonly
   allow-serial-runners: true
 
