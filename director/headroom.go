@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/internal/sizing"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -65,6 +66,7 @@ func (h *Headroom) Fill(rows []regions.SpillRow) {
 }
 
 // Shortfall returns the load of a model that would not fit in the current capacity after the worst loss of one region.
+// A region whose capacity is unproven counts as having room.
 func (h *Headroom) Shortfall(m regions.ModelName) regions.MilliSlots {
 	return reportedSlots(h.models[m].shortfall)
 }
@@ -101,7 +103,7 @@ func (h modelHeadroom) next(l *modelLoad, weight float64) modelHeadroom {
 		}
 	}
 	needs, _ := l.demand.Size(provided, func(i int) bool { return !all[i].stuck(now) })
-	_, shortfall := l.demand.Size(l.capacity, func(int) bool { return false })
+	_, shortfall := l.demand.Size(l.limit, func(int) bool { return false })
 	out := modelHeadroom{regions: make(map[regions.ID]regionHeadroom, len(all)), shortfall: average(h.shortfall, shortfall)}
 	for i, r := range all {
 		need := max(shares[i], needs[i])
@@ -124,13 +126,14 @@ type modelLoad struct {
 	demand   sizing.Demand
 	home     []float64 // load that the region would get with unlimited pods
 	capacity []float64 // 0 if the region is lost, drained or failing
+	limit    []float64 // like capacity, but proven; unlimited while the pods have never been full
 }
 
 func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 	s := t.Services[m]
 	l := &modelLoad{
 		table: t, service: s, regions: in.Snapshot.Regions(), speed: relativeSpeeds(s.Supply, s.best()),
-		home: make([]float64, len(s.Supply)), capacity: make([]float64, len(s.Supply)),
+		home: make([]float64, len(s.Supply)), capacity: make([]float64, len(s.Supply)), limit: make([]float64, len(s.Supply)),
 	}
 	var total float64
 	for i, have := range s.Supply {
@@ -144,6 +147,10 @@ func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 		l.demand.Pod = max(l.demand.Pod, capacity/float64(max(1, status.Pods.Taking())))
 		if have.Tier == Fit {
 			l.capacity[i] = capacity
+			l.limit[i] = maxSequences
+			if proven, isLimit := peaks.ProvenSlots(status); isLimit {
+				l.limit[i] = l.medianSlots(i, min(proven, capacityOf(status)))
+			}
 		}
 	}
 	rest := total

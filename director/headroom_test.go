@@ -153,3 +153,16 @@ func TestHeadroomOfSlowPods(t *testing.T) {
 	r.run(0)
 	r.want(t, "when requests take twice as long in c", 60, 50, 100)
 }
+
+func TestShortfallRestsOnProvenCapacity(t *testing.T) {
+	for isUnproven, want := range map[bool]int{true: 0, false: 20} {
+		r := newHeadroomRig()
+		small := pods(2, 10)
+		small.Proven = regions.Slots(10)
+		small.Unproven = isUnproven
+		r.set("a", pods(10, 60))
+		r.set("c", small)
+		r.run(0)
+		r.wantShortfall(t, want)
+	}
+}

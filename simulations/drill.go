@@ -3,6 +3,8 @@ package simulations
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -29,6 +31,8 @@ type Drill struct {
 	// needs in order to pass. If a marked drill meets its expectations, the run fails as a reminder to
 	// remove the mark.
 	Awaits string `yaml:"awaits"`
+	// Recorded is set in a drill that was exported from a fleet.
+	Recorded *provenance.Recorded `yaml:"recorded"`
 }
 
 // World describes the simulated fleet.
@@ -81,6 +85,8 @@ type Model struct {
 	Slots int `yaml:"slots"`
 	// GPU names the pods' performance profile, one of [GPUs].
 	GPU string `yaml:"gpu"`
+	// Speed, if not nil, replaces the speed and the memory of GPU.
+	Speed *podspeed.Speed `yaml:"speed"`
 	// Balance is the pod selection policy, as in the agent's configuration. "hash" hashes the
 	// prompt prefix. Empty selects the agent's default.
 	Balance string `yaml:"balance"`
@@ -137,6 +143,9 @@ type Clients struct {
 	// Resolvers is the mix of DNS resolvers that clients use.
 	Resolvers []Resolver `yaml:"resolvers"`
 	SDK       SDK        `yaml:"sdk"`
+	// TimedAtGateway measures the time to the first byte as gateways record it: without DNS, connecting and the distance to
+	// the client. It applies only in virtual time.
+	TimedAtGateway bool `yaml:"timed_at_gateway"`
 }
 
 // Place is a client location with a relative weight.

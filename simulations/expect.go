@@ -41,6 +41,9 @@ func (c *checker) expectation(path string, e *Expectation) {
 		c.require(e.end(d) > e.From, to, fmt.Sprintf("is %s, and the window starts at %s", e.To, e.From), "end the window after it starts")
 	}
 	c.require(e.From%time.Second == 0 && e.To%time.Second == 0, from, "from and to must be whole seconds", "round them, because results are counted per second")
+	if e.Model != "" {
+		c.model(path+".model", e.Model, "")
+	}
 	bounds := e.bounds()
 	c.require(len(bounds) > 0, path, "has no bounds", "add a bound, like \"errors: 0\"")
 	usesRegion := false
@@ -71,6 +74,8 @@ type Expectation struct {
 	To   time.Duration `yaml:"to"`   // 0 means the end of the drill
 	// Region restricts Overshoot, Served and Turns to one region.
 	Region regions.ID `yaml:"region"`
+	// Model restricts the bounds to one model's requests. Overshoot still covers all models.
+	Model regions.ModelName `yaml:"model"`
 
 	TTFTp50 Bound `yaml:"ttft_p50" unit:"seconds"` // includes DNS, connecting and retries
 	TTFTp99 Bound `yaml:"ttft_p99" unit:"seconds"`

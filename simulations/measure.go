@@ -45,13 +45,17 @@ const (
 
 // check measures one bound of an expectation.
 func (m measure) check(e *Expectation, b bound) Check {
-	v := m.value(e, b.key)
 	words := []string{fmt.Sprintf("%ds-%ds", m.from, m.to)}
+	if e.Model != "" && b.key != "overshoot" {
+		m.Recorder = m.models[e.Model]
+		words = append(words, string(e.Model))
+	}
+	v := m.value(e, b.key)
 	if e.Region != "" && slices.Contains([]string{"served", "overshoot", "turns"}, b.key) {
 		words = append(words, string(e.Region))
 	}
 	words = append(words, b.key, b.Op, strings.TrimLeft(b.text(b.unit), "<=>"))
-	return Check{What: strings.Join(words, " "), Value: v.x, Held: v.ok && b.Holds(v.x), Note: v.why}
+	return Check{What: strings.Join(words, " "), Value: v.x, Held: v.ok && b.Holds(v.x), Model: e.Model, Note: v.why}
 }
 
 func (m measure) value(e *Expectation, key string) value {

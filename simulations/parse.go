@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
@@ -29,7 +30,11 @@ var shape = yamlfile.Shape{
 // Parse decodes and validates a drill. Omitted keys get the defaults of [DefaultDrill] and
 // docs/drill-format.md. The error is a [yamlfile.Problems] that gives the file, line and remedy of
 // each problem. Validation runs only if decoding succeeds.
-func Parse(name string, data []byte) (*Drill, error) {
+func Parse(name string, data []byte) (*Drill, error) { return ParseWithTrace(name, data, "") }
+
+// ParseWithTrace is like [Parse], but a trace that is not empty replaces the loads of shape constant. It keeps its own
+// rate unless the file states a rate or a fill. It also replaces a recorded rate.
+func ParseWithTrace(name string, data []byte, trace string) (*Drill, error) {
 	d := DefaultDrill()
 	d.Name = ""
 	doc := shape.Decode(name, data, d)
@@ -48,6 +53,18 @@ func Parse(name string, data []byte) (*Drill, error) {
 	c.all()
 	if err := doc.Err(); err != nil {
 		return nil, err
+	}
+	for i := range d.Load {
+		if l := &d.Load[i]; trace != "" && l.Shape == "constant" {
+			l.Shape = "trace"
+			l.Trace = trace
+			if !doc.Has(fmt.Sprintf("load[%d].fill", i)) {
+				l.Fill = 0
+			}
+			if l.Rate == provenance.PeakOf(d.Recorded, string(l.Model)).Rate {
+				l.Rate = 0
+			}
+		}
 	}
 	return d, nil
 }

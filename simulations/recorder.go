@@ -32,6 +32,8 @@ type Request struct {
 	Away bool
 	// Sent is the number of pods that the request was sent to.
 	Sent int
+	// Model may be empty unless an expectation names it.
+	Model regions.ModelName
 }
 
 // Recorder collects the events of a run and produces a [Result]. It is not safe for concurrent
@@ -64,6 +66,8 @@ type Recorder struct {
 	events  []Event
 	// ttft holds one lazily allocated histogram per second.
 	ttft []*histogram.Histogram
+	// models holds the requests of each model that an expectation names.
+	models map[regions.ModelName]*Recorder
 }
 
 // second holds the counters for one second of a run.
@@ -77,6 +81,17 @@ type second struct {
 
 // NewRecorder returns a recorder for one run of d. Region indexes in later calls refer to ids.
 func NewRecorder(d *Drill, ids []regions.ID) *Recorder {
+	r := newRecorder(d, ids)
+	r.models = map[regions.ModelName]*Recorder{}
+	for _, e := range d.Want {
+		if e.Model != "" && r.models[e.Model] == nil {
+			r.models[e.Model] = newRecorder(d, ids)
+		}
+	}
+	return r
+}
+
+func newRecorder(d *Drill, ids []regions.ID) *Recorder {
 	n := int((d.For + time.Second - 1) / time.Second)
 	r := &Recorder{drill: d, ids: slices.Clone(ids), seconds: make([]second, n), ttft: make([]*histogram.Histogram, n)}
 	served, samples, loads := make([]int, n*len(ids)), make([]int, n*len(ids)), make([]float64, 2*n*len(ids))
@@ -94,6 +109,9 @@ func (r *Recorder) Request(q Request) {
 	i := int(q.Arrived / time.Second)
 	if q.Arrived < 0 || i >= len(r.seconds) {
 		return
+	}
+	if own := r.models[q.Model]; own != nil {
+		own.Request(q)
 	}
 	s := &r.seconds[i]
 	s.requests++

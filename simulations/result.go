@@ -59,6 +59,8 @@ type Check struct {
 	What  string  `json:"what"`  // like "30s-60s ttft_p99 < 1.5s"
 	Value float64 `json:"value"` // measured value
 	Held  bool    `json:"held"`
+	// Model is that of the expectation.
+	Model regions.ModelName `json:"model,omitempty"`
 	// Note explains a missing value, such as a window without requests.
 	Note string `json:"note,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
@@ -55,6 +56,7 @@ func (c *checker) all() {
 	c.providers()
 	c.clients()
 	c.load()
+	c.recorded()
 	if c.items("timeline", len(d.Timeline)) {
 		for i := range d.Timeline {
 			c.fault(fmt.Sprintf("timeline[%d]", i), &d.Timeline[i])
@@ -143,6 +145,7 @@ func (c *checker) region(path string, r *Region) {
 		c.between(at+".pods", m.Pods, 0, maxPods)
 		c.between(at+".slots", m.Slots, 1, maxSlots)
 		c.oneOf(at+".gpu", m.GPU, GPUs)
+		c.speed(at+".speed", m.Speed)
 		c.require(m.ColdStart >= 0, at+".cold_start", "is negative", "use a duration such as 90s")
 		c.require(m.Withholds >= 0 && m.Withholds < 1, at+".withholds", "is out of range", "use a share from 0 to below 1")
 		if m.Balance != "" {
@@ -157,6 +160,36 @@ func (c *checker) region(path string, r *Region) {
 		c.duration(path+".start", a.Start)
 		c.duration(path+".stabilise", a.Stabilise)
 	}
+}
+
+func (c *checker) speed(path string, s *podspeed.Speed) {
+	if s == nil {
+		return
+	}
+	c.require(s.First > 0 && s.First <= maxFor, path+".first", fmt.Sprintf("is %s", s.First), "use the time to the first token on an idle pod, like 50ms")
+	c.require(s.Prompt >= 0 && s.Prompt <= time.Hour, path+".prompt", fmt.Sprintf("is %s", s.Prompt), "use the time for each input token, like 80us")
+	c.require(s.FirstCrowd >= 0 && s.FirstCrowd <= 1, path+".first_crowd", fmt.Sprintf("is %g", s.FirstCrowd), "use a fraction from 0 to 1")
+	c.duration(path+".token", s.Token)
+	c.duration(path+".crowd", s.Crowd)
+}
+
+func (c *checker) recorded() {
+	if c.drill.Recorded == nil {
+		return
+	}
+	for i, p := range c.drill.Recorded.Peaks {
+		path := fmt.Sprintf("recorded.peaks[%d]", i)
+		c.rate(path+".rate", p.Rate)
+		for k, r := range p.Regions {
+			at := fmt.Sprintf("%s.regions[%d]", path, k)
+			c.between(at+".pods", r.Pods, 0, maxPods)
+			c.rate(at+".rate", r.Rate)
+		}
+	}
+}
+
+func (c *checker) rate(path string, rate float64) {
+	c.require(rate >= 0 && rate <= 1e6, path, fmt.Sprintf("is %g", rate), "use 0 to 1000000 requests per second")
 }
 
 func (c *checker) clients() {
@@ -216,7 +249,7 @@ func (c *checker) load() {
 		c.model(path+".model", l.Model, "")
 		labelled := slices.ContainsFunc(c.drill.World.Regions, func(r Region) bool { return slices.Contains(r.Geographies, l.Geography) })
 		c.require(l.Geography == "" || labelled, path+".geography", fmt.Sprintf("no region has the geography %q", l.Geography), "add it to a region's geographies")
-		c.require(l.Rate >= 0 && l.Rate <= 1e6, path+".rate", fmt.Sprintf("is %g", l.Rate), "use 0 to 1000000 requests per second")
+		c.rate(path+".rate", l.Rate)
 		recordedRate := l.Shape == "trace" && l.Rate == 0 && l.Fill == 0
 		c.require(recordedRate || (l.Rate > 0) != (l.Fill > 0), path, "must set exactly one of rate and fill", "write \"rate: 100\" (requests per second) or \"fill: 0.5\" (fraction of all slots)")
 		if l.Priority != "" {

@@ -18,7 +18,7 @@ import (
 )
 
 func namesAdmin(cmd *cobra.Command) bool {
-	return cmd.Flags().Changed("admin") || os.Getenv(adminVariable) != ""
+	return cmd.Flags().Changed("admin") || cmd.Flags().Changed("target") || os.Getenv(adminVariable) != ""
 }
 
 // applyContext completes o and the operator's flags from a context. origin is set if that chose the address. Flags and

@@ -75,7 +75,7 @@ func drillDown(t *testing.T, l layout.Layout) {
 		t.Errorf("the prompt is shown: %s", out)
 	}
 	expectOutput(t, "status latency"+admin, `mistral +ap-northeast +\d+ +\d+ +[1-9]`)
-	expectOutput(t, "drill export"+admin, `(?s)name: "us-east".*pods: 3, slots: 8.*do: lose-region`)
+	expectOutput(t, "drill export"+admin, `(?s)name: "us-east".*pods: 3, slots: [1-8]\b.*do: lose-region`)
 }
 
 func TestDemoInvalidFlags(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"time"
@@ -59,6 +60,16 @@ Moved streams still pass through this region's agents.`, cobra.ExactArgs(1), fun
 		})(cmd, args)
 	}
 	return cmd
+}
+
+// unprovenDrain returns a warning for each model that may not fit after o, if that is a drain. It leaves errors to the
+// override's own request.
+func unprovenDrain(ctx context.Context, c *adminclient.Client, o override.Override) []string {
+	var check adminapi.Preflight
+	if o.Do != override.Drain || o.Lifts || c.Get(ctx, "/api/v1/preflight?drain="+url.QueryEscape(string(o.Region)), &check) != nil {
+		return nil
+	}
+	return mapSlice(check.Unproven, func(text string) string { return text + "; watch rhumb status, and undrain if queues form" })
 }
 
 // drainWait is the flag --wait of rhumb drain. It takes a duration as in other commands, but was released as a switch.

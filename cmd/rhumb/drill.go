@@ -65,9 +65,14 @@ func newDrillCheck() *cobra.Command {
 }
 
 // loadDrills loads each argument as a built-in drill or a file and reports all errors together.
-func loadDrills(cmd *cobra.Command, args []string) (out []*simulations.Drill, errs error) {
+func loadDrills(cmd *cobra.Command, args []string) ([]*simulations.Drill, error) {
+	return loadTracedDrills(cmd, args, "")
+}
+
+// loadTracedDrills is like loadDrills, and applies --trace.
+func loadTracedDrills(cmd *cobra.Command, args []string, trace string) (out []*simulations.Drill, errs error) {
 	for _, arg := range args {
-		d, err := loadDrill(cmd, arg)
+		d, err := loadDrill(cmd, arg, trace)
 		out, errs = append(out, d), errors.Join(errs, err)
 	}
 	if errs != nil {
@@ -80,9 +85,13 @@ func loadDrills(cmd *cobra.Command, args []string) (out []*simulations.Drill, er
 const maxDrillSize = 1 << 20
 
 // loadDrill loads a file if arg contains a dot or slash, and otherwise a built-in drill.
-func loadDrill(cmd *cobra.Command, arg string) (*simulations.Drill, error) {
+func loadDrill(cmd *cobra.Command, arg, trace string) (*simulations.Drill, error) {
 	if !strings.ContainsAny(arg, "./") {
-		return drills.Load(arg)
+		data, err := drills.Source(arg)
+		if err != nil {
+			return nil, err
+		}
+		return simulations.ParseWithTrace(arg+".yaml", data, trace)
 	}
 	data, err := userfile.Read(arg, maxDrillSize)
 	if errors.Is(err, userfile.ErrEmpty) {
@@ -92,7 +101,7 @@ func loadDrill(cmd *cobra.Command, arg string) (*simulations.Drill, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read drill: %w", err)
 	}
-	return simulations.Parse(arg, data)
+	return simulations.ParseWithTrace(arg, data, trace)
 }
 
 func newDrillFuzz() *cobra.Command {

@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -15,43 +17,52 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetdrill"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/records"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func newDrillExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "Print a drill of the running fleet's regions, pods, clients and load", Args: cobra.NoArgs,
-		Long: `Print a drill in which the running fleet loses its busiest region, or a pod if it
-has one region. Each model has the load of its busiest minute in the last hour.
+		Long: `Print a drill in which the running fleet loses its largest region, or a pod of
+each model if it has one region. Each model has the load of its busiest minute,
+the speed and size that its pods have proven, and a bound on its latency.
 The command only reads the admin API, and warns about what it had to assume.`,
-		Example: "  rhumb drill export > fleet.yaml\n  rhumb drill run fleet.yaml",
+		Example: "  rhumb drill export --since 7d > fleet.yaml\n  rhumb drill run fleet.yaml --size --html plan.html",
 	}
+	cmd.Flags().String("since", "1h", "use the peaks from the day (UTC) of this `time` on: "+pastSyntax)
 	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		if wantsJSON(cmd) {
 			return badInput{errors.New("rhumb drill export: a drill is YAML; remove --output")}
 		}
-		fleet, err := fetchFleetLayout(cmd.Context(), c)
+		since, err := pastTime(cmd.Flag("since"), time.Now())
 		if err != nil {
 			return err
 		}
-		unread, err := fetchFleetLoad(cmd.Context(), c, fleet)
+		if since.After(time.Now()) {
+			return badInput{fmt.Errorf("--since %s is in the future; write %s", cmd.Flag("since").Value, pastSyntax)}
+		}
+		fleet, err := fetchFleetLayout(cmd.Context(), c, since)
 		if err != nil {
+			return err
+		}
+		if err := fetchLastHour(cmd.Context(), c, fleet); err != nil {
 			return err
 		}
 		drill, warnings, err := fleetdrill.Write(fleet)
 		if err != nil {
 			return err
 		}
-		cmd.PrintErr(terminalWarnings(append(unread, warnings...)))
+		cmd.PrintErr(terminalWarnings(warnings))
 		_, err = cmd.OutOrStdout().Write(drill)
 		return err
 	})
 	return cmd
 }
 
-// fetchFleetLayout reads a fleet's regions, members and TTL.
-func fetchFleetLayout(ctx context.Context, c *adminclient.Client) (*fleetdrill.Fleet, error) {
-	f := &fleetdrill.Fleet{Histories: map[string][]adminapi.History{}, Requests: map[string][]usage.Request{}}
+// fetchFleetLayout reads a fleet's regions, members, TTL and peaks.
+func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Time) (*fleetdrill.Fleet, error) {
+	f := &fleetdrill.Fleet{Since: since, Histories: map[string]adminapi.History{}, Requests: map[string][]usage.Request{}}
 	if err := c.Get(ctx, "/api/v1/overview", &f.Overview); err != nil || f.Overview.Standalone {
 		return f, err
 	}
@@ -60,45 +71,47 @@ func fetchFleetLayout(ctx context.Context, c *adminclient.Client) (*fleetdrill.F
 		return nil, err
 	}
 	f.TTL = time.Duration(plan.TTL) * time.Millisecond
+	err = c.Get(ctx, "/api/v1/peaks?since="+since.Format(time.RFC3339), &f.Peaks)
+	if err != nil && !adminclient.HasStatus(err, http.StatusNotFound) { // release 0.5.0 lacks the route
+		return nil, err
+	}
 	return f, c.Get(ctx, "/api/v1/members", &f.Members)
 }
 
-// fetchFleetLoad adds each model's history and a sample of its requests to f. It returns a warning for each agent whose
-// requests are missing.
-func fetchFleetLoad(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fleet) (warnings []string, err error) {
+// fetchLastHour adds the history and the latest requests of each model that has no recorded peak.
+func fetchLastHour(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fleet) error {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(8)
-	for _, r := range f.Overview.Regions {
-		for _, m := range r.Models {
+	for _, m := range f.Overview.Models {
+		if _, ok := f.Recorded(m.Model); ok {
+			continue
+		}
+		g.Go(func() error {
+			var h adminapi.History
+			err := c.Get(ctx, "/api/v1/history?"+url.Values{"region": {"*"}, "model": {m.Model}}.Encode(), &h)
+			mu.Lock()
+			defer mu.Unlock()
+			f.Histories[m.Model] = h
+			return err
+		})
+		for _, r := range f.Overview.Regions {
 			g.Go(func() error {
-				var h adminapi.History
-				err := c.Get(ctx, "/api/v1/history?"+url.Values{"region": {r.ID}, "model": {m.Name}}.Encode(), &h)
-				if adminclient.HasStatus(err, http.StatusBadRequest) {
-					return nil // the model has been retired since the overview was made
+				var sample usage.Requests
+				query := url.Values{"region": {r.ID}, "model": {m.Model}, "limit": {strconv.Itoa(records.MaxListed)}}
+				if err := c.Get(ctx, "/api/v1/requests?"+query.Encode(), &sample); err != nil {
+					sample.Warnings = []string{"the lengths of requests are unknown: " + describeOldDaemon(err).Error()}
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				f.Histories[m.Name] = append(f.Histories[m.Name], h)
-				return err
+				f.Requests[m.Model] = append(f.Requests[m.Model], sample.Requests...)
+				f.Unread = append(f.Unread, sample.Warnings...)
+				return nil
 			})
 		}
 	}
-	for _, m := range f.Overview.Models {
-		g.Go(func() error {
-			var sample usage.Requests
-			if err := c.Get(ctx, "/api/v1/requests?"+url.Values{"model": {m.Model}, "limit": {"500"}}.Encode(), &sample); err != nil {
-				sample.Warnings = []string{"the lengths of requests are unknown: " + describeOldDaemon(err).Error()}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			// The list also has the requests that named the model as an alias of another.
-			f.Requests[m.Model] = slices.DeleteFunc(sample.Requests, func(r usage.Request) bool { return r.Model != m.Model })
-			warnings = append(warnings, sample.Warnings...)
-			return nil
-		})
-	}
-	err = g.Wait()
-	slices.Sort(warnings)
-	return slices.Compact(warnings), err
+	err := g.Wait()
+	slices.Sort(f.Unread)
+	f.Unread = slices.Compact(f.Unread)
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
@@ -22,6 +23,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/size"
 	"github.com/rhumb-lb/rhumb/simulations/stage"
 )
+
+// drillMemory is the soft limit on the memory of simulations, in bytes.
+const drillMemory = 3 << 30
 
 // drillRun holds the flags of rhumb drill run.
 type drillRun struct {
@@ -38,6 +42,9 @@ type drillRun struct {
 	stage  stage.Options
 
 	target targetRun
+
+	findsSize bool
+	answer    *answer.Answer // opens the report; may be nil
 }
 
 func newDrillRun() *cobra.Command {
@@ -52,10 +59,16 @@ affect the exit code.
 --live runs each drill in real time on local processes and compares it with the
 simulation or, with --compare, with third-party servers (docs/drills.md).
 
---target runs a drill of only drains and weights against a real fleet, while
-probe requests measure the effect on clients. Without --yes it is a dry run. It removes
-its overrides if it is interrupted, too many requests fail, or an override has
-no effect or is removed by someone else. The overrides also expire on their own.`,
+--size loses each region in turn, with three seeds by default, and prints the
+fewest pods that meet the drill's expectations. It exits with 1 unless the
+present pods are proven to suffice.
+
+--target runs a drill of only drains and weights against a real fleet, and judges
+it by the requests of real clients. In an exported drill, the loss of a region
+becomes a drain. Without --yes it is a dry run. It removes its overrides if
+clients are harmed, it loses sight of the fleet or is interrupted, or an override
+has no effect or is removed by someone else. Unless it renews them, they expire
+within 15 seconds.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args) },
 	}
 	d.flags(cmd.Flags())
@@ -67,19 +80,25 @@ func (d *drillRun) run(cmd *cobra.Command, args []string) error {
 	if err := d.complete(cmd, args); err != nil {
 		return err
 	}
+	bar := newBar(cmd.ErrOrStderr())
+	d.Progress = bar.show
 	switch {
+	case d.findsSize:
+		campaign.Collect(drillMemory)
+		return d.runSize(cmd, bar)
 	case d.target.op.daemon.Address != "":
 		return d.target.run(cmd, d)
 	case d.isLive:
 		return d.live(cmd)
 	}
-	campaign.Collect(3 << 30)
-	bar := newBar(cmd.ErrOrStderr())
-	d.Progress = bar.show
+	campaign.Collect(drillMemory)
 	runs, err := campaign.Run(cmd.Context(), d.Options)
 	bar.clear()
 	if err != nil {
 		return err
+	}
+	if len(d.Drills) == 1 && d.Drills[0].Recorded != nil && d.Drills[0].Awaits == "" {
+		return d.writeAnswered(cmd, runs)
 	}
 	if err := d.write(cmd, runs); err != nil {
 		return err
@@ -96,6 +115,7 @@ func (d *drillRun) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.html, "html", "", "write an HTML report to this `file`")
 	f.StringVar(&d.json, "record", "", "write the results as JSON to this `file`")
 	f.StringVar(&d.xml, "junit", "", "write the checks as JUnit XML to this `file`")
+	f.BoolVar(&d.findsSize, "size", false, "find the pods that each region needs to survive the loss of any one region")
 	f.BoolVar(&d.isLive, "live", false, "run on local processes in real time, one drill at a time")
 	f.StringVar(&d.stage.Net, "net", d.stage.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
 	f.StringVar(&d.stage.Resolvers, "resolvers", d.stage.Resolvers, "resolver `type` for live clients: \"played\" for simulated resolvers, or \"unbound\"")
@@ -116,7 +136,7 @@ func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
 	case d.all:
 		args = drills.Names()
 	}
-	if d.Drills, err = loadDrills(cmd, args); err != nil {
+	if d.Drills, err = loadTracedDrills(cmd, args, d.trace); err != nil {
 		return err
 	}
 	for _, x := range d.Drills {
@@ -167,21 +187,12 @@ func (d *drillRun) scale() (err error) {
 	return nil
 }
 
-// applyDataFiles applies --matrix and --trace to a drill.
+// applyDataFiles applies --matrix to a drill, and warns if --trace has had no effect.
 func (d *drillRun) applyDataFiles(cmd *cobra.Command, x *simulations.Drill) {
 	if d.matrix != "" {
 		x.World.Network.Matrix = d.matrix
 	}
-	if d.trace == "" {
-		return
-	}
-	used := false
-	for i := range x.Load {
-		if l := &x.Load[i]; l.Shape == "constant" {
-			l.Shape, l.Trace, used = "trace", d.trace, true
-		}
-	}
-	if !used {
+	if d.trace != "" && !slices.ContainsFunc(x.Load, func(l simulations.Load) bool { return l.Trace == d.trace }) {
 		cmd.PrintErrf("warning: drill %s: --trace %s is unused, because it replaces only loads of shape constant\n", x.Name, d.trace)
 	}
 }
@@ -278,6 +289,9 @@ func (d *drillRun) runPair(cmd *cobra.Command, x *simulations.Drill) (report.Pai
 
 // runOnProcesses runs a drill on local processes with a progress bar.
 func runOnProcesses(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.Run, error) {
+	if x.Recorded != nil {
+		cmd.PrintErrf("warning: drill %s: live pods ignore speed.first and speed.first_crowd, so this run is no verdict on the fleet\n", x.Name)
+	}
 	bar := newBar(cmd.ErrOrStderr())
 	defer bar.clear()
 	o.Progress = func(at time.Duration) {
@@ -335,6 +349,8 @@ func (d *drillRun) write(cmd *cobra.Command, runs []report.Run) error {
 	as := report.Text
 	if wantsJSON(cmd) {
 		as = report.JSON
+	} else if d.answer != nil {
+		fmt.Fprintln(cmd.OutOrStdout(), d.answer)
 	}
 	return errors.Join(as(cmd.OutOrStdout(), runs), d.writeFiles(runs, report.Compare))
 }
@@ -344,7 +360,7 @@ func (d *drillRun) writeFiles(runs []report.Run, table func(io.Writer, []report.
 	for _, f := range []struct {
 		path string
 		as   func(io.Writer, []report.Run) error
-	}{{d.html, report.HTML}, {d.json, report.JSON}, {d.xml, report.JUnit}, {d.table, table}} {
+	}{{d.html, d.writeHTML}, {d.json, report.JSON}, {d.xml, report.JUnit}, {d.table, table}} {
 		if f.path != "" && err == nil {
 			err = writeTo(f.path, func(w io.Writer) error { return f.as(w, runs) })
 		}

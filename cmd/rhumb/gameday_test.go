@@ -2,13 +2,17 @@ package main
 
 import (
 	"encoding/json"
+	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
@@ -63,5 +67,46 @@ func TestTarget(t *testing.T) {
 		if code != exitUsage || !strings.Contains(stderr, want) {
 			t.Errorf("%q: exit %d, %q, %q; want %q", args, code, stdout, stderr, want)
 		}
+	}
+}
+
+func TestGameDayFindsStoredCredentials(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("RHUMB_HOME", dir)
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer secret" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		_, _ = w.Write([]byte("{}"))
+	})
+	own := httptest.NewTLSServer(handler)
+	defer own.Close()
+	other := httptest.NewServer(handler)
+	defer other.Close()
+	stored := home.Context{Source: "join", Admin: []string{own.URL}, TokenFile: filepath.Join(dir, "token"), CAFile: filepath.Join(dir, "tls-ca.crt")}
+	day := filepath.Join(dir, "day.yaml")
+	for file, data := range map[string][]byte{
+		stored.TokenFile: []byte("secret"),
+		stored.CAFile:    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate().Raw}),
+		day:              []byte("timeline: [{at: 30s, do: drain, region: us}]"),
+	} {
+		if err := os.WriteFile(file, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := stored.Save(); err != nil {
+		t.Fatal(err)
+	}
+	for target, getsToken := range map[string]bool{own.URL: true, other.URL: false} {
+		if code, _, stderr := rhumb(t, "drill", "run", day, "--target", target); (code == 0) != getsToken {
+			t.Errorf("%s: exit %d: %s", target, code, stderr)
+		}
+	}
+	ask, err := (&canary{url: own.URL, key: stored.TokenFile}).newSender(filepath.Join(dir, "fleet.pem"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a := ask(t.Context()); a.Err != nil {
+		t.Errorf("a probe does not trust the fleet's CA: %v", a.Err)
 	}
 }

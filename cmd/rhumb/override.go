@@ -45,10 +45,12 @@ func newOverrideCommand(use, short, long string, args cobra.PositionalArgs, read
 		if err != nil {
 			return badInput{fmt.Errorf("rhumb %s: %w", cmd.Name(), err)}
 		}
+		warnings := unprovenDrain(cmd.Context(), c, o)
 		result, err := op.submit(cmd, c, o)
 		if err != nil {
 			return err
 		}
+		cmd.PrintErr(terminalWarnings(warnings))
 		return show(cmd, result)
 	})
 	op.addIdentityFlags(cmd)
@@ -72,12 +74,9 @@ func (op *issuer) addCreateFlags(cmd *cobra.Command) {
 // submit fetches the director's current overrides so that o can supersede the matching ones, then
 // signs and posts o.
 func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.Override) (*overrideResult, error) {
-	if op.as == "" {
-		return nil, badInput{fmt.Errorf("rhumb %s: --as NAME is required; create NAME.pem and NAME.key with rhumb keygen operator NAME", cmd.Name())}
-	}
-	id, err := op.identity()
+	id, err := op.signer(cmd)
 	if err != nil {
-		return nil, badInput{fmt.Errorf("--as %s: %w", op.as, err)}
+		return nil, err
 	}
 	var active override.Standing
 	if err := c.Get(cmd.Context(), overridesPath, &active); err != nil {
@@ -111,6 +110,18 @@ func (op *issuer) submit(cmd *cobra.Command, c *adminclient.Client, o override.O
 		}
 	}
 	return out, err
+}
+
+// signer returns the operator's identity, or a usage error.
+func (op *issuer) signer(cmd *cobra.Command) (*fleet.Identity, error) {
+	if op.as == "" {
+		return nil, badInput{fmt.Errorf("%s: --as NAME is required; create NAME.pem and NAME.key with rhumb keygen operator NAME", cmd.CommandPath())}
+	}
+	id, err := op.identity()
+	if err != nil {
+		return nil, badInput{fmt.Errorf("--as %s: %w", op.as, err)}
+	}
+	return id, nil
 }
 
 func (op *issuer) identity() (*fleet.Identity, error) {

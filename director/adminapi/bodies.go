@@ -13,6 +13,8 @@ type Error struct {
 // Preflight is the response to GET /api/v1/preflight.
 type Preflight struct {
 	Strains []string `json:"strains"` // the overloads that the overrides would cause or worsen
+	// Unproven warns of the models that may not fit. They do not prevent an override.
+	Unproven []string `json:"unproven,omitempty"`
 }
 
 // SignedOverride is the request body of POST /api/v1/overrides.

@@ -139,7 +139,7 @@ type Resilience struct {
 type ModelResilience struct {
 	Model    string `json:"model"`
 	Survives bool   `json:"survives"`
-	// Needs lists the regions whose loss the model would not survive.
+	// Needs lists the regions whose loss the model would not survive. It leaves out those for which that is unproven.
 	Needs []string `json:"needs,omitempty"`
 	// Worst is the loss with the worst outcome. It is absent if the model is already unavailable.
 	Worst *Loss `json:"worst,omitempty"`
@@ -148,8 +148,10 @@ type ModelResilience struct {
 // Loss is the predicted effect on one model of losing or draining one region.
 type Loss struct {
 	Region string `json:"region"`
-	// Survives is set if the model and all its hosts keep a region, and no region becomes overloaded.
+	// Survives is set if the model and all its hosts keep a region, and those regions have proven that they can carry the load.
 	Survives bool `json:"survives"`
+	// Unproven is set if the pods have shown neither that they can carry the load nor that they cannot. It says how to find out.
+	Unproven string `json:"unproven,omitempty"`
 	// Unavailable is set if no region with pods would be left for the model, or for a host that restricts its regions.
 	Unavailable bool    `json:"unavailable,omitempty"`
 	Load        float64 `json:"load"`     // planned load in all regions

@@ -36,6 +36,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/decisions/{id}", n.adminReplay)
 	m.Handle("GET /api/v1/answers", n.adminAnswers)
 	m.Handle("GET /api/v1/shadow", n.adminShadow)
+	m.Handle("GET /api/v1/peaks", n.adminPeaks)
 	m.Handle("GET /api/v1/preflight", n.adminPreflight)
 	m.Handle("GET /api/v1/overrides", n.adminOverrides)
 	m.Handle("POST /api/v1/overrides", n.adminOverride)

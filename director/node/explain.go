@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -137,11 +136,11 @@ func (n *Node) adminPreflight(r *http.Request) (any, error) {
 		}
 	}
 	strains := []string{}
-	w := n.loop.state.Load()
-	for _, s := range w.withSharers(preflight.Try(w.inputs, now, all...)) {
+	check := n.tryOverrides(all...)
+	for _, s := range n.loop.state.Load().withSharers(check.Strains) {
 		strains = append(strains, s.String())
 	}
-	return adminapi.Preflight{Strains: strains}, nil
+	return adminapi.Preflight{Strains: strains, Unproven: check.Unproven}, nil
 }
 
 func errNoJournal() error {

@@ -28,19 +28,19 @@ type metrics struct {
 	shortfall shortfallGauge
 }
 
-// shortfallGauge exports [director.Headroom.Shortfall] by model.
+// shortfallGauge exports [director.Headroom.Shortfall] by model, or the lack of throughput if that is more.
 type shortfallGauge struct {
 	gauge  *prometheus.GaugeVec
 	models []regions.ModelName
 }
 
-func (s *shortfallGauge) set(t *director.Table, h *director.Headroom) {
+func (s *shortfallGauge) set(t *director.Table, h *director.Headroom, byThroughput map[regions.ModelName]float64) {
 	if models := t.Models(); !slices.Equal(models, s.models) { // drop the series of removed models
 		s.models = models
 		s.gauge.Reset()
 	}
 	for _, m := range s.models {
-		s.gauge.WithLabelValues(string(m)).Set(float64(h.Shortfall(m)) / 1000)
+		s.gauge.WithLabelValues(string(m)).Set(max(slots(h.Shortfall(m)), byThroughput[m]))
 	}
 }
 
@@ -68,7 +68,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	}
 	m.shortfall.gauge = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_failover_shortfall_slots",
-		Help: "Load that would not fit after the worst loss of one region, in slots. It leaves out load that only one region may serve.",
+		Help: "Load that would not fit after the worst loss of one region, in slots. It leaves out load that only one region may serve, and is 0 while capacity is unproven.",
 	}, []string{"model"})
 	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})

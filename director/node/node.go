@@ -68,6 +68,7 @@ type Node struct {
 	shadow    *today.Shadow   // nil unless in shadow mode
 	admin     *admin.Mux
 	dashboard dashboardState
+	peaks     peakState
 
 	stage  *rollout.Stage // config rollout state
 	before *Options       // options to restore if the last reload is rolled back, or nil
@@ -138,6 +139,7 @@ func (n *Node) assemble() error {
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
 	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.assembleUsage(!kept.Saved.IsZero(), counters.unsaved.Inc)
+	n.restorePeaks()
 	n.census.Recall(kept.Memory)
 	client := probeclient.New(o.Dial, o.ProbeTLS)
 	n.addresses = addresses.New(addresses.Options{
@@ -238,6 +240,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.loop.watchdog.Run(parts, n.log) })
 	g.Go(func() error { return n.census.Run(parts) })
 	g.Go(func() error { return n.usage.Run(parts) })
+	g.Go(func() error { return n.peakLoop(parts) })
 	g.Go(func() error { return n.prices.Run(parts) })
 	g.Go(func() error { return n.serveTotals(parts) })
 	g.Go(func() error { return n.usage.WatchBackends(parts, n.dashboard.backends.Store) })

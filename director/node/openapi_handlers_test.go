@@ -175,6 +175,8 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("GET /api/v1/whatif?region=us-east", "", nil, ok)
 	c.call("GET /api/v1/whatif?region=mars", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/history?region=eu-west", "", nil, http.StatusBadRequest)
+	c.call("GET /api/v1/peaks?since=2026-12-01T00:00:00Z", "", nil, ok)
+	c.call("GET /api/v1/peaks?since=yesterday", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/history?region=*&model=*", "", nil, ok)
 	c.call("GET /api/v1/preflight?drain=us-east&weight=eu-west=100", "", nil, ok)
 	c.call("GET /api/v1/shadow", "", nil, http.StatusNotFound) // on success it has the type of /api/v1/answers

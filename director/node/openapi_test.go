@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/internal/repricing"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -68,6 +69,8 @@ var operations = []operation{
 	{pattern: "GET /api/v1/warnings", id: "listWarnings", summary: "List problems that no region's state shows", response: []string{}},
 	{pattern: "GET /api/v1/history", id: "getHistory", summary: "Get the last hour of a model in a region", response: adminapi.History{},
 		params: []string{"region!: The region's name, or * for the sum of all", "model!: The model's name; in a sum also *"}},
+	{pattern: "GET /api/v1/peaks", id: "getPeaks", summary: "Get each model's busiest minute and its pods' measured speed", response: peaks.Report{},
+		params: []string{"since: An RFC 3339 time on the first day to include; by default all days"}},
 	{pattern: "GET /api/v1/events", id: "listEvents", summary: "List recent events, newest first", response: []adminapi.Event{},
 		params: []string{"region: List only this region's events"}},
 	{pattern: "GET /api/v1/whatif", id: "getWhatIf", summary: "Plan without a region", response: adminapi.WhatIf{},

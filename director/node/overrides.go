@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/survival"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -61,7 +62,14 @@ func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
 	if o.Clients.IsValid() {
 		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
 	}
-	return preflight.Try(in, now, *o)
+	return n.tryOverrides(*o).Strains
+}
+
+func (n *Node) tryOverrides(all ...override.Override) survival.Check {
+	in := &n.loop.state.Load().inputs
+	base := preflight.NewBaseline(*in, n.opts.Now())
+	after, planned := base.Try(all...)
+	return survival.Try(base.Table, after, planned, in, n.peaks.figures().loads)
 }
 
 // validateOverrideTarget rejects a new override that names an unknown region or model, because such an override,

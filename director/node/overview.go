@@ -167,7 +167,7 @@ func (n *Node) adminWhatIf(r *http.Request) (any, error) {
 		d.whatIfState, d.whatIfs = w, map[regions.ID]adminapi.WhatIf{}
 	}
 	if _, cached := d.whatIfs[region]; !cached {
-		d.whatIfs[region] = overview.WhatIf(&w.inputs, w.table.Made, region)
+		d.whatIfs[region] = overview.WhatIf(&w.inputs, n.peaks.figures().loads, w.table.Made, region)
 	}
 	return d.whatIfs[region], nil
 }
@@ -229,5 +229,5 @@ func (n *Node) checkResilience(ctx context.Context) {
 		}
 	}()
 	w := n.loop.state.Load()
-	result = overview.Resilience(ctx, &w.inputs, w.table.Made)
+	result = overview.Resilience(ctx, &w.inputs, n.peaks.figures().loads, w.table.Made)
 }

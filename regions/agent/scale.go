@@ -31,7 +31,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 	}
 	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{
 		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
-		LowSpilledOut: lowOut, PodSize: a.pool.PodSize,
+		LowSpilledOut: lowOut, PodSize: a.pool.PodSize, Previous: a.facts.Load(),
 	})
 }
 

@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -16,6 +17,8 @@ type Traffic struct {
 	Failover map[regions.ModelName]regions.MilliSlots
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
 	PodSize func(regions.ModelName) (fitting, configured regions.MilliSlots)
+	// Previous is the agent's last result of [NewFacts], or nil.
+	Previous *Facts
 }
 
 // NewFacts returns the facts for the given models. It ignores traffic for other models, since more local pods
@@ -23,6 +26,12 @@ type Traffic struct {
 func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traffic) *Facts {
 	f := &Facts{At: now, Complete: complete}
 	f.Models = slices.Grow(f.Models, len(models))
+	largest := map[regions.ModelName]regions.MilliSlots{}
+	if t.Previous != nil {
+		for _, m := range t.Previous.Models {
+			largest[m.Name] = m.largestPod
+		}
+	}
 	for _, m := range models {
 		fitting, configured := t.PodSize(m.Name)
 		failover, hasFailover := t.Failover[m.Name]
@@ -32,8 +41,21 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
 			Low: m.LowInFlight + m.LowQueued, LowSpilledOut: t.LowSpilledOut[m.Name],
 			Failover: failover, HasFailover: hasFailover,
-			backlog: backlogOf(&m),
+			backlog: backlogOf(&m), largestPod: largestPod(&m, fitting, largest[m.Name]),
 		})
 	}
 	return f
+}
+
+// largestPod returns the next value of that field of [Model]. Pods that have run nothing begin with their first guess.
+func largestPod(m *regions.ModelStatus, fitting, before regions.MilliSlots) regions.MilliSlots {
+	const firstGuess = 8
+	switch pods := regions.MilliSlots(m.Pods.Taking()); {
+	case pods == 0:
+		return before
+	case m.Unproven:
+		return max(m.Proven/pods, cmp.Or(before, min(m.Slots/pods, regions.Slots(firstGuess))))
+	default:
+		return fitting
+	}
 }

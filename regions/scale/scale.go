@@ -65,6 +65,8 @@ type Model struct {
 	HasFailover bool
 
 	backlog backlog
+	// largestPod is the most that a pod has counted for since its size was last known.
+	largestPod regions.MilliSlots
 }
 
 // Slots is the demand for one model.
@@ -123,7 +125,13 @@ func (m *Model) LowPods() float64 {
 
 // FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. It returns false if the
 // figure is unknown.
-func (m *Model) FailoverPods() (float64, bool) { return m.podsOrFirst(m.Failover), m.HasFailover }
+//
+// Each added pod gets less load, and so proves less. An unproven size therefore does not shrink, or the figure would rise
+// with the pods that follow it.
+func (m *Model) FailoverPods() (float64, bool) {
+	sized := Model{PodSlots: max(m.PodSlots, m.largestPod)}
+	return sized.podsOrFirst(m.Failover), m.HasFailover
+}
 
 func (m *Model) podsOrFirst(load regions.MilliSlots) float64 {
 	if m.PodSlots <= 0 && load > 0 {

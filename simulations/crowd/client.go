@@ -74,7 +74,7 @@ func (q *request) run(ctx context.Context) {
 	}
 	out := simulations.Request{
 		Arrived: q.arrived, First: q.first, Region: q.server, Failed: err != nil, Cut: err != nil && q.begun,
-		Resumed: q.resumed, Forwarded: q.forwarded, Away: q.server != q.place.near, Sent: q.sent,
+		Resumed: q.resumed, Forwarded: q.forwarded, Away: q.server != q.place.near, Sent: q.sent, Model: q.load.spec.Model,
 	}
 	if err != nil {
 		q.crowd.countError(err)

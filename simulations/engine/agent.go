@@ -207,7 +207,7 @@ func (a *agent) status(now time.Time) *regions.Status {
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
 			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
-			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize,
+			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize, Previous: a.facts,
 		})
 	}
 	if a.region.slotFactor != 1 {

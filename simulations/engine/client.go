@@ -34,7 +34,8 @@ type request struct {
 	onEnd              func() // reports the end to the edge proxy; may be nil
 	done, begun        bool
 	firstAt            time.Duration
-	server             int // region whose pod serves the request
+	travel             time.Duration // until it first reached a gateway, plus the way back
+	server             int           // region whose pod serves the request
 	sent               int
 	forwarded, resumed bool
 }
@@ -265,6 +266,9 @@ func (q *request) arrive() {
 		q.after(q.rtt()/2, func() { q.lose(retry.Sent) })
 		return
 	}
+	if q.travel == 0 {
+		q.travel = q.w.clock.Now() - q.arrived + q.w.net.Clients[q.client.cell][q.region]/2
+	}
 	q.server = q.region
 	q.noteRegion(q.region)
 	who := q.w.population.identity(int(q.client.cell), q.client.prefix)
@@ -420,10 +424,13 @@ func (q *request) finish(failed bool) {
 	q.done = true
 	out := simulations.Request{
 		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.resumed,
-		Forwarded: q.forwarded, Away: q.server != q.w.nearest[q.client.cell], Sent: q.sent,
+		Forwarded: q.forwarded, Away: q.server != q.w.nearest[q.client.cell], Sent: q.sent, Model: q.model,
 	}
 	if q.begun {
 		out.First = q.firstAt - q.arrived
+		if q.w.drill.Clients.TimedAtGateway {
+			out.First = max(time.Microsecond, out.First-q.travel)
+		}
 	}
 	if failed {
 		out.Region = -1

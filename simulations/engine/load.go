@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
+	"github.com/rhumb-lb/rhumb/simulations/internal/podkind"
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
 )
 
@@ -103,7 +104,7 @@ func rateForFill(d *simulations.Drill, spec *simulations.Load, prompt, answer fl
 
 // podThroughput returns the requests per second of one pod at the given slot utilization.
 func podThroughput(m simulations.Model, utilization, prompt, answer float64) (float64, error) {
-	kind, err := gpu.ByName(m.GPU)
+	kind, err := podkind.Of(&m)
 	if err != nil {
 		return 0, err
 	}

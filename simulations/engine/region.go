@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/scale"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
+	"github.com/rhumb-lb/rhumb/simulations/internal/podkind"
 )
 
 // region is a simulated region with its pods and agents.
@@ -53,7 +53,7 @@ func (w *World) newRegion(i int, spec *simulations.Region, at regions.Location) 
 // begin creates the region's pods and starts its agents.
 func (r *region) begin() error {
 	for i := range r.spec.Models {
-		kind, err := gpu.ByName(r.spec.Models[i].GPU)
+		kind, err := podkind.Of(&r.spec.Models[i])
 		if err != nil {
 			return err
 		}
@@ -168,7 +168,7 @@ func (r *region) scale(m regions.ModelName, to int, start time.Duration) {
 	}
 	i := slices.IndexFunc(r.spec.Models, func(x simulations.Model) bool { return m == "" || x.Name == m })
 	for n := len(have); n < to; n++ {
-		kind, err := gpu.ByName(r.spec.Models[i].GPU)
+		kind, err := podkind.Of(&r.spec.Models[i])
 		if err != nil {
 			return // already validated in begin
 		}

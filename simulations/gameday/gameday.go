@@ -65,13 +65,15 @@ type Answer struct {
 type Options struct {
 	Drill *simulations.Drill
 	Fleet Fleet
-	// Ask sends one probe request on a new connection.
+	// Ask sends one probe request on a new connection. If it is nil, none are sent.
 	Ask func(context.Context) Answer
 	// Every is the interval between probe requests.
 	Every time.Duration
 	// Abort is the highest tolerated fraction of failures among the last 20 probes. Above it, the
 	// drill stops and its overrides are removed.
 	Abort float64
+	// Ramp is how long Fleet takes to bring a drain into full effect.
+	Ramp time.Duration
 	// Say receives progress messages.
 	Say func(string)
 }
@@ -229,6 +231,9 @@ func (d *runner) run(until context.Context) (err error) {
 	probe, poll := time.NewTicker(d.Every), time.NewTicker(time.Second)
 	defer probe.Stop()
 	defer poll.Stop()
+	if d.Ask == nil {
+		probe.Stop()
+	}
 	todo := steps(d.Drill)
 	next := time.NewTimer(todo[0].at)
 	defer next.Stop()
@@ -334,13 +339,17 @@ func (d *runner) pollFleet(ctx context.Context) error {
 // if the region had no clients before the override, because no change could be seen.
 func (d *runner) checkEffect(o Order, e *effect) error {
 	now := d.sent[o.Region]
+	timeout := effectTimeout
+	if o.Do == simulations.Drain {
+		timeout += d.Ramp
+	}
 	switch {
 	case e.shown || e.before == 0:
 	case now == 0, o.Do == simulations.Weight && now < e.before:
 		e.shown = true
 		d.logEvent("%s: directors route %.0f%% of clients to the region (was %.0f%%)", o, 100*now, 100*e.before)
-	case d.now()-e.given > effectTimeout:
-		return fmt.Errorf("%s: %w: after %s directors still route %.0f%% of clients to the region", o, errNoEffect, effectTimeout, 100*now)
+	case d.now()-e.given > timeout:
+		return fmt.Errorf("%s: %w: after %s directors still route %.0f%% of clients to the region", o, errNoEffect, timeout, 100*now)
 	}
 	return nil
 }

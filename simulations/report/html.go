@@ -33,6 +33,7 @@ var (
 type view struct {
 	CSS, PlotCSS template.CSS
 	JS, PlotJS   template.JS
+	Opening      template.HTML
 	Drills       []*drillView
 	Data         []plot
 }
@@ -82,8 +83,12 @@ type plot struct {
 
 // HTML writes a self-contained page that charts each run against its drill's faults, with runs
 // of the same drill side by side.
-func HTML(w io.Writer, runs []Run) error {
+func HTML(w io.Writer, runs []Run) error { return HTMLAfter(w, "<h1>Drills</h1>", runs) }
+
+// HTMLAfter is like [HTML], but the page begins with the given markup in place of its heading.
+func HTMLAfter(w io.Writer, opening template.HTML, runs []Run) error {
 	v := view{
+		Opening: opening, Data: []plot{},
 		CSS: template.CSS(styleText), PlotCSS: template.CSS(plotStyle), // trusted embedded files
 		JS: template.JS(scriptText), PlotJS: template.JS(plotScript),
 	}

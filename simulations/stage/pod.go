@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
+	"github.com/rhumb-lb/rhumb/simulations/internal/podkind"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
@@ -49,7 +50,7 @@ func (r *site) startPods() error {
 // newPod adds and starts a pod. If loads is true, the pod is not ready until the model's load time
 // has passed.
 func (r *site) newPod(m *simulations.Model, loads bool) error {
-	kind, err := gpu.ByName(m.GPU)
+	kind, err := podkind.Of(m)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,4 @@
 // Package fleetdrill writes a drill that describes a running fleet. It performs no I/O.
-//
-// Simulated pods are not as fast as the real ones, so the drill reproduces how full the fleet's slots are, and not
-// its rate of requests.
 package fleetdrill
 
 import (
@@ -16,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -26,15 +24,20 @@ type Fleet struct {
 	// Members and TTL are zero for an agent outside a fleet.
 	Members []adminapi.Member
 	TTL     time.Duration
-	// Histories holds each model's last hour in each of its regions, and Requests a sample of its requests. Both may
-	// lack any model.
-	Histories map[string][]adminapi.History
+	// Peaks covers the time from Since on. It is zero if the daemon records none.
+	Since time.Time
+	Peaks peaks.Report
+	// Unread says what could not be read.
+	Unread []string
+	// For the models without a peak, Histories holds the last hour, and Requests every region's latest requests.
+	Histories map[string]adminapi.History
 	Requests  map[string][]usage.Request
 }
 
 // writer collects the lines of a drill, and the guesses that it rests on.
 type writer struct {
 	*Fleet
+	loads    []*load
 	text     strings.Builder
 	warnings []string
 }
@@ -45,25 +48,25 @@ func (w *writer) warn(format string, args ...any) {
 	w.warnings = append(w.warnings, fmt.Sprintf(format, args...))
 }
 
-// Write returns a valid drill in which the fleet loses its busiest region, or a pod if it has only one region. The
+// Write returns a valid drill in which the fleet loses its largest region, or a pod if it has only one region. The
 // warnings say what the drill leaves out or assumes.
 func Write(f *Fleet) (drill []byte, warnings []string, err error) {
-	w := &writer{Fleet: f}
-	loads := w.loads()
-	if len(loads) == 0 {
+	w := &writer{Fleet: f, warnings: slices.Concat(f.Unread, f.Peaks.Warnings)}
+	w.checkHistory()
+	w.selectLoads()
+	if len(w.loads) == 0 {
 		return nil, nil, errors.New("no model has a pod in rotation, so there is nothing to drill; see rhumb status pods")
 	}
-	w.line("# Simulated pods differ from real ones in speed, so each load matches the share of slots in use, not the request rate.")
-	w.line("# Edit the timeline to try other faults, and raise fill to find the fleet's limit.")
-	w.line("about: %q", fmt.Sprintf("%s at %s.", cmp.Or(f.Overview.Zone, "A standalone gateway"), f.Overview.Time.UTC().Format("2006-01-02 15:04 MST")))
-	w.line("for: 2m")
-	serving := w.world(loads)
-	w.clients(serving)
+	w.line("# Edit the timeline to try other faults, rate to plan for growth, and want to state your own bounds.")
+	w.line("about: %q", fmt.Sprintf("%s at %s.", f.name(), date(f.Overview.Time)))
+	serving := w.world()
+	w.clients()
 	w.line("load:")
-	for _, name := range slices.Sorted(maps.Keys(loads)) {
-		w.line("  - %s", loads[name])
+	for _, l := range w.loads {
+		w.line("  - %s", l)
 	}
-	w.timeline(serving, loads)
+	w.timeline(serving)
+	w.recorded()
 	drill = []byte(w.text.String())
 	if _, err := simulations.Parse("fleet.yaml", drill); err != nil {
 		return nil, nil, fmt.Errorf("the fleet does not fit the drill format: %w", err)
@@ -71,16 +74,16 @@ func Write(f *Fleet) (drill []byte, warnings []string, err error) {
 	return drill, w.warnings, nil
 }
 
-// world writes the regions that have any of the given models, and returns those that take clients.
-func (w *writer) world(loads map[string]*load) (serving []adminapi.Region) {
+// world writes the regions that have any of the drill's models, and returns those that take clients.
+func (w *writer) world() (serving []adminapi.Region) {
 	w.line("world:")
 	if w.TTL > 0 {
 		w.line("  ttl: %s", w.TTL)
 	}
+	w.line("  network: {jitter: 0s}")
 	w.line("  regions:")
 	for _, r := range w.Overview.Regions {
-		r.Models = slices.DeleteFunc(slices.Clone(r.Models), func(m adminapi.Model) bool { return loads[m.Name] == nil || m.Pods == 0 })
-		if len(r.Models) == 0 {
+		if !w.hasRegion(r.ID) {
 			w.warn("region %s is left out, because it has no pod in rotation for the drill's models", r.ID)
 			continue
 		}
@@ -97,16 +100,29 @@ func (w *writer) world(loads map[string]*load) (serving []adminapi.Region) {
 			serving = append(serving, r)
 		}
 		w.line("      models:")
-		for _, m := range r.Models {
-			w.line("        - {name: %q, pods: %d, slots: %d, gpu: %s}", m.Name, m.Pods, slotsPerPod(m), loads[m.Name].gpu)
+		for _, l := range w.loads {
+			if p := l.pool(r.ID); p != nil {
+				w.pool(l.Name, p)
+			}
 		}
 	}
 	return serving
 }
 
-func coordinates(lat, lon float64) string { return fmt.Sprintf(`"%.2f,%.2f"`, lat, lon) }
+func (w *writer) hasRegion(id string) bool {
+	return slices.ContainsFunc(w.loads, func(l *load) bool { return l.pool(id) != nil })
+}
 
-func slotsPerPod(m adminapi.Model) int { return max(1, int(math.Round(m.Slots/float64(m.Pods)))) }
+func (w *writer) pool(model string, p *peaks.Pool) {
+	speed := ""
+	if s := p.Speed; s != nil {
+		speed = fmt.Sprintf(", speed: {first: %s, prompt: %s, first_crowd: %.5f, token: %s, crowd: %s}",
+			s.First.Round(time.Microsecond), s.Prompt, s.FirstCrowd, s.Token.Round(time.Microsecond), s.Crowd)
+	}
+	w.line("        - {name: %q, pods: %d, slots: %.0f%s}", model, p.Pods, math.Floor(p.Slots), speed)
+}
+
+func coordinates(lat, lon float64) string { return fmt.Sprintf(`"%.2f,%.2f"`, lat, lon) }
 
 func (w *writer) agents(region string) (n int) {
 	for _, m := range w.Members {
@@ -117,49 +133,96 @@ func (w *writer) agents(region string) (n int) {
 	return n
 }
 
-// clients writes where the recent requests came from.
-func (w *writer) clients(serving []adminapi.Region) {
-	rates, total := map[string]float64{}, 0.0
-	for _, m := range w.Overview.Models {
-		for _, flow := range m.Flows {
-			at := fmt.Sprintf("%q", flow.Cell)
-			if _, err := places.Lookup(flow.Cell); err != nil { // a city or network of the fleet's own map
-				at = coordinates(flow.Lat, flow.Lon)
+// clientRates returns the peaks' requests per second from each known location.
+func (w *writer) clientRates() map[string]float64 {
+	rates := map[string]float64{}
+	for _, l := range w.loads {
+		for _, p := range l.Peak.Places {
+			at := fmt.Sprintf("%q", p.Cell)
+			if _, err := places.Lookup(p.Cell); err != nil { // a city or network of the fleet's own map
+				at = coordinates(p.Lat, p.Lon)
 			}
-			if !m.Estimated {
-				rates[at] += flow.Share * m.Rate
-				total += flow.Share * m.Rate
+			rates[at] += p.Share * l.Peak.Rate
+		}
+	}
+	return rates
+}
+
+// regionRates returns the peaks' requests per second in each region of the drill.
+func (w *writer) regionRates() map[string]float64 {
+	rates := map[string]float64{}
+	for _, l := range w.loads {
+		for _, p := range l.Pools {
+			rates[fmt.Sprintf("%q", p.Region)] += 0 // a region without a record gets the least weight
+		}
+		for _, part := range l.Peak.Regions {
+			if w.hasRegion(part.Region) {
+				rates[fmt.Sprintf("%q", part.Region)] += part.Rate
 			}
 		}
 	}
-	switch {
-	case total > 0:
-		w.line("clients:\n  places:")
-		for _, at := range slices.SortedFunc(maps.Keys(rates), func(a, b string) int { return cmp.Or(cmp.Compare(rates[b], rates[a]), cmp.Compare(a, b)) }) {
-			w.line("    - {at: %s, weight: %.0f}", at, max(1, 1000*rates[at]/total))
+	return rates
+}
+
+// clients writes where the peaks' requests came from.
+func (w *writer) clients() {
+	rates := w.clientRates()
+	if len(rates) == 0 {
+		rates = w.regionRates()
+		if !w.Overview.Standalone {
+			w.warn("the clients' locations are unknown, so they are taken to be next to the regions")
 		}
-	case w.Overview.Standalone && len(serving) > 0:
-		w.line("clients: {places: [{at: %q}]}", serving[0].ID)
-	default:
-		w.warn("no recent request came from a known location, so clients are spread by population")
-		w.line("clients: {places: world}")
+	}
+	timeout := simulations.DefaultDrill().Clients.SDK.First
+	for _, l := range w.loads {
+		timeout = max(timeout, 2*l.bound())
+	}
+	w.line("clients:")
+	w.line("  timed_at_gateway: true")
+	w.line("  sdk: {first: %s}", timeout)
+	w.line("  places:")
+	for _, at := range slices.SortedFunc(maps.Keys(rates), func(a, b string) int { return cmp.Or(cmp.Compare(rates[b], rates[a]), cmp.Compare(a, b)) }) {
+		w.line("    - {at: %s, weight: %.0f}", at, max(1, 1000*rates[at]))
 	}
 }
 
-// timeline writes one fault and what clients should see.
-func (w *writer) timeline(serving []adminapi.Region, loads map[string]*load) {
-	if len(serving) == 0 {
-		w.warn("every region is drained, so the drill has no fault")
-		return
+// timeline writes one fault and what clients should see once they have moved.
+func (w *writer) timeline(serving []adminapi.Region) {
+	settle := 30 * time.Second // until pods are as full as they get
+	for _, l := range w.loads {
+		settle = max(settle, min(time.Hour, 2*l.serviceTime()))
 	}
-	busiest := slices.MaxFunc(serving, func(a, b adminapi.Region) int { return cmp.Compare(a.Share, b.Share) })
-	w.line("timeline:")
-	if len(serving) > 1 {
-		w.line("  - {at: 30s, do: lose-region, region: %q}", busiest.ID)
-	} else {
-		model := slices.MaxFunc(busiest.Models, func(a, b adminapi.Model) int { return cmp.Compare(loads[a.Name].fill, loads[b.Name].fill) })
-		w.line("  - {at: 30s, do: crash, region: %q, model: %q, pods: 1}", busiest.ID, model.Name)
+	moved := 2*settle + w.TTL.Round(time.Second)
+	w.line("for: %s", moved+4*settle)
+	w.line("warm: %s", settle-10*time.Second)
+	switch len(serving) {
+	case 0:
+		w.warn("every region is drained, so the drill has no fault")
+	case 1:
+		w.line("timeline:")
+		for _, l := range w.loads {
+			if l.pool(serving[0].ID) != nil {
+				w.line("  - {at: %s, do: crash, region: %q, model: %q, pods: 1}", settle, serving[0].ID, l.Name)
+			}
+		}
+	default:
+		largest := slices.MaxFunc(serving, func(a, b adminapi.Region) int {
+			return cmp.Or(cmp.Compare(w.pods(a.ID), w.pods(b.ID)), cmp.Compare(a.Share, b.Share))
+		})
+		w.line("timeline:")
+		w.line("  - {at: %s, do: lose-region, region: %q}", settle, largest.ID)
 	}
 	w.line("want:")
-	w.line("  - {from: %ds, errors: 0, cut_streams: 0}", min(100, 55+int(w.TTL.Seconds())))
+	for _, l := range w.loads {
+		w.line("  - {from: %s, model: %q, ttft_p99: <%s, error_share: <=0.1%%}", moved, l.Name, l.bound())
+	}
+}
+
+func (w *writer) pods(region string) (n int) {
+	for _, l := range w.loads {
+		if p := l.pool(region); p != nil {
+			n += p.Pods
+		}
+	}
+	return n
 }

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
 func write(t *testing.T, f *Fleet, warnings ...string) *simulations.Drill {
@@ -28,54 +31,92 @@ func write(t *testing.T, f *Fleet, warnings ...string) *simulations.Drill {
 	return d
 }
 
-// history returns samples of the given loads, 10 s apart.
-func history(loads ...float32) (h adminapi.History) {
-	for i, load := range loads {
-		h.Points = append(h.Points, adminapi.Point{Time: time.Unix(int64(10*i), 0), InFlight: load})
+const model = `org/llama: "70b" #1`
+
+var (
+	noon  = time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
+	speed = &podspeed.Speed{First: 100 * time.Millisecond, Token: 100 * time.Millisecond}
+)
+
+// recordedFleet has a drained region, and two that each complete 4 requests a second.
+func recordedFleet(rate float64) *Fleet {
+	pool := func(region string) peaks.Pool { return peaks.Pool{Region: region, Pods: 2, Slots: 10, Speed: speed} }
+	peak := peaks.Peak{
+		At: noon.AddDate(0, 0, -3), Rate: rate, Regions: []peaks.Part{{Region: "eu", Pods: 3, Rate: rate}},
+		Shape:  peaks.Shape{Sample: 100, Prompt: peaks.Lengths{Mean: 226.1, Sigma: 0.5}, Answer: peaks.Lengths{Mean: 50}, Streams: 1, Unqueued: usage.Duration(time.Second)},
+		Places: []peaks.Place{{Cell: "NO", Share: 0.75}, {Cell: "office", Lat: 1, Lon: 2, Share: 0.25}},
 	}
-	return h
+	return &Fleet{
+		TTL: 10 * time.Second, Since: noon.AddDate(0, 0, -7),
+		Members: []adminapi.Member{{Role: "agent", Region: "eu", State: "alive"}, {Role: "agent", Region: "eu", State: "alive"}, {Role: "agent", Region: "eu", State: "left"}},
+		Overview: adminapi.Overview{Time: noon, Regions: []adminapi.Region{
+			{ID: "ap", State: "draining", Share: 0.5},
+			{ID: "eu", State: "ready", Lat: 53.35, Lon: -6.26, Share: 0.2, Models: []adminapi.Model{{Name: "other", Pods: 2, Slots: 20}}},
+			{ID: "us", State: "ready", Share: 0.3},
+		}},
+		Peaks: peaks.Report{Since: noon.AddDate(0, -1, 0), Hours: 7 * 24, Models: []peaks.Model{{Name: model, Peak: peak, Pools: []peaks.Pool{pool("ap"), pool("eu"), pool("us")}}}},
+	}
 }
 
 func TestFleet(t *testing.T) {
-	const model = `org/llama: "70b" #1`
-	models := func(pods int) []adminapi.Model {
-		return []adminapi.Model{{Name: model, Pods: pods, Slots: float64(10 * pods)}, {Name: "alias", Pods: pods, Slots: float64(10 * pods)}}
-	}
-	request := func(input int64, streamed bool) usage.Request {
-		return usage.Request{Streamed: streamed, Record: usage.Record{
-			Outcome: usage.Served, Took: usage.Duration(500 * time.Millisecond), Tokens: usage.Tokens{Input: input, Output: 100},
-		}}
-	}
-	d := write(t, &Fleet{
-		TTL:     10 * time.Second,
-		Members: []adminapi.Member{{Role: "agent", Region: "eu", State: "alive"}, {Role: "agent", Region: "eu", State: "alive"}, {Role: "agent", Region: "eu", State: "left"}},
-		Overview: adminapi.Overview{
-			Regions: []adminapi.Region{
-				{ID: "ap", State: "draining", Share: 0.5, Models: models(2)},
-				{ID: "eu", State: "ready", Lat: 53.35, Lon: -6.26, Share: 0.2, Models: models(4)},
-				{ID: "sa", State: "ready", Models: models(0)},
-				{ID: "us", State: "ready", Share: 0.3, Models: models(4)},
-			},
-			Models: []adminapi.Traffic{{Model: "alias"}, {Model: model, Rate: 8, Flows: []adminapi.Flow{
-				{Cell: "NO", Region: "eu", Share: 0.5}, {Cell: "NO", Region: "us", Share: 0.25}, {Cell: "office", Lat: 1, Lon: 2, Share: 0.25},
-			}}},
-		},
-		Histories: map[string][]adminapi.History{model: {history(0, 30, 30, 30, 30, 30, 30, 0, 50), history(10, 10, 10, 10, 10, 10, 10, 0, 10)}},
-		Requests:  map[string][]usage.Request{model: slices.Repeat([]usage.Request{request(100, true), request(400, false)}, 5)},
-	}, "model alias is left out", "region sa is left out")
-
-	eu, l := d.World.Regions[1], d.Load[0]
+	f := recordedFleet(1)
+	f.Overview.Models = []adminapi.Traffic{{Model: "other"}}
+	f.Overview.Regions = append(f.Overview.Regions, adminapi.Region{ID: "sa"})
+	d := write(t, f, "model other is left out", "region sa is left out")
+	l := d.Load[0]
 	for _, test := range [][2]any{
 		{[]any{len(d.World.Regions), d.World.Regions[0].Drained, d.World.TTL}, []any{3, true, 10 * time.Second}},
-		{eu, simulations.Region{Name: "eu", At: "53.35,-6.26", Agents: 2, Models: []simulations.Model{{Name: model, Pods: 4, Slots: 10, GPU: "h100-8b"}}}},
+		{d.World.Regions[1], simulations.Region{Name: "eu", At: "53.35,-6.26", Agents: 2, Models: []simulations.Model{{Name: model, Pods: 2, Slots: 10, GPU: simulations.GPUs[0], Speed: speed}}}},
 		{d.Clients.Places, []simulations.Place{{At: "NO", Weight: 750}, {At: "1.00,2.00", Weight: 250}}},
-		{[]any{len(d.Load), int(l.Fill), int(l.Streams)}, []any{1, 400, 500}},
-		{[]simulations.Lengths{l.Prompt, l.Answer}, []simulations.Lengths{{Median: 200, Sigma: 0.69}, {Median: 100}}},
+		{[]any{len(d.Load), l.Rate, int(l.Fill), d.Want[0].TTFTp99.Value}, []any{1, 1.0, 0, 3.0}},
+		{[]simulations.Lengths{l.Prompt, l.Answer}, []simulations.Lengths{{Median: 200, Sigma: 0.5}, {Median: 50}}},
 		{string(d.Timeline[0].Do) + " " + string(d.Timeline[0].Region), "lose-region us"},
+		{d.Recorded.Peaks[0].Date, "2027-01-05 12:00 UTC"},
 	} {
 		if !reflect.DeepEqual(test[0], test[1]) {
 			t.Errorf("got  %+v\nwant %+v", test[0], test[1])
 		}
+	}
+}
+
+func TestExportedDrillFailsAnOverload(t *testing.T) {
+	for share, holds := range map[float64]bool{0.7: true, 1.2: false} {
+		result, err := engine.Run(t.Context(), write(t, recordedFleet(4*share)), &engine.Rhumb{}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if result.Held() != holds {
+			t.Errorf("at %g of the throughput: %+v", share, result.Checks)
+		}
+	}
+}
+
+func TestSaysWhatItLacks(t *testing.T) {
+	for want, change := range map[string]func(*peaks.Report){
+		"shorter than asked: it begins at 2027-01-07": func(r *peaks.Report) { r.Since = noon.AddDate(0, 0, -1) },
+		"ran for 100 of 168 hours":                    func(r *peaks.Report) { r.Hours = 100 },
+		"is unproven in eu":                           func(r *peaks.Report) { r.Models[0].Pools[1].Unproven = true },
+		"taken to be like those in ap":                func(r *peaks.Report) { r.Models[0].Pools[1].Speed = nil },
+		"in eu also serve other models":               func(r *peaks.Report) { r.Models[0].Pools[1].Shared = true },
+		"locations are unknown":                       func(r *peaks.Report) { r.Models[0].Peak.Places = nil },
+	} {
+		f := recordedFleet(1)
+		change(&f.Peaks)
+		write(t, f, want)
+	}
+}
+
+func TestModelWithoutAPeakUsesTheLastHour(t *testing.T) {
+	var h adminapi.History
+	for i, rate := range []float32{0, 3, 3, 3, 3, 3, 3, 0, 5} {
+		h.Points = append(h.Points, adminapi.Point{Time: time.Unix(int64(10*i), 0), Rate: rate})
+	}
+	f := recordedFleet(1)
+	f.Overview.Models = []adminapi.Traffic{{Model: "other"}}
+	f.Histories = map[string]adminapi.History{"other": h}
+	d := write(t, f, "no daily peak of other", "unproven in eu", "default speed")
+	if len(d.Want) != 2 || d.Load[1].Rate != 3 || len(d.Recorded.Peaks[1].Guesses) != 1 {
+		t.Errorf("got %+v and %+v", d.Load, d.Recorded)
 	}
 }
 
@@ -84,7 +125,7 @@ func TestIdleMachine(t *testing.T) {
 		Standalone: true, Models: []adminapi.Traffic{{Model: "m"}},
 		Regions: []adminapi.Region{{ID: "local", State: "ready", Models: []adminapi.Model{{Name: "m", Pods: 2, Slots: 8}}}},
 	}}
-	if d := write(t, f, "fills half of the slots of m"); d.Load[0].Fill != 500 || d.Timeline[0].Do != "crash" {
+	if d := write(t, f, "unproven in local", "fills half of its slots"); d.Load[0].Fill != 500 || d.Timeline[0].Do != "crash" {
 		t.Errorf("got %+v and %+v", d.Load, d.Timeline)
 	}
 	f.Overview.Regions[0].Models[0].Pods = 0

@@ -1,134 +1,128 @@
 package fleetdrill
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions/usage"
-	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
 )
 
-// minSample is the fewest requests from which token lengths are estimated.
-const minSample = 10
-
-// load is one model's item in the drill's load.
+// load is one model of the drill.
 type load struct {
-	model string
-	fill  float64
-	gpu   string
-	shape string // the keys that describe the requests, if they are known
+	peaks.Model
+	guesses []string
 }
 
 // String formats the load as a YAML mapping.
 func (l *load) String() string {
-	return fmt.Sprintf("{model: %q, fill: %.3f%s}", l.model, max(0.001, l.fill), l.shape)
+	switch p := &l.Peak; {
+	case p.Rate == 0:
+		return fmt.Sprintf("{model: %q, fill: 0.5}", l.Name)
+	case p.Sample == 0:
+		return fmt.Sprintf("{model: %q, rate: %.4f}", l.Name, p.Rate)
+	default:
+		return fmt.Sprintf("{model: %q, rate: %.4f, prompt: %s, answer: %s, streams: %.2f}", l.Name, p.Rate, lognormal(p.Prompt), lognormal(p.Answer), p.Streams)
+	}
 }
 
-// loads returns the models that had requests in the last hour, by name. Aliases and adapters have none of their own, so
-// their pods are not counted twice.
-func (w *writer) loads() map[string]*load {
-	all := map[string]*load{}
-	for _, m := range w.Overview.Models {
-		var pods, slots float64
-		for _, r := range w.Overview.Regions {
-			for _, have := range r.Models {
-				if have.Name == m.Model && have.Pods > 0 {
-					pods, slots = pods+float64(have.Pods), slots+float64(have.Pods*slotsPerPod(have))
-				}
-			}
-		}
-		if pods == 0 {
-			w.warn("model %s is left out, because it has no pod in rotation", m.Model)
-			continue
-		}
-		busy := cmp.Or(busiestMinute(w.Histories[m.Model]), m.Load)
-		if busy > slots {
-			w.warn("model %s had %.0f requests at once for %.0f slots, but a drill can only fill them", m.Model, busy, slots)
-		}
-		all[m.Model] = &load{model: m.Model, fill: min(1, busy/slots), gpu: simulations.GPUs[0]}
-		all[m.Model].fit(w.Requests[m.Model], min(busy, slots)/pods)
+// lognormal formats a distribution with the given mean. Drills round lengths down.
+func lognormal(l peaks.Lengths) string {
+	sigma := min(4, math.Round(100*l.Sigma)/100)
+	median := l.Mean
+	if sigma > 0 {
+		median = (l.Mean + 0.5) / math.Exp(sigma*sigma/2)
 	}
-	isIdle := func(l *load) bool { return l.fill == 0 && l.shape == "" }
-	allIdle := !slices.ContainsFunc(slices.Collect(maps.Values(all)), func(l *load) bool { return !isIdle(l) })
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		switch l := all[name]; {
-		case allIdle:
-			l.fill = 0.5
-			w.warn("the fleet was idle for the last hour, so the drill fills half of the slots of %s", name)
-		case isIdle(l):
-			delete(all, name)
-			w.warn("model %s is left out, because it is an alias or adapter, or was idle for the last hour", name)
-		case l.shape == "":
-			w.warn("too few requests for %s have token counts, so it has the default lengths and GPU", name)
-		}
-	}
-	return all
+	return fmt.Sprintf("{median: %.1f, sigma: %g}", min(1e6, max(1, median)), sigma)
 }
 
-// busiestMinute returns the highest mean over a minute of the requests that ran or waited in all regions.
-func busiestMinute(histories []adminapi.History) (most float64) {
-	totals := map[int64]float64{} // by the Unix time of a sample
-	for _, h := range histories {
-		for _, p := range h.Points {
-			totals[p.Time.Unix()] += float64(p.InFlight + p.Queued)
-		}
+func (l *load) pool(region string) *peaks.Pool {
+	if i := slices.IndexFunc(l.Pools, func(p peaks.Pool) bool { return p.Region == region }); i >= 0 {
+		return &l.Pools[i]
 	}
-	times := slices.Sorted(maps.Keys(totals))
-	for i, first := range times {
-		minute := times[i:]
-		end, _ := slices.BinarySearch(minute, first+60)
-		sum := 0.0
-		for _, at := range minute[:end] {
-			sum += totals[at]
-		}
-		if most = max(most, sum/float64(end)); end == len(minute) {
-			break // later periods are shorter than a minute
-		}
-	}
-	return most
+	return nil
 }
 
-// fit sets the lengths of the requests from a sample, and the GPU on which they take most nearly as long when a pod
-// runs batch of them at once.
-func (l *load) fit(sample []usage.Request, batch float64) {
-	sample = slices.DeleteFunc(slices.Clone(sample), func(r usage.Request) bool { return r.Outcome != usage.Served || r.Total() == 0 })
-	if len(sample) < minSample {
-		return
-	}
-	prompt := lognormal(sample, func(r *usage.Request) int64 { return r.Input })
-	answer := lognormal(sample, func(r *usage.Request) int64 { return r.Output })
-	micros := lognormal(sample, func(r *usage.Request) int64 { return time.Duration(r.Took - r.Queue).Microseconds() })
-	streams := 0.0
-	for _, r := range sample {
-		if r.Streamed {
-			streams++
+// bound returns the longest acceptable p99 of the time to the first token. The extra second allows for a distant region.
+func (l *load) bound() time.Duration {
+	return max(2*time.Second, 2*time.Duration(l.Peak.Unqueued)+time.Second).Round(100 * time.Millisecond)
+}
+
+// serviceTime returns how long a request runs on the slowest full pod.
+func (l *load) serviceTime() time.Duration {
+	var seconds float64
+	for _, p := range l.Pools {
+		if p.Speed != nil {
+			seconds = max(seconds, podspeed.Seconds(*p.Speed, l.Peak.Prompt.Mean, l.Peak.Answer.Mean, p.Slots))
 		}
 	}
-	l.shape = fmt.Sprintf(", prompt: {median: %.0f, sigma: %.2f}, answer: {median: %.0f, sigma: %.2f}, streams: %.2f",
-		min(prompt.Median, 1e6), prompt.Sigma, min(answer.Median, 1e6), answer.Sigma, streams/float64(len(sample)))
-	nearest := math.Inf(1)
-	for _, name := range simulations.GPUs {
-		kind, _ := gpu.ByName(name) // the name is from the list of kinds
-		simulated := kind.Residence(prompt.Median, answer.Median, max(1, batch))
-		if off := math.Abs(math.Log(float64(simulated.Microseconds()) / micros.Median)); off < nearest {
-			l.gpu, nearest = name, off
+	return time.Duration(seconds) * time.Second
+}
+
+// selectLoads sets the models that had requests. Aliases have none of their own, so their pods are not counted twice.
+func (w *writer) selectLoads() {
+	var idle []*load
+	for _, name := range w.modelNames() {
+		l := &load{Model: w.measure(name)}
+		switch {
+		case len(l.Pools) == 0:
+			w.warn("model %s is left out, because it has no pod in rotation", name)
+		case l.Peak.Rate == 0:
+			l.guesses = append(l.guesses, "it had no requests, so the drill fills half of its slots")
+			idle = append(idle, l)
+		default:
+			w.loads = append(w.loads, l)
+		}
+	}
+	if len(w.loads) == 0 {
+		w.loads, idle = idle, nil
+	}
+	for _, l := range idle {
+		w.warn("model %s is left out, because it is an alias or adapter, or was idle", l.Name)
+	}
+	for _, l := range w.loads {
+		l.fillGaps()
+		if l.Peak.Unserved >= 0.01 {
+			w.warn("%.0f%% of the peak's requests for %s were refused, cut or abandoned; they count as whole requests", 100*l.Peak.Unserved, l.Name)
 		}
 	}
 }
 
-// lognormal fits a lognormal distribution to a value of the requests. Values below 1 count as 1.
-func lognormal(sample []usage.Request, value func(*usage.Request) int64) simulations.Lengths {
-	var sum, squares float64
-	for i := range sample {
-		log := math.Log(float64(max(1, value(&sample[i]))))
-		sum, squares = sum+log, squares+log*log
+func (f *Fleet) modelNames() (names []string) {
+	for _, m := range f.Overview.Models {
+		names = append(names, m.Model)
 	}
-	n := float64(len(sample))
-	return simulations.Lengths{Median: math.Exp(sum / n), Sigma: min(4, math.Sqrt(max(0, squares/n-sum*sum/n/n)))}
+	for _, m := range f.Peaks.Models {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// fillGaps gives pods of unknown speed that of another region, and notes what is guessed.
+func (l *load) fillGaps() {
+	l.Pools = slices.Clone(l.Pools)
+	measured := slices.IndexFunc(l.Pools, func(p peaks.Pool) bool { return p.Speed != nil })
+	var shared []string
+	for i := range l.Pools {
+		p := &l.Pools[i]
+		if p.Shared {
+			shared = append(shared, p.Region)
+		}
+		if p.Speed == nil && measured >= 0 {
+			like := l.Pools[measured]
+			p.Speed = like.Speed
+			p.Slots = like.Slots
+			l.guesses = append(l.guesses, fmt.Sprintf("its pods in %s have served too few requests, and are taken to be like those in %s", p.Region, like.Region))
+		}
+	}
+	if measured < 0 {
+		l.guesses = append(l.guesses, "its pods have served too few requests, and have the default speed")
+	}
+	if len(shared) > 0 {
+		l.guesses = append(l.guesses, fmt.Sprintf("its pods in %s also serve other models, which the drill runs on separate pods", strings.Join(shared, ", ")))
+	}
 }

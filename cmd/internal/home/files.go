@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
@@ -106,7 +107,7 @@ func memberFiles(dir string) []File {
 			{Counts, "member/director.state.limits", state + ".limits", nil},
 			{FleetTotals, "member/director.state.usage", state + totals.DirectorSuffix, nil},
 		},
-		patterns(Disposable, "", state, state+".changes", a.CountsFile()+".capacity"),
+		patterns(Disposable, "", state, state+".changes", state+peaks.Suffix, a.CountsFile()+".capacity"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
 		patterns(Setup, dir, scaffold.AdminTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),

@@ -273,7 +273,7 @@ func (f *findings) addResilience(r *adminapi.Resilience, aliases map[string]stri
 	var names []string
 	var worst *adminapi.Loss
 	for _, m := range r.Models {
-		if !m.Survives && m.Worst != nil && aliases[m.Model] == "" {
+		if len(m.Needs) > 0 && aliases[m.Model] == "" {
 			names, worst = append(names, m.Model), m.Worst
 		}
 	}

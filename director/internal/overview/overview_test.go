@@ -74,7 +74,7 @@ func TestFlowsWithoutLocatedClients(t *testing.T) {
 	if got := Traffic(plan(in), in, nil)[0]; !got.Estimated || len(got.Flows) != 3 {
 		t.Errorf("estimated %t, flows %+v; want an estimated flow for each cell", got.Estimated, got.Flows)
 	}
-	if got := WhatIf(in, noon, "eu").Models[0].Moves; len(got) == 0 || got[0].From != "eu" || got[0].To != "us" {
+	if got := WhatIf(in, fastPods, noon, "eu").Models[0].Moves; len(got) == 0 || got[0].From != "eu" || got[0].To != "us" {
 		t.Errorf("moves %+v, want eu to us first", got)
 	}
 	in.Demand.Cells["llama"]["EU"] = 5
@@ -102,7 +102,7 @@ func TestMovesInALargeFleet(t *testing.T) {
 }
 
 func TestWhatIfMatchesADrainAndALoss(t *testing.T) {
-	predicted := WhatIf(fleet(50), noon, "eu").Models[0]
+	predicted := WhatIf(fleet(50), fastPods, noon, "eu").Models[0]
 	if !predicted.Loss.Survives || predicted.Moves[0].From != "eu" || predicted.Moves[0].To != "us" {
 		t.Fatalf("predicted %+v", predicted)
 	}
@@ -137,7 +137,7 @@ func TestResilience(t *testing.T) {
 		"a restricted host":  {restricted, 0, "survives false, needs [ap], add 1"},
 		"already out of all": {lose(fleet(0), "eu"), 1, "survives false, needs [], add 0"},
 	} {
-		m, add := Resilience(t.Context(), test.in, noon).Models[test.model], 0
+		m, add := Resilience(t.Context(), test.in, fastPods, noon).Models[test.model], 0
 		if m.Worst != nil {
 			add = m.Worst.AddPods
 		}
@@ -147,14 +147,14 @@ func TestResilience(t *testing.T) {
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := Resilience(canceled, fleet(0), noon); got != nil {
+	if got := Resilience(canceled, fleet(0), fastPods, noon); got != nil {
 		t.Errorf("after cancellation: %+v", got)
 	}
 }
 
 // TestAddedPodsSuffice follows the advice of a what-if, and checks that one pod fewer would not do.
 func TestAddedPodsSuffice(t *testing.T) {
-	advice := WhatIf(fleet(79), noon, "eu").Models[0].Loss
+	advice := WhatIf(fleet(79), fastPods, noon, "eu").Models[0].Loss
 	for _, pods := range []int{advice.AddPods - 1, advice.AddPods} {
 		in := fleet(79)
 		for _, r := range in.Snapshot.Reports {
@@ -163,7 +163,7 @@ func TestAddedPodsSuffice(t *testing.T) {
 			}
 		}
 		in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
-		if got := WhatIf(in, noon, "eu").Models[0].Loss; got.Survives != (pods == advice.AddPods) {
+		if got := WhatIf(in, fastPods, noon, "eu").Models[0].Loss; got.Survives != (pods == advice.AddPods) {
 			t.Errorf("with %d more pods in %q: %+v", pods, advice.AddIn, got)
 		}
 	}
@@ -374,6 +374,6 @@ func BenchmarkLargeFleet(b *testing.B) {
 		})
 	}
 	run("Traffic", func() { Traffic(table, in, nil) })
-	run("WhatIf", func() { WhatIf(in, noon, "r7") })
-	run("Resilience", func() { Resilience(b.Context(), in, noon) })
+	run("WhatIf", func() { WhatIf(in, fastPods, noon, "r7") })
+	run("Resilience", func() { Resilience(b.Context(), in, fastPods, noon) })
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -102,6 +103,19 @@ func cellShares(in *director.Inputs, m regions.ModelName) (shares []float64, est
 		}
 	}
 	return shares, estimated
+}
+
+// Places returns the largest known locations of a model's recent clients.
+func Places(in *director.Inputs, m regions.ModelName) (out []peaks.Place) {
+	const most = 16
+	shares, estimated := cellShares(in, m)
+	for i, c := range in.Cells {
+		if !estimated && c.Known && shares[i] > 0 {
+			out = append(out, peaks.Place{Cell: string(c.ID), Lat: round(float64(c.Location.Lat) / 1e6), Lon: round(float64(c.Location.Lon) / 1e6), Share: round(shares[i])})
+		}
+	}
+	slices.SortStableFunc(out, func(a, b peaks.Place) int { return cmp.Compare(b.Share, a.Share) })
+	return slices.Clone(out[:min(len(out), most)])
 }
 
 // flows returns where a plan sends a model's clients, and which of them it sends past their nearest region. It follows

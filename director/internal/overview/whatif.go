@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/survival"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -17,6 +18,7 @@ import (
 // outage is a pair of plans, with and without one region.
 type outage struct {
 	in            *director.Inputs
+	loads         survival.Loads
 	region        int // index into the tables' regions
 	before, after *director.Table
 	strains       []preflight.Strain
@@ -24,21 +26,21 @@ type outage struct {
 
 // planOutage plans without a region by draining it. Once clients have moved, a drain and a loss have the same effect:
 // the region's load goes to the others.
-func planOutage(base *preflight.Baseline, in *director.Inputs, region int) *outage {
+func planOutage(base *preflight.Baseline, in *director.Inputs, loads survival.Loads, region int) *outage {
 	now := base.Table.Made
 	after, strains := base.Try(override.Override{
 		Do: override.Drain, Region: base.Table.Regions[region].ID, At: override.Next(now, base.Table.Orders.Newest), Expires: now.Add(time.Hour),
 	})
-	return &outage{in: in, region: region, before: base.Table, after: after, strains: strains}
+	return &outage{in: in, loads: loads, region: region, before: base.Table, after: after, strains: strains}
 }
 
 // WhatIf returns the plan without a region, which must be in the snapshot. in are the inputs of the plan made at the
 // given time.
-func WhatIf(in *director.Inputs, planned time.Time, id regions.ID) adminapi.WhatIf {
+func WhatIf(in *director.Inputs, loads survival.Loads, planned time.Time, id regions.ID) adminapi.WhatIf {
 	base := preflight.NewBaseline(*in, planned)
-	o := planOutage(base, in, slices.IndexFunc(base.Table.Regions, func(p director.Place) bool { return p.ID == id }))
+	o := planOutage(base, in, loads, slices.IndexFunc(base.Table.Regions, func(p director.Place) bool { return p.ID == id }))
 	out := adminapi.WhatIf{Region: string(id), Planned: planned, Strains: []string{}, Models: []adminapi.ModelWhatIf{}}
-	for _, s := range o.strains {
+	for _, s := range survival.Try(o.before, o.after, o.strains, in, loads).Strains {
 		out.Strains = append(out.Strains, s.String())
 	}
 	for _, m := range o.before.Models() {
@@ -55,7 +57,7 @@ func WhatIf(in *director.Inputs, planned time.Time, id regions.ID) adminapi.What
 
 // Resilience plans without each region in turn, which takes as long as one plan per region. It returns nil if ctx is
 // canceled first.
-func Resilience(ctx context.Context, in *director.Inputs, planned time.Time) *adminapi.Resilience {
+func Resilience(ctx context.Context, in *director.Inputs, loads survival.Loads, planned time.Time) *adminapi.Resilience {
 	base := preflight.NewBaseline(*in, planned)
 	models := base.Table.Models()
 	out := &adminapi.Resilience{Planned: planned, Models: make([]adminapi.ModelResilience, len(models))}
@@ -63,13 +65,13 @@ func Resilience(ctx context.Context, in *director.Inputs, planned time.Time) *ad
 		if ctx.Err() != nil {
 			return nil
 		}
-		o := planOutage(base, in, region)
+		o := planOutage(base, in, loads, region)
 		for i, m := range models {
 			if usableCapacity(base.Table.Services[m], region) == 0 {
 				continue
 			}
 			result, loss := &out.Models[i], o.loss(m, o.shifts(m))
-			if !loss.Survives {
+			if !loss.Survives && loss.Unproven == "" {
 				result.Needs = append(result.Needs, loss.Region)
 			}
 			if result.Worst == nil || isWorse(&loss, result.Worst) {
@@ -79,7 +81,7 @@ func Resilience(ctx context.Context, in *director.Inputs, planned time.Time) *ad
 	}
 	for i, m := range models {
 		result := &out.Models[i]
-		result.Model, result.Survives = string(m), result.Worst != nil && len(result.Needs) == 0
+		result.Model, result.Survives = string(m), result.Worst != nil && result.Worst.Survives
 	}
 	return out
 }
@@ -87,6 +89,9 @@ func Resilience(ctx context.Context, in *director.Inputs, planned time.Time) *ad
 func isWorse(a, b *adminapi.Loss) bool {
 	if a.Unavailable != b.Unavailable {
 		return a.Unavailable
+	}
+	if a.Survives != b.Survives {
+		return b.Survives
 	}
 	return cmp.Or(cmp.Compare(a.AddPods, b.AddPods), cmp.Compare(b.Capacity, a.Capacity)) > 0
 }
@@ -126,13 +131,19 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 			}
 		}
 	}
-	switch {
+	switch verdict := survival.Judge(o.after, o.in, o.loads, m); {
 	case out.Unavailable:
 		out.AddPods = o.podsFor(lost, id, m)
-	case busiest != nil:
+	case busiest != nil && !verdict.Guessed:
 		out.AddPods, out.AddIn = o.podsFor(excess, regions.ID(busiest.Region), m), busiest.Region
-	default:
+		out.AddPods = max(out.AddPods, verdict.AddPods)
+	case verdict.Excess > 0:
+		out.AddPods = verdict.AddPods
+		out.AddIn = string(verdict.AddIn)
+	case verdict.Fits && busiest == nil:
 		out.Survives = true
+	default:
+		out.Unproven = survival.HowToProve
 	}
 	return out
 }

@@ -58,6 +58,16 @@ func (d *Demand) Size(capacity []float64, grows func(region int) bool) (sized []
 	return f.capacity, shortfall
 }
 
+// Unplaced returns the load that does not fit in the given capacities. It leaves out load that has no region.
+func (d *Demand) Unplaced(capacity []float64) float64 {
+	none := len(capacity) // a further, empty region is the one to lose
+	f := fleet{capacity: append(slices.Clone(capacity), 0), used: make([]float64, none+1)}
+	for _, g := range d.groups {
+		f.groups = append(f.groups, group{share: g})
+	}
+	return f.lose(none)
+}
+
 // mostRegions returns how many regions may grow for a load: one for each pod that it fills, and one to lose.
 func (d *Demand) mostRegions(load float64) int {
 	if d.Pod <= 0 {

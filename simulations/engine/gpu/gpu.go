@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
 )
 
 // Kind is the performance profile of a model on a GPU or group of GPUs.
@@ -23,6 +25,8 @@ type Kind struct {
 	Room int
 	// Load is the time from process start until the model is ready.
 	Load time.Duration
+	// Measured, if not nil, gives the time to the first token in place of Prompt.
+	Measured *podspeed.Speed
 }
 
 // Fractions of full speed at which decode and prefill run when they overlap. With these, the
@@ -74,6 +78,9 @@ func ByName(name string) (Kind, error) {
 // Residence returns the service time of a request: how long it holds a slot at the given mean
 // batch size, which includes the request itself.
 func (k Kind) Residence(prompt, answer, batch float64) time.Duration {
+	if k.Measured != nil {
+		return time.Duration(podspeed.Seconds(*k.Measured, prompt, answer, batch) * float64(time.Second))
+	}
 	read := prompt / k.Prompt
 	token := k.Token.Seconds() + max(0, batch-1)*k.Crowd.Seconds()
 	// Prefill and decode slow each other down while they overlap.
@@ -208,6 +215,9 @@ func (p *Pod) rates() (read, grow float64) {
 	if p.hung {
 		return 0, 0
 	}
+	if p.kind.Measured != nil {
+		return p.measuredRates()
+	}
 	if n := len(p.decoding); n > 0 {
 		grow = 1 / (p.kind.Token + time.Duration(n-1)*p.kind.Crowd).Seconds() / p.slower
 	}
@@ -227,8 +237,8 @@ func (p *Pod) advance() {
 	passed := (now - p.since).Seconds()
 	p.since = now
 	read, grow := p.rates()
-	if len(p.prefilling) > 0 {
-		p.prefilling[0].unread -= read * passed
+	for _, s := range p.beingRead() {
+		s.unread -= read * passed
 	}
 	p.count += grow * passed
 }
@@ -250,9 +260,8 @@ func (p *Pod) step() {
 			}
 			// The last prompt token is always processed, because it yields the first output
 			// token.
-			s.unread = float64(max(1, s.Prompt+s.made-cached))
+			p.beginPrefill(s, max(1, s.Prompt+s.made-cached))
 			p.prompts += s.Prompt + s.made
-			p.prefilling = append(p.prefilling, s)
 			p.cache.shrink(int(p.free()))
 		case len(p.prefilling) > 0 && p.prefilling[0].unread <= epsilon:
 			s := p.prefilling[0]

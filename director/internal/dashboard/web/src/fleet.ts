@@ -65,9 +65,11 @@ export function conditionOf(region: Region, name = ""): Condition {
   return { label: "Ready", tone: "good" };
 }
 
-/** Names the regions whose loss a model would not survive. */
-export const dependence = ({ needs = [] }: ModelResilience): string =>
-  `Depends on ${needs.length === 1 ? needs[0] : `${needs.length} regions`}`;
+/** Names the regions whose loss a model would not survive, or says that this is unknown. */
+export function dependence({ needs = [] }: ModelResilience): { label: string; tone: "neutral" | "warning" } {
+  if (needs.length === 0) return { label: "Failover unproven", tone: "neutral" };
+  return { label: `Depends on ${needs.length === 1 ? needs[0] : `${needs.length} regions`}`, tone: "warning" };
+}
 
 /**
  * Returns the regions that a region's clients are rerouted to, and the regions whose clients it takes. Both lists start

@@ -101,7 +101,7 @@ function Availability({ overview, traffic }: { overview: Overview; traffic: Traf
   const resilience = overview.resilience?.models.find((model) => model.model === traffic.model);
   return resilience?.worst ? (
     <a class="plain" href={href("whatif", { region: resilience.worst.region, model: traffic.model })}>
-      {resilience.survives ? <Badge label="Survives losing any region" tone="good" /> : <Badge label={dependence(resilience)} tone="warning" />}
+      {resilience.survives ? <Badge label="Survives losing any region" tone="good" /> : <Badge {...dependence(resilience)} />}
     </a>
   ) : null;
 }

@@ -23,7 +23,7 @@ function ResilienceTable({ overview }: { overview: Overview }) {
           ["Model", ({ model }) => <strong>{model}</strong>],
           ["Result", (result) => {
             if (result.survives) return <Badge label="Survives" tone="good" />;
-            return result.worst ? <Badge label={dependence(result)} tone="warning" /> : <Badge label="Unavailable now" tone="critical" />;
+            return result.worst ? <Badge {...dependence(result)} /> : <Badge label="Unavailable now" tone="critical" />;
           }],
           ["Worst loss", ({ model, worst }) => (worst ? <a class="name" href={href("whatif", { region: worst.region, model })}>{worst.region}</a> : missing), "wide"],
           ["Load after that loss", ({ worst }) => (worst && !worst.unavailable ? <Meter load={worst.load} capacity={worst.capacity} /> : "No region left"), "load wide"],
@@ -63,13 +63,17 @@ function Verdict({ result }: { result: ModelWhatIf }) {
     const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${loss.region}` : model;
     return <Notice tone="critical"><strong>No region would be left for {stranded}.</strong> {remedy(loss)}.</Notice>;
   }
+  const failure = overloaded.length > 0 ? `${list(overloaded)} would be overloaded.` : `The other regions' pods are too slow to carry ${model}.`;
+  const proven = loss.survives ? { tone: "good", title: `The other regions can carry ${model}.` } as const : { tone: "critical", title: failure } as const;
+  const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that the other regions can carry ${model}.` } as const : proven;
   return (
-    <Notice tone={loss.survives ? "good" : "critical"}>
-      <strong>{loss.survives ? `The other regions can carry ${model}.` : `${list(overloaded)} would be overloaded.`}</strong>
+    <Notice tone={tone}>
+      <strong>{title}</strong>
       {destinations.length > 0 && ` The clients of ${loss.region} would go to ${list(destinations)}.`}
       {indirect.length > 0 && ` Other clients would move to ${list(indirect)}.`}
       {` The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`}
-      {!loss.survives && ` ${remedy(loss)}.`}
+      {loss.unproven && ` Their number, or their speed when full, is a guess. ${loss.unproven}`}
+      {tone === "critical" && ` ${remedy(loss)}.`}
     </Notice>
   );
 }
@@ -83,7 +87,7 @@ function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: What
   return (
     <Card title={`Without ${whatIf.region}`} aside={
       <Select label="Model" value={result.model} onChange={(name) => navigate("whatif", { region: whatIf.region, model: name })}
-        options={models.map((x) => [x.model, x.loss.survives ? x.model : `${x.model} (at risk)`])} />
+        options={models.map((x) => [x.model, x.loss.survives ? x.model : `${x.model} (${x.loss.unproven ? "unproven" : "at risk"})`])} />
     }>
       <div class="body"><Verdict result={result} /></div>
       <div class="outcome">

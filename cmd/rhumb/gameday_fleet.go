@@ -1,0 +1,170 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/gameday"
+)
+
+// realFleet implements rehearsal.Fleet through a director's admin API.
+type realFleet struct {
+	op     *issuer
+	cmd    *cobra.Command
+	c      *adminclient.Client
+	reason string   // reason text that identifies this run's overrides
+	dead   []string // the members that were dead at the start
+}
+
+func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client) *realFleet {
+	return &realFleet{op: op, cmd: cmd, c: c, reason: "game day of " + time.Now().UTC().Format(time.RFC3339Nano)}
+}
+
+// survey notes the members whose requests will not be missed, and returns the fleet's name.
+func (f *realFleet) survey(ctx context.Context) (zone string, err error) {
+	var overview adminapi.Overview
+	if err := f.c.Get(ctx, "/api/v1/overview", &overview); err != nil {
+		return "", err
+	}
+	var members []adminapi.Member
+	err = f.c.Get(ctx, "/api/v1/members", &members)
+	for _, m := range members {
+		if m.State == "dead" {
+			f.dead = append(f.dead, m.Name)
+		}
+	}
+	return overview.Zone, err
+}
+
+// Regions implements rehearsal.Fleet.
+func (f *realFleet) Regions(ctx context.Context) ([]adminapi.Region, error) { return f.c.Regions(ctx) }
+
+// Requests implements rehearsal.Fleet.
+func (f *realFleet) Requests(ctx context.Context, region string, limit int) ([]usage.Request, error) {
+	var list usage.Requests
+	err := f.c.Get(ctx, "/api/v1/requests?"+url.Values{"region": {region}, "limit": {strconv.Itoa(limit)}}.Encode(), &list)
+	for _, warning := range list.Warnings {
+		wasDead := slices.ContainsFunc(f.dead, func(name string) bool { return strings.HasPrefix(warning, "agent "+name+" ") })
+		if !wasDead && strings.Contains(warning, " is not included") {
+			return nil, errors.New(warning)
+		}
+	}
+	return list.Requests, err
+}
+
+// Check implements rehearsal.Fleet.
+func (f *realFleet) Check(ctx context.Context, o gameday.Order) error {
+	if err := f.checkOwner(ctx, o); err != nil {
+		return err
+	}
+	query := url.Values{"drain": {string(o.Region)}}
+	if o.Do == simulations.Weight {
+		query = url.Values{"weight": {fmt.Sprintf("%s=%d", o.Region, o.Share)}}
+	}
+	var predicted adminapi.Preflight
+	if err := f.c.Get(ctx, "/api/v1/preflight?"+query.Encode(), &predicted); err != nil || len(predicted.Strains) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %s", rehearsal.ErrOverload, strings.Join(predicted.Strains, "; "))
+}
+
+// checkOwner fails if o would replace an override that is not this run's.
+func (f *realFleet) checkOwner(ctx context.Context, o gameday.Order) error {
+	old, err := f.findOverride(ctx, o)
+	if old != nil && old.Reason != f.reason {
+		return fmt.Errorf("an override already exists: %s, %s", old, old.By())
+	}
+	return err
+}
+
+// Order implements rehearsal.Fleet.
+func (f *realFleet) Order(ctx context.Context, o gameday.Order, expiry time.Duration) error {
+	if err := f.checkOwner(ctx, o); err != nil {
+		return err
+	}
+	f.op.reason = f.reason
+	f.op.expiry = expiry
+	f.op.force = true
+	return f.submit(ctx, override.Override{Do: override.Do(o.Do), Region: o.Region, Weight: o.Share})
+}
+
+// Lift implements gameday.Fleet. It removes only overrides created by this run.
+func (f *realFleet) Lift(ctx context.Context, o gameday.Order) error {
+	old, err := f.findOverride(ctx, o)
+	if err != nil || old == nil || old.Reason != f.reason {
+		return err
+	}
+	return f.submit(ctx, override.Override{Do: override.Do(o.Do), Region: o.Region, Lifts: true})
+}
+
+func (f *realFleet) submit(ctx context.Context, o override.Override) error {
+	defer f.cmd.SetContext(f.cmd.Context())
+	f.cmd.SetContext(ctx) // the command's context may already be canceled
+	_, err := f.op.submit(f.cmd, f.c, o)
+	return err
+}
+
+// findOverride returns any operator's override with o's kind and region, or nil. It includes
+// superseded overrides, such as a weight on a drained region.
+func (f *realFleet) findOverride(ctx context.Context, o gameday.Order) (*override.Override, error) {
+	var s override.Standing
+	err := f.c.Get(ctx, overridesPath, &s)
+	all := s.Holds
+	for _, lost := range s.Lost {
+		all = append(all, lost.Override)
+	}
+	for i := range all {
+		if all[i].Do == override.Do(o.Do) && all[i].Region == o.Region {
+			return &all[i], err
+		}
+	}
+	return nil, err
+}
+
+// Look implements gameday.Fleet.
+func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
+	out := gameday.Sight{Loads: map[regions.ID]gameday.Load{}, Sent: map[regions.ID]float64{}}
+	all, err := f.c.Regions(ctx)
+	for _, r := range all {
+		requests, slots := regionLoad(&r)
+		out.Loads[regions.ID(r.ID)] = gameday.Load{Load: float64(requests), Slots: slots}
+	}
+	var s override.Standing
+	if err == nil {
+		err = f.c.Get(ctx, overridesPath, &s)
+	}
+	for _, lost := range s.Lost {
+		if lost.To.Reason == f.reason { // superseded by another override of this run
+			s.Holds = append(s.Holds, lost.Override)
+		}
+	}
+	for _, o := range s.Holds {
+		if o.Reason == f.reason {
+			out.Holds = append(out.Holds, gameday.Order{Do: simulations.Do(o.Do), Region: o.Region, Share: o.Weight})
+		}
+	}
+	var predicted today.Answers
+	if err == nil {
+		err = f.c.Get(ctx, "/api/v1/answers", &predicted)
+	}
+	for id, part := range predicted.Sent() {
+		out.Sent[regions.ID(id)] = part
+	}
+	return out, err
+}

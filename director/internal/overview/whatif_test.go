@@ -1,0 +1,68 @@
+package overview
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/internal/survival"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// measured returns llama's load on three regions that each complete 100 requests a second.
+func measured(rate float64, isUnproven bool) survival.Loads {
+	load := peaks.Load{Rate: rate}
+	for _, region := range []string{"ap", "eu", "us"} {
+		load.Pools = append(load.Pools, peaks.Pool{Region: region, Pods: 10, Slots: 10, Throughput: 100, Unproven: isUnproven})
+	}
+	return survival.Loads{"llama": load}
+}
+
+// fastPods leaves the verdict to the slots.
+var fastPods = measured(1, false)
+
+func guessed(in *director.Inputs) *director.Inputs {
+	for _, r := range in.Snapshot.Reports {
+		r.Status.Models[0].Unproven = true
+		r.Status.Models[0].Proven = regions.Slots(50)
+	}
+	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	return in
+}
+
+func TestVerdictsRestOnProof(t *testing.T) {
+	const (
+		survives = "survives true, unproven false, add 0, drain refused false, alert false"
+		unproven = "survives false, unproven true, add 0, drain refused false, alert false"
+		fails    = "survives false, unproven false, add 1, drain refused true, alert true"
+	)
+	restricted := fleet(10)
+	restricted.Hosts = []director.Host{{Label: "west", Model: "llama", Only: []regions.ID{"eu", "us"}}}
+	restricted.Demand.Hosts = map[string]int64{"west": 950_000}
+	for name, c := range map[string]struct {
+		in    *director.Inputs
+		loads survival.Loads
+		want  string
+	}{
+		"enough throughput":                {fleet(30), measured(179, false), survives},
+		"free slots, but slow pods":        {fleet(30), measured(181, false), fails},
+		"unknown speed when full":          {fleet(30), measured(181, true), unproven},
+		"nothing measured yet":             {fleet(30), nil, unproven},
+		"within the proven part":           {guessed(fleet(30)), measured(179, true), survives},
+		"only within the guess":            {guessed(fleet(45)), measured(179, true), unproven},
+		"beyond the guess":                 {guessed(fleet(79)), measured(400, true), unproven},
+		"throughput that a host can't use": {restricted, measured(100, false), fails},
+	} {
+		whatIf := WhatIf(c.in, c.loads, noon, "us")
+		loss := whatIf.Models[0].Loss
+		got := fmt.Sprintf("survives %t, unproven %t, add %d, drain refused %t, alert %t",
+			loss.Survives, loss.Unproven != "", loss.AddPods, len(whatIf.Strains) > 0, survival.Shortfall(plan(c.in), c.in, c.loads, "llama") > 0)
+		if got != c.want {
+			t.Errorf("%s: %s; want %s", name, got, c.want)
+		}
+		if all := Resilience(t.Context(), c.in, c.loads, noon).Models[0]; all.Survives != (c.want == survives) || len(all.Needs) > 0 != (c.want == fails) {
+			t.Errorf("%s: resilience %+v", name, all)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/internal/overview"
+	"github.com/rhumb-lb/rhumb/director/internal/survival"
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// peakState holds the fleet's measured load and throughput.
+type peakState struct {
+	book   peaks.Book
+	latest atomic.Pointer[loadFigures]
+}
+
+// loadFigures is the result of one sample.
+type loadFigures struct {
+	loads      survival.Loads
+	shortfalls map[regions.ModelName]float64
+}
+
+func (p *peakState) figures() loadFigures {
+	if f := p.latest.Load(); f != nil {
+		return *f
+	}
+	return loadFigures{}
+}
+
+// peakLoop measures the fleet and saves its peaks until ctx is canceled.
+func (n *Node) peakLoop(ctx context.Context) error {
+	const pausePerByte = 200 * time.Microsecond // which limits writing to 5 kB a second
+	var saveAfter time.Time
+	var hasNews bool
+	for range wakeup.Every(ctx, peaks.Step) {
+		hasNews = n.samplePeaks(ctx) || hasNews
+		overdue := time.Since(saveAfter)
+		if isDue := hasNews && overdue >= 0; isDue || overdue > time.Hour {
+			saveAfter = time.Now().Add(time.Duration(n.savePeaks()) * pausePerByte)
+			hasNews = false
+		}
+	}
+	if !n.isKilled() && n.peaks.latest.Load() != nil {
+		n.savePeaks()
+	}
+	return nil
+}
+
+// samplePeaks takes one sample, and reports whether there is anything new to save.
+func (n *Node) samplePeaks(ctx context.Context) bool {
+	book := &n.peaks.book
+	now := n.opts.Now()
+	snapshot := n.snapshot()
+	due := book.Sample(now, snapshot)
+	for _, model := range due {
+		book.Learn(now, model, n.latestRequests(ctx, snapshot, model))
+	}
+	w := n.loop.state.Load()
+	figures := loadFigures{book.Loads(), map[regions.ModelName]float64{}}
+	for _, m := range w.table.Models() {
+		figures.shortfalls[m] = survival.Shortfall(w.table, &w.inputs, figures.loads, m)
+	}
+	n.peaks.latest.Store(&figures)
+	isPeak := book.NotePeaks(now, func(m regions.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
+	return isPeak || len(due) > 0
+}
+
+// latestRequests returns every region's latest records of a model. It leaves out a region of which an agent is missing,
+// because its pods would seem emptier than they were.
+func (n *Node) latestRequests(ctx context.Context, s regions.Snapshot, model regions.ModelName) []usage.Request {
+	lost := map[regions.ID]int{}
+	for _, a := range n.usageAgents() {
+		if a.Lost {
+			lost[a.Region]++
+		}
+	}
+	all := make([][]usage.Request, len(s.Regions()))
+	var queries sync.WaitGroup
+	for i, r := range s.Regions() {
+		queries.Go(func() {
+			latest := n.usage.Requests(ctx, usage.Filter{Region: string(r.ID), Model: string(model), Limit: records.MaxListed, Minutes: 1})
+			if len(latest.Warnings) <= lost[r.ID] {
+				all[i] = latest.Requests
+			}
+		})
+	}
+	queries.Wait()
+	return slices.Concat(all...)
+}
+
+func (n *Node) restorePeaks() {
+	if n.opts.StateFile == "" {
+		return
+	}
+	file := n.opts.StateFile + peaks.Suffix
+	data, err := os.ReadFile(file)
+	if err == nil {
+		err = n.peaks.book.Restore(data)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.log.Warn("failed to read the daily peaks; their history begins again", "file", file, "error", err)
+	}
+}
+
+// savePeaks writes the book, and returns its size.
+func (n *Node) savePeaks() int {
+	if n.opts.StateFile == "" {
+		return 0
+	}
+	data, err := n.peaks.book.Encode()
+	if err == nil {
+		err = atomicfile.Save(n.opts.StateFile+peaks.Suffix, data, 0o600)
+	}
+	trouble.Wrote(n.log, "the daily peaks", err)
+	return len(data)
+}
+
+// adminPeaks serves ?since=TIME.
+func (n *Node) adminPeaks(r *http.Request) (any, error) {
+	var since time.Time
+	if text := r.URL.Query().Get("since"); text != "" && since.UnmarshalText([]byte(text)) != nil {
+		return nil, admin.Invalid("since is %q; use an RFC 3339 time, like 2026-12-01T00:00:00Z", text)
+	}
+	return n.peaks.book.Report(since), nil
+}

@@ -1,0 +1,213 @@
+package peaks
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+const (
+	day = 24 * time.Hour
+	// A book keeps a quarter of a year, for up to maxModels models that had requests.
+	keptFor   = 100 * day
+	maxModels = 128
+
+	// Reading a model's requests takes up to 400 kB from each agent. That happens every readSoon while the model is new or
+	// its pace has moved by a tenth, otherwise every readLate, and for at most readsPerStep models at a time.
+	readSoon     = 15 * time.Second
+	readLate     = 5 * time.Minute
+	firstReads   = 8
+	readsPerStep = 4
+)
+
+// Book holds what a director has measured. The zero value is empty, and it is safe for concurrent use.
+type Book struct {
+	mu       sync.Mutex
+	kept     stored
+	meter    meter
+	snapshot regions.Snapshot
+	isFull   bool // a model was left out
+}
+
+type modelRecord struct {
+	Used  time.Time                  `json:"used"`
+	Shape Shape                      `json:"shape"` // of the latest requests
+	Days  []Peak                     `json:"days"`
+	Pools map[regions.ID]*poolRecord `json:"regions"`
+
+	hasUnread bool
+	read      time.Time
+	reads     int
+	readPace  pace
+}
+
+type poolRecord struct {
+	podspeed.History
+	Until time.Time `json:"until"` // end of the latest request in History, by its agent's clock
+}
+
+// Sample records the statuses, and returns the models whose latest requests [Book.Learn] should now be given.
+func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelName) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.snapshot = s
+	b.kept.advance(now, b.meter.sample(now, s))
+	if len(b.meter.steps) == 0 {
+		return nil
+	}
+	for name := range b.meter.steps[len(b.meter.steps)-1].requests {
+		if b.kept.Models[name] == nil && !b.makeRoomLocked(now) {
+			continue
+		}
+		m := cmp.Or(b.kept.Models[name], &modelRecord{Pools: map[regions.ID]*poolRecord{}})
+		m.Used = now
+		m.hasUnread = true
+		b.kept.Models[name] = m
+	}
+	for name, m := range b.kept.Models {
+		if m.hasUnread && m.isDue(now, b.paceLocked(name)) {
+			due = append(due, name)
+		}
+	}
+	slices.SortFunc(due, func(x, y regions.ModelName) int {
+		return cmp.Or(b.kept.Models[x].read.Compare(b.kept.Models[y].read), cmp.Compare(x, y))
+	})
+	return due[:min(len(due), readsPerStep)]
+}
+
+// pace tells whether a model's requests may have changed.
+type pace struct{ rate, serviceTime float64 }
+
+func (b *Book) paceLocked(name regions.ModelName) pace {
+	p := pace{rate: b.meter.current(name)}
+	for _, r := range b.snapshot.Regions() {
+		if m := r.Model(name); m != nil {
+			p.serviceTime += float64(m.Residence)
+		}
+	}
+	return p
+}
+
+// makeRoomLocked reports whether another model can be recorded. In a full book it replaces one that has long been idle.
+func (b *Book) makeRoomLocked(now time.Time) bool {
+	const idleFor = 7 * day
+	all := b.kept.Models
+	if len(all) < maxModels {
+		return true
+	}
+	b.isFull = true
+	oldest := slices.MinFunc(slices.Collect(maps.Keys(all)), func(x, y regions.ModelName) int { return all[x].Used.Compare(all[y].Used) })
+	if now.Sub(all[oldest].Used) > idleFor {
+		delete(all, oldest)
+	}
+	return len(all) < maxModels
+}
+
+func (m *modelRecord) isDue(now time.Time, p pace) bool {
+	hasMoved := func(from, to float64) bool { return math.Abs(to-from) > from/10 }
+	age := now.Sub(m.read).Abs()
+	if m.reads < firstReads || hasMoved(m.readPace.rate, p.rate) || hasMoved(m.readPace.serviceTime, p.serviceTime) {
+		return age > readSoon-Step/2
+	}
+	return age >= readLate
+}
+
+// Learn takes every region's latest records of a model that [Book.Sample] has just returned.
+func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Request) {
+	latest = records.Inferences(latest, string(name))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	m := b.kept.Models[name]
+	m.hasUnread = false
+	m.read = now
+	m.reads++
+	m.readPace = b.paceLocked(name)
+	recent := slices.DeleteFunc(slices.Clone(latest), func(r usage.Request) bool { return now.Sub(r.Time) > window })
+	if shape, ok := ShapeOf(recent); ok {
+		m.Shape = shape
+	} else if shape, ok := ShapeOf(latest); ok {
+		m.Shape = shape
+	}
+	for _, p := range b.statedPoolsLocked(name) {
+		id := regions.ID(p.Region)
+		record := cmp.Or(m.Pools[id], new(poolRecord))
+		m.Pools[id] = record
+		runs := p.Runs(latest, b.snapshot.Region(id).Model(name).InFlight)
+		runs = slices.DeleteFunc(runs, func(r podspeed.Run) bool { return !r.Ended.After(record.Until) })
+		record.Add(now, runs)
+		for _, r := range runs {
+			if r.Ended.After(record.Until) && r.Ended.Before(now.Add(window)) {
+				record.Until = r.Ended
+			}
+		}
+	}
+}
+
+// Runs returns how the pool's own requests among the latest ones ran. inFlight is the number on its pods now.
+func (p *Pool) Runs(latest []usage.Request, inFlight uint32) []podspeed.Run {
+	own := slices.DeleteFunc(slices.Clone(latest), func(r usage.Request) bool { return r.Region != p.Region })
+	limit := int(math.Ceil(p.Slots))
+	if p.Unproven {
+		limit = 0
+	}
+	return podspeed.Runs(own, limit, min(p.Slots, float64(inFlight)/float64(p.Pods)))
+}
+
+// NotePeaks keeps the last minute of each model for which it is the day's busiest, and reports whether there is any.
+func (b *Book) NotePeaks(now time.Time, clients func(regions.ModelName) []Place) (found bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.meter.steps) < int(window/Step) {
+		return false
+	}
+	for name, m := range b.kept.Models {
+		byRegion, rate := b.meter.rates(name)
+		peak := Peak{At: now.UTC(), Rate: rate / (1 - m.Shape.Unserved), Shape: m.Shape}
+		isToday := func(p Peak) bool { return p.At.Truncate(day).Equal(now.Truncate(day)) }
+		isHigher := func(p Peak) bool { return isToday(p) && p.work() >= peak.work() }
+		if peak.work() == 0 || slices.ContainsFunc(m.Days, isHigher) {
+			continue
+		}
+		peak.Places = clients(name)
+		for _, p := range b.statedPoolsLocked(name) {
+			if served := byRegion[regions.ID(p.Region)]; served > 0 {
+				peak.Regions = append(peak.Regions, Part{p.Region, p.Pods, served})
+			}
+		}
+		m.Days = append(slices.DeleteFunc(m.Days, isToday), peak)
+		found = true
+	}
+	return found
+}
+
+// Report returns each model's highest peak from the day of since on, in UTC.
+func (b *Book) Report(since time.Time) Report {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	since = since.Truncate(day)
+	out := Report{Since: b.kept.Since, Models: []Model{}}
+	for start, seconds := range b.kept.Seconds {
+		if start >= since.Unix() {
+			out.Hours += seconds / time.Hour.Seconds()
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
+		days := slices.DeleteFunc(slices.Clone(b.kept.Models[name].Days), func(p Peak) bool { return p.At.Before(since) })
+		if len(days) > 0 {
+			peak := slices.MaxFunc(days, func(x, y Peak) int { return cmp.Compare(x.work(), y.work()) })
+			out.Models = append(out.Models, Model{string(name), peak, b.poolsLocked(name, peak.Shape, since)})
+		}
+	}
+	if b.isFull {
+		out.Warnings = append(out.Warnings, "more models are in use than the director records peaks for")
+	}
+	return out
+}

@@ -1,0 +1,115 @@
+package peaks
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// Step is the interval at which a [Book] wants statuses.
+	Step = 5 * time.Second
+	// window is the length of a peak.
+	window = time.Minute
+	// maxStatusAge is the age at which a status no longer describes its region's load.
+	maxStatusAge = 5 * time.Second
+)
+
+// meter turns the agents' counters into rates. It counts completions and the growth of the backlog, because a request that
+// spills over arrives twice, and because a queue that drains is no demand.
+type meter struct {
+	at       time.Time
+	counters map[counterKey]counter
+	steps    []step // of the last window
+}
+
+type counterKey struct {
+	agent regions.AgentID
+	epoch uint64
+	model regions.ModelName
+}
+
+type counter struct{ completed, open, inFlight, low float64 }
+
+type step struct {
+	seconds  float64
+	requests map[regions.ModelName]map[regions.ID]float64
+}
+
+// hasOwnPods reports whether a status counts requests that no other does.
+func hasOwnPods(m *regions.ModelStatus) bool { return m.AliasOf == "" && m.Follows == "" }
+
+// sample adds a step, and returns its length.
+func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
+	passed := now.Sub(m.at)
+	next := step{passed.Seconds(), map[regions.ModelName]map[regions.ID]float64{}}
+	counters := make(map[counterKey]counter, len(m.counters))
+	for _, r := range s.Reports {
+		for i := range r.Status.Models {
+			status := &r.Status.Models[i]
+			if r.Age(now) > maxStatusAge || !hasOwnPods(status) {
+				continue
+			}
+			key := counterKey{r.Status.Agent, r.Status.Epoch, status.Name}
+			c := counter{completed: float64(status.Completions), inFlight: float64(status.InFlight), low: float64(status.LowInFlight)}
+			c.open = c.inFlight - c.low + float64(status.Queued) - float64(status.LowQueued)
+			counters[key] = c
+			if old, known := m.counters[key]; known && c != old {
+				if next.requests[key.model] == nil {
+					next.requests[key.model] = map[regions.ID]float64{}
+				}
+				lowShare := min(1, (c.low+old.low)/max(1, c.inFlight+old.inFlight))
+				next.requests[key.model][r.Status.Region] += max(0, c.completed-old.completed)*(1-lowShare) + c.open - old.open
+			}
+		}
+	}
+	isContinuous := len(m.counters) > 0 && passed > 0 && passed < window
+	m.at = now
+	m.counters = counters
+	if !isContinuous {
+		m.steps = nil
+		return 0
+	}
+	m.steps = append(m.steps, next)
+	m.steps = m.steps[max(0, len(m.steps)-int(window/Step)):]
+	return passed
+}
+
+// rates returns a model's requests per second in the last window, by region and in all.
+func (m *meter) rates(model regions.ModelName) (byRegion map[regions.ID]float64, total float64) {
+	var seconds float64
+	for _, s := range m.steps {
+		seconds += s.seconds
+	}
+	byRegion = map[regions.ID]float64{}
+	for _, s := range m.steps {
+		for region, requests := range s.requests[model] {
+			byRegion[region] += requests / seconds
+			total += requests / seconds
+		}
+	}
+	return byRegion, max(0, total)
+}
+
+// current returns a model's rate since it last changed by more than chance explains, within the window.
+func (m *meter) current(model regions.ModelName) float64 {
+	const deviations = 3
+	_, mean := m.rates(model)
+	rate := mean
+	clearest := float64(deviations)
+	var requests, seconds float64
+	for _, s := range slices.Backward(m.steps) {
+		seconds += s.seconds
+		for _, count := range s.requests[model] {
+			requests += count
+		}
+		expected := mean * seconds
+		if change := math.Abs(requests-expected) / math.Sqrt(max(1, expected)); change > clearest {
+			clearest = change
+			rate = max(0, requests/seconds)
+		}
+	}
+	return rate
+}

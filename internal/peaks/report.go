@@ -1,0 +1,88 @@
+// Package peaks measures each model's load and its pods' throughput, and remembers each day's busiest minute. Verdicts on
+// the loss of a region and exported drills rest on it. It performs no I/O and reads no clock.
+package peaks
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/podspeed"
+)
+
+// Report is the response to GET /api/v1/peaks.
+type Report struct {
+	// Since is when the director's records begin. Hours is for how long it ran on the days that were asked for.
+	Since  time.Time `json:"since"`
+	Hours  float64   `json:"recorded_hours"`
+	Models []Model   `json:"models"`
+	// Warnings say what the director could not record.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Model is a model's highest peak, and its present pods.
+type Model struct {
+	Name  string `json:"model"`
+	Peak  Peak   `json:"peak"`
+	Pools []Pool `json:"regions"`
+}
+
+// Peak is a model's load in one minute, without the requests of low priority.
+type Peak struct {
+	At   time.Time `json:"time"` // its end
+	Rate float64   `json:"requests_per_second"`
+	Shape
+	Regions []Part  `json:"regions,omitempty"`
+	Places  []Place `json:"places,omitempty"` // the largest only
+}
+
+// work ranks peaks by their tokens.
+func (p *Peak) work() float64 {
+	const promptCost = 0.05 // of a generated token
+	return p.Rate * (p.Answer.Mean + promptCost*p.Prompt.Mean)
+}
+
+// Part is a region during a peak.
+type Part struct {
+	Region string  `json:"region"`
+	Pods   int     `json:"pods"`
+	Rate   float64 `json:"requests_per_second"` // that it served
+}
+
+// Place is a location of clients.
+type Place struct {
+	Cell  string  `json:"cell"`
+	Lat   float64 `json:"lat"`
+	Lon   float64 `json:"lon"`
+	Share float64 `json:"share"`
+}
+
+// Pool describes one model's pods in one region.
+type Pool struct {
+	Region string `json:"region"`
+	Pods   int    `json:"pods"`
+	// Slots is the number of requests at once up to which a pod's size and speed are known.
+	Slots float64 `json:"slots"`
+	// Speed is absent if the pods have served too few requests.
+	Speed *podspeed.Speed `json:"speed,omitempty"`
+	// Throughput is what all pods are known to complete. Unproven means that they may complete more.
+	Throughput float64 `json:"requests_per_second"`
+	Unproven   bool    `json:"unproven,omitempty"`
+	// Shared is set if the same pods serve another model that is in use.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// Fit sets the speed and throughput for requests of the given shape, and lowers Slots to where they are known.
+func (p *Pool) Fit(h *podspeed.History, s Shape) {
+	const tolerance = 1.2 // between the highest and the lowest throughput that agree with the history
+	fit, ok := h.Fit(p.Slots)
+	if !ok || s.Sample == 0 {
+		p.Unproven = true
+		return
+	}
+	slots := max(1, min(p.Slots, fit.Reach))
+	least := podspeed.Throughput(fit.Slow, s.Prompt.Mean, s.Answer.Mean, slots)
+	most := podspeed.Throughput(fit.Fast, s.Prompt.Mean, s.Answer.Mean, p.Slots)
+	p.Slots = slots
+	p.Speed = &fit.Slow
+	p.Throughput = float64(p.Pods) * least
+	p.Unproven = p.Unproven || most > tolerance*least
+}

@@ -1,0 +1,20 @@
+package gateway
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Directors and drills know only a record's route.
+func TestRecordsAgreeOnWhatTakesASlot(t *testing.T) {
+	names := []string{routeMetadata, routeStoredResponse, routeShow, routeExtra, callInfer, callStreamInfer, callReady, callMetadata, callConfig, callStatistics}
+	for _, name := range slices.AppendSeq(slices.AppendSeq(names, maps.Keys(verbs)), maps.Values(openAI)) {
+		if records.IsInference(&usage.Request{Record: usage.Record{Model: "m", Route: name}}) == (route{name: name}).takesNoSlot() {
+			t.Errorf("package records disagrees about the route %s", name)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package scale
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func TestFailoverPodsDoNotRiseWithUnprovenPods(t *testing.T) {
+	var facts *Facts
+	for _, step := range []struct {
+		pods, proven int
+		isFull       bool
+		want         float64
+	}{{2, 1, false, 15}, {4, 20, false, 6}, {10, 8, false, 6}, {40, 2, false, 6}, {10, 30, false, 4}, {10, 12, true, 10}} {
+		status := regions.ModelStatus{
+			Name: "m", Pods: regions.PodCounts{Ready: uint16(step.pods)}, Unproven: !step.isFull,
+			Proven: regions.Slots(step.pods * step.proven), Slots: regions.Slots(step.pods * max(8, 2*step.proven)),
+		}
+		facts = NewFacts(time.Time{}, true, []regions.ModelStatus{status}, Traffic{
+			Previous: facts, Failover: map[regions.ModelName]regions.MilliSlots{"m": regions.Slots(120)},
+			PodSize: func(regions.ModelName) (_, _ regions.MilliSlots) { return regions.Slots(step.proven), 0 },
+		})
+		if got, _ := facts.Models[0].FailoverPods(); got != step.want {
+			t.Errorf("%+v: got %g pods", step, got)
+		}
+	}
+}
