@@ -301,6 +301,11 @@ test-fleet: build ## use Triton, llama-server and Ollama in three regions as one
 	.ci/tools/setup fleet
 	$(call python,latest) -m suites.unlike_regions $(ARGS)
 
+.PHONY: test-survival
+test-survival: build ## compare drills, --size and game days with the real loss of a region; ARGS="--engine triton --load 120"
+	.ci/tools/setup parity
+	$(call python,parity) -m suites.survival $(ARGS)
+
 .PHONY: test-changes
 test-changes: build ## time key revocations and a rollout on live processes, and one change among 100,000 keys and 200 members
 	.ci/tools/setup demo

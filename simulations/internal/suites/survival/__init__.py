@@ -1,0 +1,1 @@
+"""Compares the verdicts of drills with what happens to live fleets."""

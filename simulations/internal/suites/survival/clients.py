@@ -1,0 +1,100 @@
+"""Clients in many networks, which ask the director for their region and time their own requests."""
+
+import contextlib
+import http.client
+import json
+import math
+import random
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from harness.fleet import HTTP_PORT, TTL, Failure
+from suites.survival.site import Site
+
+NETWORKS = 60
+TIMEOUT_SECONDS = 30
+
+
+def percentile(values: Sequence[float], percent: int) -> float:
+    if not values:
+        raise Failure("no request was measured")
+    return sorted(values)[(len(values) * percent - 1) // 100]
+
+
+def connect(address: str, source: str) -> contextlib.closing[http.client.HTTPConnection]:
+    return contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_SECONDS, source_address=(source, 0)))
+
+
+class Clients:
+    def __init__(self, site: Site) -> None:
+        self.site = site
+        self.fleet = site.fleet
+        self.engine = site.engine
+        self.rng = random.Random(1)
+        self.routes: dict[str, tuple[float, str]] = {}  # expiry and gateway, by source address
+        self.waits: dict[float, float] = {}  # by arrival; infinite if the request failed
+
+    def send(self, address: str, body: dict[str, Any], source: str = "") -> float:
+        """Returns when the first output arrived, or infinity."""
+        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.fleet.key}"}
+        with contextlib.suppress(OSError, http.client.HTTPException), connect(address, source) as connection:
+            connection.request("POST", self.engine.path, json.dumps(body), headers)
+            response = connection.getresponse()
+            while (line := response.readline()) and b"{" not in line:  # a keep-alive is no output
+                pass
+            first = time.time()
+            if response.status == http.client.OK and b'"error"' not in line + response.read():
+                return first
+        return math.inf
+
+    def gateway(self, source: str) -> str:
+        expiry, address = self.routes.get(source, (0, ""))
+        if time.time() > expiry:
+            with connect(f"{self.fleet.directors[0]}:{HTTP_PORT}", source) as connection:
+                connection.request("GET", f"/v1/route?model={self.engine.model}")
+                address = self.site.gateway(json.load(connection.getresponse())["endpoints"][0]["region"])
+            self.routes[source] = (time.time() + TTL, address)
+        return address
+
+    def request(self, source: str, body: dict[str, Any]) -> None:
+        arrived = time.time()
+        self.waits[arrived] = math.inf
+        self.waits[arrived] = self.send(self.gateway(source), body, source) - arrived
+
+    def between(self, start: float, end: float) -> list[float]:
+        return [wait for arrived, wait in self.waits.items() if start <= arrived < end]
+
+    @contextlib.contextmanager
+    def sending(self, rate: float) -> Iterator[None]:
+        """Sends requests at random times, and waits for them at the end."""
+        stop = threading.Event()
+
+        def arrive() -> None:
+            due = time.time()
+            while not stop.wait((due := due + self.rng.expovariate(rate)) - time.time()):
+                source = self.fleet.host(100 + self.rng.randrange(NETWORKS), 1)
+                pool.submit(self.request, source, self.engine.body(self.rng))
+
+        with ThreadPoolExecutor(max_workers=2000) as pool:
+            arrivals = pool.submit(arrive)
+            try:
+                yield
+            finally:
+                stop.set()
+                arrivals.result()
+
+    def saturate(self, addresses: Sequence[str], seconds: float) -> float:
+        """Keeps one request open at each address, and returns how many end in a second."""
+        began = time.time()
+
+        def repeat(address: str) -> float:
+            served = 0
+            while time.time() < began + seconds:
+                served += self.send(address, self.engine.body(self.rng)) < math.inf
+            return served / (time.time() - began)
+
+        with ThreadPoolExecutor(max_workers=len(addresses)) as pool:
+            return sum(pool.map(repeat, addresses))

@@ -1,0 +1,74 @@
+"""The kinds of pods, and their requests."""
+
+import contextlib
+import os
+import random
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from harness.fleet import POD_PORT, TOOLS, TRITON_METRICS_PORT, Fleet
+from suites.backends.throttle import cpu_seconds
+
+CORES_PER_LLAMA = 0.15
+
+
+@dataclass(frozen=True)
+class Engine:
+    model: str
+    path: str
+    body: Callable[[random.Random], dict[str, Any]]
+    start: Callable[[Fleet, str, str], dict[str, Any]]
+    slots: int  # which Rhumb is not told
+    pods: tuple[int, ...]
+
+
+def chat(rng: random.Random) -> dict[str, Any]:
+    messages = [{"role": "user", "content": " ".join(rng.choices(("red", "green", "blue"), k=rng.randint(5, 30)))}]
+    return {"model": "chat", "messages": messages, "max_tokens": rng.randint(30, 70), "stream": True}
+
+
+def tensor(_: random.Random) -> dict[str, Any]:
+    return {"inputs": [{"name": "text_input", "datatype": "BYTES", "shape": [1], "data": ["x"]}]}
+
+
+def start_stand_in(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
+    fleet.start(name, sys.executable, "-m", "benchmarks.parity.vllm_standin", host, str(ENGINES["stand-in"].slots))
+    return {"name": name, "openai": f"{host}:{POD_PORT}", "models": ["chat"]}
+
+
+def start_triton(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
+    return fleet.start_triton(name, host, ["paced"], metrics=True) | {"metrics": f"{host}:{TRITON_METRICS_PORT}"}
+
+
+def start_llama(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
+    flags = ("--model", str(TOOLS / "quantized/shallow.gguf"), "--parallel", "4", "--ignore-eos")
+    pod = fleet.start_llama(name, host, "chat", *flags)
+    threading.Thread(target=ration, args=(fleet, name), daemon=True).start()
+    return pod
+
+
+def ration(fleet: Fleet, name: str) -> None:
+    """Holds a process to its share of a core, so that survivors do not inherit the CPU of a lost region."""
+    tick = 0.005
+    process = fleet.processes[name]
+    credit = 0.0
+    with contextlib.suppress(OSError):  # it was killed
+        earned = CORES_PER_LLAMA * time.monotonic() - cpu_seconds(process.pid)
+        while fleet.processes.get(name) is process:
+            before = earned
+            earned = CORES_PER_LLAMA * time.monotonic() - cpu_seconds(process.pid)
+            credit = min(tick, credit + earned - before)
+            os.kill(process.pid, signal.SIGCONT if credit > 0 else signal.SIGSTOP)
+            time.sleep(max(tick, -credit / CORES_PER_LLAMA))
+
+
+ENGINES: dict[str, Engine] = {
+    "stand-in": Engine("chat", "/v1/chat/completions", chat, start_stand_in, slots=8, pods=(3, 2, 2)),
+    "llama-server": Engine("chat", "/v1/chat/completions", chat, start_llama, slots=4, pods=(1, 1, 1)),
+    "triton": Engine("paced", "/v2/models/paced/infer", tensor, start_triton, slots=1, pods=(1, 1, 1)),
+}

@@ -1,0 +1,117 @@
+"""The steps for one kind of pod at one load."""
+
+import json
+import re
+import time
+from typing import Any
+
+from harness.fleet import POD_PORT, Failure, Fleet
+from suites.survival.clients import Clients, percentile
+from suites.survival.engines import Engine
+from suites.survival.site import REGIONS, Site
+
+PEAK_SECONDS = 68
+QUIET_SECONDS = 12
+# A loss is judged by the requests that arrive in this period after it, in seconds.
+MOVED, JUDGED = 35, 80
+MEDIAN_TOLERANCE = 0.3
+GAME_DAY_TOLERANCE = 0.2
+HEADLINES = {"The fleet survives": "survives", "The fleet does not": "fails", "It is unproven": "unproven"}
+
+
+def require(holds: bool, detail: str) -> str:
+    if not holds:
+        raise Failure(detail)
+    return detail
+
+
+class Scenario:
+    def __init__(self, fleet: Fleet, engine: Engine, share: float) -> None:
+        self.site = Site(fleet, engine)
+        self.clients = Clients(self.site)
+        self.folder = fleet.folder
+        self.truth = "survives" if share < 1 else "fails"
+        self.plan: dict[str, Any] = {}
+        survivors = [(region, n) for region in REGIONS[1:] for n in range(len(self.site.pods[region]))]
+        pods = [f"{self.site.host(region, 10 + n)}:{POD_PORT}" for region, n in survivors]
+        self.rate = share * self.clients.saturate(pods * max(2, engine.slots), seconds=10)
+
+    def export_and_size(self) -> str:
+        (self.folder / "q1.yaml").write_text(self.site.drill("export", "--since", "7d", "--admin", self.site.admin))
+        answer = json.loads(self.site.drill("run", "q1.yaml", "--size", "--html", "plan.html", "-o", "json"))
+        self.plan = answer["models"][0]
+        return str(answer["verdict"])
+
+    def exported(self, pattern: str) -> str:
+        return str(re.findall(pattern, (self.folder / "q1.yaml").read_text())[0])
+
+    def recorded(self, *args: str) -> tuple[str, Any]:
+        """Runs the exported drill, and returns its verdict and its result."""
+        text = self.site.drill("run", "q1.yaml", "--record", "run.json", *args)
+        verdict = next(verdict for start, verdict in HEADLINES.items() if text.startswith(start))
+        return verdict, json.loads((self.folder / "run.json").read_text())[0]
+
+    def peak(self) -> str:
+        """No verdict is wrong during a peak, or after a quiet period and a restart."""
+        with self.clients.sending(self.rate):
+            time.sleep(PEAK_SECONDS)
+            what_if = self.site.what_if()
+        time.sleep(QUIET_SECONDS)
+        self.site.restart()
+        sized = self.export_and_size()
+        exported = self.plan["requests_per_second"]
+        detail = f"{self.rate:.1f} requests/s, exported as {exported:.1f}; What if: {what_if}; --size: {sized}"
+        return require({what_if, sized} <= {self.truth, "unproven"}, detail)
+
+    def prove(self) -> str:
+        """After a load test, the verdict is definite."""
+        gateways = [self.site.gateway(region) for region, pods in self.site.pods.items() for _ in pods]
+        self.clients.saturate(gateways * 2 * self.site.engine.slots, seconds=12)
+        time.sleep(QUIET_SECONDS)
+        sized = self.export_and_size()
+        needed = [region.get("pods_needed") for region in self.plan["regions"]]
+        return require(sized == self.truth, f"--size: {sized}, and asks for {needed} pods")
+
+    def game_day(self) -> str:
+        """A game day sees what its clients see."""
+        with self.clients.sending(self.rate):
+            began = time.time()
+            verdict, run = self.recorded("--target", self.site.admin, "--as", "alice", "--yes", "--html", "proof.html")
+        seconds = max(n + 1 for n, second in enumerate(run["seconds"]) if second["requests"])
+        own = percentile(self.clients.between(began + int(self.exported(r"warm: (\d+)s")), began + seconds), 99)
+        seen = run["totals"]["p99"] / 1e9
+        detail = f"{verdict} after {seconds} s; p99 {seen:.3f} s, and the clients' own {own:.3f} s"
+        passes = run["ok"] == (self.truth == "survives") and verdict in (self.truth, "unproven")
+        return require(passes and abs(seen / own - 1) <= GAME_DAY_TOLERANCE, detail)
+
+    def lose(self, region: str) -> tuple[str, list[float], str]:
+        """Kills a region. Returns the live verdict, the clients' waits, and the verdict of What if just before."""
+        with self.clients.sending(self.rate):
+            time.sleep(20)
+            what_if = self.site.what_if()
+            self.site.kill(region)
+            lost = time.time()
+            time.sleep(JUDGED)
+        waits = self.clients.between(lost + MOVED, lost + JUDGED)
+        return "survives" if percentile(waits, 99) < self.plan["ttft_p99_bound_seconds"] else "fails", waits, what_if
+
+    def loss(self) -> str:
+        """The drill predicts the real loss."""
+        verdict, run = self.recorded()
+        lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
+        seconds = run["seconds"][lost + MOVED : lost + JUDGED]
+        predicted = percentile([second["p50"] / 1000 for second in seconds for _ in range(second["requests"])], 50)
+        live, waits, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
+        median = percentile(waits, 50)
+        detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"
+        return require(live == verdict == what_if and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
+
+    def resized(self, share: float, want: str) -> str:
+        """Loses the largest region of a fleet that has a share of the needed pods."""
+        counts = [region["pods_needed"] for region in self.plan["regions"]]
+        for _ in range(round((1 - share) * sum(counts))):
+            counts[counts.index(max(counts))] -= 1
+        self.site.resize(counts)
+        live, waits, _ = self.lose(REGIONS[counts.index(max(counts))])
+        bound = self.plan["ttft_p99_bound_seconds"]
+        return require(live == want, f"{counts} pods: p99 {percentile(waits, 99):.2f} s, bound {bound} s")
