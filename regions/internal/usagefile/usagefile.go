@@ -12,12 +12,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
@@ -28,6 +30,8 @@ import (
 const (
 	// flushInterval is how often records are handed to the kernel, after which they survive kill -9.
 	flushInterval = 200 * time.Millisecond
+	// syncInterval is how often written records are synced, after which they survive a power cut.
+	syncInterval = time.Second
 	// maxPending bounds the bytes of records that wait in memory while the file cannot be written. It
 	// holds about 60,000 records.
 	maxPending = 32 << 20
@@ -70,6 +74,11 @@ type File struct {
 	rotated int  // number of the latest rotated file
 	stale   bool // another program has changed the file, so only the totals have all its records
 	backlog bool // the latest write failed
+
+	syncFile   func(*os.File) error // tests replace it
+	synced     time.Time            // when the latest successful sync began
+	hasNewData bool                 // out has been written since then
+	hasNewName bool                 // out has been opened since then
 }
 
 // misconfigured marks an error that waiting for the disk does not fix.
@@ -81,7 +90,7 @@ func Open(o Options) (*File, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	f := &File{opts: o, dropped: newDroppedCounter(o.Registry), failed: newFailedCounter(o.Registry)}
+	f := &File{opts: o, dropped: newDroppedCounter(o.Registry), failed: newFailedCounter(o.Registry), syncFile: (*os.File).Sync}
 	err := f.disk.Do(f.open)
 	if errors.As(err, new(misconfigured)) {
 		return nil, fmt.Errorf("open usage file: %w", err)
@@ -170,8 +179,27 @@ func (f *File) Add(r *usage.Record) {
 // Run writes records until ctx is canceled. A write that fails is logged and tried again.
 func (f *File) Run(ctx context.Context) {
 	for wakeup.Sleep(ctx, flushInterval) {
-		f.report(f.disk.Do(f.flush))
+		f.report(f.disk.Do(func() error { return errors.Join(f.flush(), f.syncIfDue(time.Now())) }))
 	}
+}
+
+// syncIfDue syncs the written records at most once per syncInterval. It leaves an idle disk alone.
+func (f *File) syncIfDue(now time.Time) error {
+	if f.out == nil || !f.hasNewData || now.Sub(f.synced) < syncInterval {
+		return nil
+	}
+	if err := f.syncFile(f.out); err != nil {
+		return err
+	}
+	if f.hasNewName {
+		if err := atomicfile.SyncDir(filepath.Dir(f.opts.Path)); err != nil {
+			return err
+		}
+	}
+	f.synced = now
+	f.hasNewData = false
+	f.hasNewName = false
+	return nil
 }
 
 // report counts a failure, and logs when failures begin and end.
@@ -260,6 +288,7 @@ func (f *File) write(lines []byte) error {
 		return errors.Join(err, f.out.Truncate(f.size))
 	}
 	f.size += int64(len(lines))
+	f.hasNewData = true
 	return nil
 }
 
@@ -295,5 +324,6 @@ func (f *File) reopen() error {
 		return errors.Join(err, out.Close())
 	}
 	f.out = out
+	f.hasNewName = true
 	return nil
 }
