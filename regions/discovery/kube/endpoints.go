@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -40,9 +39,9 @@ func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, le
 		if !o.wants(slice.AddressType) {
 			continue
 		}
-		if o.port(o.Ports.HTTP, slice) == 0 && o.port(o.Ports.OpenAI, slice) == 0 {
+		if !o.Ports.find(slice.Ports).servesHTTP() {
 			if len(slice.Endpoints) > 0 {
-				ignore("the service has no port named %s for HTTP, only %s", o.Ports.HTTP.Name, names(slice.Ports))
+				ignore("the service has no port named %s for HTTP, only %s; choose one with port_names or http_port", o.Ports.HTTP.Name, names(slice.Ports))
 			}
 			continue
 		}
@@ -79,35 +78,6 @@ func (o *Options) wants(t discoveryv1.AddressType) bool {
 	}
 }
 
-// port returns the number of a port, or 0 if the slice lacks it. A single
-// unnamed port is taken as the HTTP port.
-func (o *Options) port(want Port, slice *discoveryv1.EndpointSlice) uint16 {
-	if want.Number != 0 || want.Name == "" {
-		return want.Number
-	}
-	for _, p := range slice.Ports {
-		if p.Port == nil || p.Protocol != nil && *p.Protocol != corev1.ProtocolTCP || *p.Port < 1 || *p.Port > 65535 {
-			continue
-		}
-		if name := value(p.Name, ""); name == want.Name || name == "" && want == o.Ports.HTTP && len(slice.Ports) == 1 {
-			return uint16(*p.Port)
-		}
-	}
-	return 0
-}
-
-func names(ports []discoveryv1.EndpointPort) string {
-	if len(ports) == 0 {
-		return "none"
-	}
-	out := make([]string, 0, len(ports))
-	for _, p := range ports {
-		out = append(out, fmt.Sprintf("%q", value(p.Name, "")))
-	}
-	slices.Sort(out)
-	return strings.Join(out, ", ")
-}
-
 // value returns *p, or the default given in otherwise if p is nil.
 func value[T any](p *T, otherwise T) T {
 	if p == nil {
@@ -126,13 +96,14 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 	if err != nil || addr.Is4() != (slice.AddressType == discoveryv1.AddressTypeIPv4) {
 		return "", s, fmt.Errorf("address %q in %s is not valid for the slice's address type", e.Addresses[0], slice.Name)
 	}
+	ports := o.Ports.find(slice.Ports)
 	at := func(p Port) netip.AddrPort {
-		if n := o.port(p, slice); n != 0 {
-			return netip.AddrPortFrom(addr, n)
+		if p.Number != 0 {
+			return netip.AddrPortFrom(addr, p.Number)
 		}
 		return netip.AddrPort{}
 	}
-	p := regions.Pod{HTTP: at(o.Ports.HTTP), GRPC: at(o.Ports.GRPC), OpenAI: at(o.Ports.OpenAI), Metrics: at(o.Ports.Metrics), Models: o.Models}
+	p := regions.Pod{HTTP: at(ports.HTTP), GRPC: at(ports.GRPC), OpenAI: at(ports.OpenAI), Metrics: at(ports.Metrics), Models: o.Models}
 	p.ID = regions.PodID(p.Addr().String())
 	key = string(p.ID)
 	if t := e.TargetRef; t != nil && t.Kind == "Pod" && t.Name != "" {

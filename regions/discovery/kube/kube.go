@@ -75,9 +75,10 @@ type Port struct {
 	Number uint16
 }
 
-// DefaultOptions uses the ports named http, grpc, openai and metrics.
+// DefaultOptions uses the ports named http, grpc, openai and metrics. If a Service has neither http nor openai, it uses
+// the ports with those words in their names, or the only port.
 func DefaultOptions(service string) Options {
-	return Options{Service: service, Ports: Ports{Port{Name: "http"}, Port{Name: "grpc"}, Port{Name: "openai"}, Port{Name: "metrics"}}}
+	return Options{Service: service, Ports: Ports{Port{Name: httpName}, Port{Name: grpcName}, Port{Name: openAIName}, Port{Name: metricsName}}}
 }
 
 // Source is a [discovery.Source] for the pods of a Service. A pod's ID is
@@ -146,7 +147,8 @@ type run struct {
 	slices       map[string]*discoveryv1.EndpointSlice // by name; nil before the first list
 	watchHealthy bool                                  // the watch ran without error until the scheduled relist
 	emitted      []regions.Pod                         // nil before the first set, which is never nil
-	ignored      string                                // last logged reasons for ignoring endpoints
+	problem      string                                // the last logged reason for missing pods
+	hasHadPods   bool
 }
 
 // Run lists and watches the Service's slices, and emits the pod set after the
@@ -161,6 +163,7 @@ func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	}
 	defer c.http.CloseIdleConnections()
 	r := &run{Source: s, target: service{c, s.opts.Service}, emit: emit}
+	defer r.setProblem("")
 	if s.opts.InferencePool != "" {
 		r.target = &inferencePool{client: c, options: &s.opts}
 	}
@@ -237,9 +240,6 @@ func (r *run) list(ctx context.Context) (version string, err error) {
 	if r.watchHealthy {
 		r.Healed(differences(r.slices, now))
 	}
-	if len(now) == 0 && (r.slices == nil || len(r.slices) > 0) {
-		r.target.warnEmpty(r.Log())
-	}
 	r.slices = now
 	r.emitIfChanged(r.pods())
 	return list.ResourceVersion, nil
@@ -301,14 +301,12 @@ func (r *run) applyEvent(t watch.EventType, slice *discoveryv1.EndpointSlice) {
 	}
 }
 
-// pods converts the slices to pods and logs why any endpoints are ignored.
+// pods converts the slices to pods and reports why any are missing.
 func (r *run) pods() []regions.Pod {
 	all := slices.SortedFunc(maps.Values(r.slices), func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
 	pods, left := r.opts.read(r.target.complete(all))
-	if left != r.ignored && left != "" {
-		r.Log().Warn("ignoring unusable endpoints", "why", left)
-	}
-	r.ignored = left
+	r.hasHadPods = r.hasHadPods || len(pods) > 0
+	r.setProblem(r.explainMissing(left))
 	return pods
 }
 

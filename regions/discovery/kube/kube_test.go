@@ -280,7 +280,7 @@ func TestAPIServerDownAtStartup(t *testing.T) {
 		r.server.do(func() { r.server.deaf = false })
 		r.advance(31 * time.Second)
 		r.want("there, without the service", "", 1, false)
-		if !strings.Contains(r.log.String(), "has no EndpointSlice") {
+		if !strings.Contains(r.log.String(), "was not found; check its name and namespace") {
 			t.Errorf("warning missing from the log:\n%s", r.log)
 		}
 		r.server.put(slice("s-1", v4, testEndpoint("a", "10.0.0.1")))

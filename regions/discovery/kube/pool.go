@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -172,12 +171,10 @@ func (p *inferencePool) complete(pods []*discoveryv1.EndpointSlice) (all []*disc
 	return all
 }
 
-func (p *inferencePool) warnEmpty(log *slog.Logger) {
-	if p.selector == "" {
-		log.Warn("there is no such InferencePool; check its name and namespace", "namespace", p.client.namespace)
-	} else {
-		log.Warn("the InferencePool selects no pod", "namespace", p.client.namespace, "selector", p.selector)
-	}
+func (p *inferencePool) exists(int) bool { return p.selector != "" }
+
+func (p *inferencePool) String() string {
+	return "InferencePool " + p.client.namespace + "/" + p.options.InferencePool
 }
 
 func (p *inferencePool) permissions() string {

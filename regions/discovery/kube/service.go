@@ -2,7 +2,6 @@ package kube
 
 import (
 	"context"
-	"log/slog"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -20,8 +19,10 @@ type target interface {
 	slice(runtime.Object) *discoveryv1.EndpointSlice
 	// complete prepares slices for [Options.read].
 	complete([]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice
-	// warnEmpty explains an empty list.
-	warnEmpty(*slog.Logger)
+	// exists reports whether the object exists, given its number of slices.
+	exists(sliceCount int) bool
+	// String returns the object's kind, namespace and name.
+	String() string
 	// permissions says what the target reads, and how to allow that.
 	permissions() string
 }
@@ -53,9 +54,10 @@ func (service) slice(object runtime.Object) *discoveryv1.EndpointSlice {
 
 func (service) complete(all []*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice { return all }
 
-func (s service) warnEmpty(log *slog.Logger) {
-	log.Warn("the service has no EndpointSlice; check its name and namespace", "label", discoveryv1.LabelServiceName, "service", s.name, "namespace", s.client.namespace)
-}
+// exists relies on the empty slice that Kubernetes keeps for a Service without pods.
+func (service) exists(sliceCount int) bool { return sliceCount > 0 }
+
+func (s service) String() string { return "Service " + s.client.namespace + "/" + s.name }
 
 func (s service) permissions() string {
 	return "EndpointSlices of the namespace " + s.client.namespace +
