@@ -35,7 +35,8 @@ func newCheckConfig() *cobra.Command {
 		Long: `Validate a configuration file with the checks that a daemon runs at startup,
 including RHUMB_ environment variables and the certificates, keys, zone file and
 databases it references. Listen addresses are not bound, so a port that is in
-use is not detected.
+use is not detected. Root checks a file in /etc/rhumb or /var/lib/rhumb with the
+rights of the service's account.
 
 Prints "FILE: ok (agent)" on success. Otherwise prints every error with its line
 and a remedy, and exits with 2. Warns of likely mistakes and upcoming problems,
@@ -51,7 +52,7 @@ keys or routes do not load.`,
 			if len(backends) > 0 {
 				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))
 			}
-			cfg, err := config.Load(v.File, src)
+			cfg, err := loadAsDaemon(v.File, src)
 			if err != nil {
 				return v.reportErrors(cmd, err)
 			}
@@ -78,6 +79,18 @@ keys or routes do not load.`,
 	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
 	return cmd
+}
+
+// loadAsDaemon loads a configuration with the rights of the daemon that would read it.
+func loadAsDaemon(file string, src config.Source) (cfg *config.Config, err error) {
+	account, err := home.AsReaderOf(file, func() (err error) {
+		cfg, err = config.Load(file, src)
+		return err
+	})
+	if err != nil && account != "" {
+		return nil, fmt.Errorf("%w\nchecked as the user %s, who runs the service", err, account)
+	}
+	return cfg, err
 }
 
 // checkResult is the output of rhumb check config.

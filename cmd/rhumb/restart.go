@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/handover"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
 func newRestart() *cobra.Command {
@@ -31,6 +32,7 @@ that a terminal or a script has started needs --detach.`,
 	admin := addAdminFlags(cmd)
 	admin.Timeout = handover.Timeout
 	cmd.Flags().BoolVar(&request.Detach, "detach", false, "run the new process in the background, without a supervisor")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return selectRunningGateway(cmd) }
 	cmd.RunE = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		var result restarted
 		err := c.Post(cmd.Context(), daemon.RestartPath, request, &result)
@@ -44,6 +46,15 @@ that a terminal or a script has started needs --detach.`,
 		return show(cmd, result)
 	})
 	return cmd
+}
+
+// selectRunningGateway points --admin at the gateway that rhumb keys would choose, if that is one outside any fleet.
+func selectRunningGateway(cmd *cobra.Command) error {
+	t := findTarget(cmd, home.Selection{Purpose: home.ForState})
+	if t.Kind != home.Running || t.Admin == "" {
+		return nil
+	}
+	return cmd.Flags().Set("admin", t.Admin)
 }
 
 // restarted is the output of rhumb restart.

@@ -225,6 +225,16 @@ func TestFailedRestartLeavesTheOldProcess(t *testing.T) {
 	}
 }
 
+func TestRestartPrefersTheRunningGatewayToAFleet(t *testing.T) {
+	backend, r := newHoldingBackend(t), newRestartRig(t)
+	r.configure("backends: [" + backend.url + "]")
+	r.start()
+	failOn(t, home.Context{Source: "init", Admin: []string{backend.url}}.Save())
+	if got := r.restart().Old.PID; got != r.first.Process.Pid {
+		t.Errorf("replaced process %d, want %d", got, r.first.Process.Pid)
+	}
+}
+
 func TestRestartEndsWhenTheNewProcessDies(t *testing.T) {
 	backend, r := newHoldingBackend(t), newRestartRig(t)
 	r.configure("backends: [" + backend.url + "]")

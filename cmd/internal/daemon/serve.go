@@ -274,7 +274,9 @@ func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], er
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		remedy := "choose a free HOST:PORT, such as 127.0.0.1:8401"
-		if s.process.IsSuccessor() {
+		if errors.Is(cause, os.ErrPermission) {
+			remedy = "a port below 1024 needs CAP_NET_BIND_SERVICE; choose a higher one, and in a container publish it, as with -p 443:8443"
+		} else if s.process.IsSuccessor() {
 			remedy = "if the old process has that port, stop and start the gateway instead"
 		}
 		return nil, fmt.Errorf("--listen %s: %w; %s", o.Listen[0], cause.Err, remedy)
