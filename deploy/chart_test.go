@@ -250,7 +250,7 @@ func TestChartRestarts(t *testing.T) {
 	pods := func(args ...string) (agent, director string) {
 		r := f.render(t, "us-east", args...)
 		text := func(pod corev1.PodTemplateSpec) string { return pod.String() }
-		return text(get[*appsv1.Deployment](r.fixture)["rhumb-agent"].Spec.Template), text(get[*appsv1.StatefulSet](r.fixture)["rhumb-ns1"].Spec.Template)
+		return text(get[*appsv1.Deployment](r.fixture)["rhumb-agent"].Spec.Template), text(get[*appsv1.StatefulSet](r.fixture)["ns1"].Spec.Template)
 	}
 	agent, director := pods()
 	for _, tt := range []struct {
@@ -267,6 +267,18 @@ func TestChartRestarts(t *testing.T) {
 		if a, d := pods("--set", tt.set); (a != agent) != tt.agentRestarts || (d != director) != tt.directorRestarts {
 			t.Errorf("with %s, agents restart: %v, director restarts: %v", tt.set, a != agent, d != director)
 		}
+	}
+}
+
+func TestDirectorKeepsTheVolumeOfEarlierReleases(t *testing.T) {
+	own := `director.podSpec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack`
+	set := get[*appsv1.StatefulSet](newFleet(t).render(t, "us-east", "--set", own).fixture)["ns1"]
+	if claim := set.Spec.VolumeClaimTemplates[0].Name + "-" + set.Name + "-0"; claim != "state-rhumb-ns1-0" {
+		t.Errorf("the director uses the claim %s", claim)
+	}
+	terms := set.Spec.Template.Spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution
+	if len(terms) != 2 || !maps.Equal(terms[1].LabelSelector.MatchLabels, set.Spec.Selector.MatchLabels) {
+		t.Errorf("got %v, want the user's term and one against the director's former pod", terms)
 	}
 }
 

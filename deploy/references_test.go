@@ -56,11 +56,11 @@ func TestReferences(t *testing.T) {
 			{"agent.yaml", "configMap: {name: rhumb-agent}", "configMap: {name: rhumb-agents}", "there is no ConfigMap rhumb-agents"},
 			{"agent.yaml", "secretName: rhumb-region", "secretName: rhumb-fleet", "README makes no Secret rhumb-fleet"},
 			{"triton.yaml", "claimName: triton-models", "claimName: models", "there is no PersistentVolumeClaim models"},
-			{"director.yaml", "- {name: state, mountPath", "- {name: stat, mountPath", "mounts stat, which is no volume"},
+			{"director.yaml", "- {name: state-rhumb, mountPath", "- {name: stat, mountPath", "mounts stat, which is no volume"},
 			{"agent.yaml", "- name: gossip\n          secret", "- name: gossips\n          secret", "mounts gossip, which is no volume"},
 			{"agent.yaml", "mountPath: /etc/rhumb/gossip, readOnly", "mountPath: /etc/rhumb/fleet, readOnly", "two mounts at /etc/rhumb/fleet"},
 			{"agent.yaml", "mountPath: /etc/rhumb/config, readOnly", "mountPath: /etc/rhumb/config, subPath: x, readOnly", "does not change while the pod runs"},
-			{"director.yaml", "        name: state\n", "        name: states\n", "the volume states is mounted nowhere"},
+			{"director.yaml", "        name: state-rhumb\n", "        name: states\n", "the volume states is mounted nowhere"},
 			{"agent.yaml", "serviceAccountName: rhumb-agent", "serviceAccountName: rhumb", "there is no ServiceAccount rhumb"},
 		}},
 		{"safety", checkSafety, []mutation{

@@ -91,15 +91,19 @@ spec:
   ports:
     - {name: admin, port: 8088, targetPort: admin}
 ---
+# Release 0.5.0 had an ordered StatefulSet rhumb-ns1, and that policy is immutable. This one's name
+# and claim template yield the same claim, state-rhumb-ns1-0, so an upgrade keeps the volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: rhumb-ns1
+  name: ns1
   namespace: inference
   labels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
 spec:
   serviceName: rhumb-ns1
   replicas: 1   # each director has its own certificate, address and state
+  # An ordered StatefulSet never replaces a pod that fails to start, even after a rollback.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
   template:
@@ -118,6 +122,15 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532   # grants access to the Secrets and volumes
         seccompProfile: {type: RuntimeDefault}
+      # The anti-affinity keeps two pods from using the volume while one StatefulSet replaces another.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/instance: ns1
+                app.kubernetes.io/name: rhumb-director
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: rhumb
           image: ghcr.io/rhumb-lb/rhumb:latest
@@ -158,7 +171,7 @@ spec:
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
             - {name: redirect, mountPath: /etc/rhumb/redirect, readOnly: true}
-            - {name: state, mountPath: /var/lib/rhumb}
+            - {name: state-rhumb, mountPath: /var/lib/rhumb}
       volumes:
         - name: config
           configMap: {name: rhumb-ns1}
@@ -173,7 +186,7 @@ spec:
   # Persists the journal and the last good state, so that a restarted director answers immediately.
   volumeClaimTemplates:
     - metadata:
-        name: state
+        name: state-rhumb
       spec:
         accessModes: [ReadWriteOnce]
         resources:

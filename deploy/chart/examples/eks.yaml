@@ -19,13 +19,16 @@ expose:
       service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true,deregistration_delay.timeout_seconds=780,deregistration_delay.connection_termination.enabled=false
 
 agent:
-  # A new target takes minutes to receive traffic. Instead of waiting, you can label the namespace
-  # elbv2.k8s.aws/pod-readiness-gate-inject=enabled.
-  minReadySeconds: 180
+  # A new target can take five minutes to receive traffic, so give helm upgrade --timeout 15m. Instead
+  # of waiting, you can label the namespace elbv2.k8s.aws/pod-readiness-gate-inject=enabled.
+  minReadySeconds: 300
   # A load balancer can send new connections to a deregistered target for about two minutes.
   config: {agent: {linger: 150s}}
   terminationGracePeriodSeconds: 780
 
+# The load balancer can take three to five minutes to register a director's new pod, which gets no
+# query meanwhile. Label the namespace as above, so that helm upgrade --wait includes that time, or run
+# rhumb check fleet --wait 10m before you upgrade the next cluster.
 director:
   service:
     ip: ""

@@ -3,6 +3,10 @@
 #
 # These are passthrough load balancers, which keep the client's address and do not close idle
 # connections. The class cannot be changed once the Service exists.
+#
+# GKE's controller sets 30 s of connection draining, while a stopping agent has 660 s. A longer stream
+# can therefore be cut when its node leaves the load balancer. Drain the region before you replace
+# nodes: rhumb drain REGION --reason upgrade --wait 10m.
 expose:
   loadBalancer:
     class: networking.gke.io/l4-regional-external

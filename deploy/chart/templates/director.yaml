@@ -23,15 +23,19 @@ data:
   director.yaml: |
     {{- include "rhumb.directorConfig" . | nindent 4 }}
 ---
+# Release 0.5.0 had an ordered StatefulSet {{ $name }}, and that policy is immutable. This one's name
+# and claim template yield the same claim, state-{{ $name }}-0, so an upgrade keeps the volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ $director.name }}
   namespace: {{ $namespace }}
   labels: {{ $labels }}
 spec:
   serviceName: {{ $name }}
   replicas: 1   # each director has its own certificate, address and state
+  # An ordered StatefulSet never replaces a pod that fails to start, even after a rollback.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: {{ $labels }}
   template:
@@ -42,7 +46,12 @@ spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
       {{- include "rhumb.pod" . | nindent 6 }}
-      {{- with $director.podSpec }}{{ toYaml . | nindent 6 }}{{ end }}
+      # The anti-affinity keeps two pods from using the volume while one StatefulSet replaces another.
+      {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $alone := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $labels)) }}
+      {{- $podSpec := deepCopy ($director.podSpec | default dict) }}
+      {{- $terms := append (dig "podAntiAffinity" $required list ($podSpec.affinity | default dict)) $alone }}
+      {{- mergeOverwrite $podSpec (dict "affinity" (dict "podAntiAffinity" (dict $required $terms))) | toYaml | nindent 6 }}
       containers:
         - name: rhumb
           {{- include "rhumb.image" . | nindent 10 }}
@@ -84,7 +93,7 @@ spec:
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
             - {name: redirect, mountPath: /etc/rhumb/redirect, readOnly: true}
-            - {name: state, mountPath: /var/lib/rhumb}
+            - {name: state-rhumb, mountPath: /var/lib/rhumb}
             {{- if include "rhumb.usesACME" . }}
             - {name: acme, mountPath: /etc/rhumb/acme, readOnly: true}
             {{- end }}
@@ -115,7 +124,7 @@ spec:
   # Persists the journal and the last good state, so that a restarted director answers immediately.
   volumeClaimTemplates:
     - metadata:
-        name: state
+        name: state-rhumb
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $director.storage.className }}
