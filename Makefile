@@ -295,6 +295,8 @@ test-tutorials: build ## run the tutorials on llama-server and Triton and the re
 	.ci/install openssh-client libwrap0
 	source .ci/tools/install.sh && once sshd openssh-server unpack_deb openssh-server
 	$(call python,latest) -m tutorials.tunnel_recipe
+	.ci/install jq nginx-light
+	ISOLATED=1 unshare --net --mount $(call python,latest) -m tutorials.migration # NGINX cannot start workers in a user namespace
 
 .PHONY: test-fleet
 test-fleet: build ## use Triton, llama-server and Ollama in three regions as one server, and upgrade them (needs root); ARGS="--step job"

@@ -102,7 +102,8 @@ func newFleet(t *testing.T) fleet {
 		t.Skip("needs helm; run make test-chart")
 	}
 	f := fleet{regionstest.Binary(t), t.TempDir()}
-	command := regexp.MustCompile(`(?m)^rhumb init((?:.*\\\n)*.*)`).FindStringSubmatch(read(t, "README.md"))[1]
+	_, guide, _ := strings.Cut(read(t, "README.md"), "## Three regions")
+	command := regexp.MustCompile(`(?m)^rhumb init((?:.*\\\n)*.*)`).FindStringSubmatch(guide)[1]
 	f.init(t, append(strings.Fields(strings.ReplaceAll(command, `\`, "")), "--director", "ns3,address=2001:db8::1")...)
 	return f
 }
@@ -128,9 +129,14 @@ type release struct {
 // render renders one release for the checks of the manifests.
 func (f fleet) render(t *testing.T, name string, args ...string) release {
 	t.Helper()
+	return renderRelease(t, f.rhumb, f.values(name, args...)...)
+}
+
+func renderRelease(t *testing.T, rhumb string, args ...string) release {
+	t.Helper()
 	// checkJobs looks in the README for the names of the admin certificate, which rhumb init covers with a wildcard.
-	r := release{&fixture{rhumb: f.rhumb, readme: "DNS:rhumb-ns1-admin.inference.svc,", files: map[string]string{}, secrets: map[string]map[string]string{}}, map[string]string{}}
-	for file, documents := range renderChart(t, f.values(name, args...)...) {
+	r := release{&fixture{rhumb: rhumb, readme: "DNS:rhumb-ns1-admin.inference.svc,", files: map[string]string{}, secrets: map[string]map[string]string{}}, map[string]string{}}
+	for file, documents := range renderChart(t, args...) {
 		documents = slices.DeleteFunc(documents, func(text string) bool { return r.setAside(t, text) })
 		if len(documents) > 0 {
 			r.files[file] = manifest(documents)
@@ -288,6 +294,17 @@ func TestChartWatchesOtherNamespaces(t *testing.T) {
 	var b rbacv1.RoleBinding
 	if err := yaml.UnmarshalStrict([]byte(documents["agent.yaml"][i]), &b); err != nil || b.Namespace != "models" || b.Subjects[0].Namespace != "inference" {
 		t.Errorf("got %+v, %v; want a binding in models for the agents in inference", b, err)
+	}
+}
+
+func TestInitPassesPortAndNamespace(t *testing.T) {
+	f := newFleet(t)
+	f.init(t, "--model", "llama,service=vllm,namespace=models,port=8080", "--model", "qwen,service=vllm,port=api")
+	text := strings.Join(strings.Fields(strings.Join(renderChart(t, f.values("us-east")...)["agent.yaml"], "")), " ")
+	for _, want := range []string{"http_port: 8080 models: - llama name: vllm namespace: models", "- qwen name: vllm port_names: http: api"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the agents lack %q: %s", want, text)
+		}
 	}
 }
 

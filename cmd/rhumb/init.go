@@ -58,7 +58,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	keepFormer(flags, "out", "dir", "")
 	flags.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
 	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
-	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, profile and host; optional on machines; can be repeated")
+	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, namespace, port, profile and host; optional on machines; can be repeated")
 	flags.StringArrayVar(&change.Regions, "region", nil, "a region, `NAME,KEY=VALUE...` with the keys location or lat and lon, address or host, model and geography; can be repeated")
 	flags.StringArrayVar(&change.Directors, "director", nil, "a director, `NAME,KEY=VALUE...` with the keys address and region; can be repeated")
 	flags.StringArrayVar(&change.Remove, "remove", nil, "remove the region, director or model with this `name`; can be repeated")

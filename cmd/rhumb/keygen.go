@@ -44,7 +44,7 @@ func checkLifetime(life time.Duration) error {
 func newKeygen() *cobra.Command {
 	return newGroup("keygen", "Generate fleet certificates, gossip keys, DNSSEC keys and API keys",
 		keygenFleet(), keygenMember(fleet.RoleRegion), keygenMember(fleet.RoleDirector), keygenMember(fleet.RoleOperator),
-		keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC())
+		keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC(), keygenCluster())
 }
 
 // memberRequest builds a certificate request from the flags.

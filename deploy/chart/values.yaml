@@ -1,7 +1,10 @@
-# rhumb init writes the values that differ between fleets and regions; see deploy/README.md.
+# One cluster needs only image and service. For a fleet, rhumb init writes the values; see deploy/README.md.
 # Resource names are fixed, so install at most one release per namespace.
 
-# The domain that is delegated to the directors.
+# The Service of the inference pods, as NAME or NAMESPACE/NAME. agent.config.agent.discovery replaces it.
+service: ""
+
+# The domain that is delegated to a fleet's directors. Without one, the release serves one cluster.
 zone: ""
 
 image:
@@ -21,9 +24,13 @@ restartOnConfigChange: true
 # Refuse a key in agent.config or director.config that this chart's version of Rhumb does not have.
 checkConfigKeys: true
 
+# Without a zone, a Job creates secrets.cluster unless it exists. Set this to false if you provide it.
+generateSecret: true
+
 # The chart creates each Secret that has data, a map from file name to text. The others must exist
 # already. Helm never deletes these Secrets, so an upgrade that omits the data does no harm.
 secrets:
+  cluster: {name: rhumb-cluster, data: {}} # the files of rhumb keygen cluster; without a zone, replaces the next five
   region: {name: rhumb-region, data: {}}   # fleet.pem, REGION.pem, REGION.key
   director: {name: "", data: {}}           # fleet.pem, NAME.pem, NAME.key; the name defaults to rhumb-NAME
   gossip: {name: rhumb-gossip, data: {}}   # gossip.key
@@ -78,6 +85,7 @@ agent:
   extraVolumes: []
   extraVolumeMounts: []
 
+# Without a zone, this pod always runs. It then has no public address, and keeps the keys and the bill.
 director:
   enabled: false
   name: ns1
@@ -109,6 +117,10 @@ director:
 # How clients reach the agents. With loadBalancer, the agents terminate TLS, on the ClusterIP and
 # NodePort Services too. With ingress or gatewayAPI, they serve plain HTTP behind the proxy.
 expose:
+  # Names for the Ingress, the Gateway and cert-manager, besides those of the zone.
+  hosts: []
+  # Without a zone, allows exposing a gateway whose auth.mode is none.
+  withoutKeys: false
   clusterIP: {enabled: true, name: triton-inference, appProtocol: ""}
   nodePort: {enabled: false, port: 30800}
   loadBalancer:
@@ -162,7 +174,8 @@ monitoring:
 autoscaling:
   kind: none   # none, hpa (needs deploy/prometheus-adapter.yaml) or keda
   # For example: {deployment: triton-llama, model: llama, minReplicas: 2, maxReplicas: 16}.
-  # minReplicas can be 0 with keda.
+  # With keda, minReplicas can be 0, and a target can be in another namespace: that of service, or its own
+  # key namespace.
   targets: []
   # The fraction of each pod's capacity that running and queued requests should fill. The rest is
   # headroom while new pods load the model.

@@ -278,7 +278,8 @@ func (c *checker) keys(a Auth) {
 		c.failWith(path, err, "use a file written by rhumb keygen key --keys")
 		return
 	case len(keys) == 0 && len(a.Issuers) == 0:
-		c.warn(path, fmt.Sprintf("%s has no keys, so the gateway rejects all clients", a.KeysFile), "add one with rhumb keygen key ID --keys "+a.KeysFile)
+		c.warn(path, fmt.Sprintf("%s has no keys, so the gateway rejects all clients", a.KeysFile),
+			"add one with rhumb keygen key ID --keys "+a.KeysFile+", unless rhumb keys create has given the fleet some")
 	}
 	c.providersOfKeys(path, keys)
 	if pepper == nil {

@@ -120,7 +120,9 @@ func merge[T named](list *[]T, flag string, values []string, parse func(string) 
 }
 
 func parseModel(text string) (m Model, err error) {
-	m.Name, err = parseFields(text, map[string]any{"service": &m.Service, "profile": &m.Profile, "host": &m.Host})
+	m.Name, err = parseFields(text, map[string]any{
+		"service": &m.Service, "namespace": &m.Namespace, "port": &m.Port, "profile": &m.Profile, "host": &m.Host,
+	})
 	m.Service, m.Profile = cmp.Or(m.Service, "triton-"+regions.ModelName(m.Name).Label()), cmp.Or(m.Profile, "vllm")
 	return m, err
 }

@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -127,14 +128,8 @@ func (s *Spec) regionRequest(r *Region) (fleet.Request, error) {
 
 // ensureFleet creates the fleet's CA and the members' certificates.
 func (k *keyStore) ensureFleet(s *Spec, isNew bool) error {
-	if !k.has(fleetCert) {
-		authority, err := fleet.NewAuthority("rhumb", k.now, caLifetime)
-		if err != nil {
-			return err
-		}
-		if err := k.save("fleet", authority); err != nil {
-			return err
-		}
+	if err := k.ensureAuthority(); err != nil {
+		return err
 	}
 	if isNew { // later, the operator may have taken the files away
 		if err := k.issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}); err != nil {
@@ -145,6 +140,18 @@ func (k *keyStore) ensureFleet(s *Spec, isNew bool) error {
 		return nil
 	}
 	return k.ensureMembers(s)
+}
+
+// ensureAuthority creates the fleet's CA.
+func (k *keyStore) ensureAuthority() error {
+	if k.has(fleetCert) {
+		return nil
+	}
+	authority, err := fleet.NewAuthority("rhumb", k.now, caLifetime)
+	if err != nil {
+		return err
+	}
+	return k.save("fleet", authority)
 }
 
 // ensureMembers creates the keys and certificates of regions and directors.
@@ -207,7 +214,7 @@ func (k *keyStore) issue(r fleet.Request) error {
 	if err != nil {
 		return fmt.Errorf("issue a certificate for %s: %w; put the fleet's key at %s for this run", r.Name, err, k.path(fleetKey))
 	}
-	r.Lifetime = memberLifetime
+	r.Lifetime = cmp.Or(r.Lifetime, memberLifetime)
 	id, err := authority.Issue(r, k.now)
 	if err != nil {
 		return fmt.Errorf("issue a certificate for %s: %w", r.Name, err)

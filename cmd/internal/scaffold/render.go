@@ -172,16 +172,21 @@ func (m member) Location() (string, error) {
 
 // service is a Kubernetes Service and the models that its pods serve.
 type service struct {
-	Name   string
-	Models []string
+	Name      string
+	Namespace string
+	Port      string
+	Models    []string
 }
+
+// PortNumber returns 0 unless the port is given by number.
+func (s service) PortNumber() uint16 { return portNumber(s.Port) }
 
 // Services groups the region's models by Service.
 func (m member) Services() (all []service) {
 	for _, model := range m.ModelsOf(m.Region) {
-		i := slices.IndexFunc(all, func(s service) bool { return s.Name == model.Service })
+		i := slices.IndexFunc(all, func(s service) bool { return s.Name == model.Service && s.Namespace == model.Namespace })
 		if i < 0 {
-			i, all = len(all), append(all, service{Name: model.Service})
+			i, all = len(all), append(all, service{Name: model.Service, Namespace: model.Namespace, Port: model.Port})
 		}
 		all[i].Models = append(all[i].Models, model.Name)
 	}

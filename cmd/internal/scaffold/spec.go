@@ -7,7 +7,9 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -53,6 +55,10 @@ type Model struct {
 	Host    string `json:"host,omitempty"` // agent.models[].host
 	Service string `json:"service"`
 	Profile string `json:"profile"` // agent.models[].profile
+	// Namespace is that of the Service, if it is not the fleet's.
+	Namespace string `json:"namespace,omitempty"`
+	// Port is the name in the Service, or the number on the pods, of the HTTP port. Empty lets agents find it.
+	Port string `json:"port,omitempty"`
 }
 
 // Region is one region. It has either a Location or coordinates, and either Addresses or a Host.
@@ -126,8 +132,8 @@ func (s *Spec) validate() error {
 		return fmt.Errorf("image %q: write REPOSITORY:TAG, such as registry.example.com/rhumb:1.0.0", s.Image)
 	}
 	for _, m := range s.Models {
-		if s.usesHelm() && !labelPattern.MatchString(m.Service) {
-			return fmt.Errorf("model %q: %q is not a valid Service name; set service= to the Service of the model's pods", m.Name, m.Service)
+		if err := s.validateService(m); err != nil {
+			return fmt.Errorf("model %q: %w", m.Name, err)
 		}
 	}
 	for i := range s.Regions {
@@ -141,6 +147,38 @@ func (s *Spec) validate() error {
 		}
 	}
 	return s.validateDistinct()
+}
+
+func (s *Spec) validateService(m Model) error {
+	hasOtherPort := func(other Model) bool {
+		return other.Service == m.Service && other.Namespace == m.Namespace && other.Port != m.Port
+	}
+	switch {
+	case !s.usesHelm():
+		return nil
+	case !labelPattern.MatchString(m.Service):
+		return fmt.Errorf("%q is not a valid Service name; set service= to the Service of the model's pods", m.Service)
+	case m.Namespace != "" && !labelPattern.MatchString(m.Namespace):
+		return fmt.Errorf("%q is not a valid namespace; set namespace= to that of the Service", m.Namespace)
+	case m.Port != "" && !isPortName(m.Port) && portNumber(m.Port) == 0:
+		return fmt.Errorf("%q is not a port; set port= to its name in the Service, or to its number on the pods", m.Port)
+	case slices.ContainsFunc(s.Models, hasOtherPort):
+		return fmt.Errorf("another model of the Service %s has a different port; give them the same port=", m.Service)
+	}
+	return nil
+}
+
+func isPortName(text string) bool {
+	return labelPattern.MatchString(text) && strings.ContainsFunc(text, unicode.IsLetter)
+}
+
+// portNumber returns 0 if text is not the number of a port.
+func portNumber(text string) uint16 {
+	number, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return 0
+	}
+	return uint16(number)
 }
 
 func (s *Spec) validateRegion(r *Region) error {

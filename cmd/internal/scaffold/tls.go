@@ -70,8 +70,12 @@ func (k *keyStore) ensureAdminCert(s *Spec) error {
 	if k.has("admin.crt") {
 		return nil
 	}
+	return k.createAdminCert("*."+s.Namespace+".svc", "*."+s.Zone, "*.region."+s.Zone)
+}
+
+func (k *keyStore) createAdminCert(names ...string) error {
 	t := k.template("rhumb-admin", caLifetime)
-	t.DNSNames = []string{"rhumb-admin", "localhost", "*." + s.Namespace + ".svc", "*." + s.Zone, "*.region." + s.Zone}
+	t.DNSNames = append([]string{"rhumb-admin", "localhost"}, names...)
 	t.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
 	return k.createPair("admin", t, nil)
 }

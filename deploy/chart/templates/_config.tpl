@@ -13,14 +13,25 @@ fleet:
 
 {{- define "rhumb.agentDefaults" -}}
 {{- $config := .Values.agent.config -}}
-{{ include "rhumb.commonConfig" $config.agent.region }}
+{{ include "rhumb.commonConfig" ($config.agent.region | default "local") }}
 gossip:
   key_file: /etc/rhumb/gossip/gossip.key
-  {{- if dig "gossip" "links" nil $config }}
+  {{- if not .Values.zone }}
+  links: [{{ include "rhumb.clusterGossip" . | quote }}]
+  {{- end }}
+  {{- if or (dig "gossip" "links" nil $config) (not .Values.zone) }}
   seeds: ["rhumb-agent-gossip.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7946"]
   {{- end }}
 agent:
   listen: [":8000"]
+  {{- if not .Values.zone }}
+  region: local
+  location: {lat: 0, lon: 0}
+  endpoints: [{url: {{ include "rhumb.clusterEndpoint" . | quote }}}]
+  {{- end }}
+  {{- with .Values.service }}
+  discovery: [{type: kubernetes, name: {{ base . | quote }}, namespace: {{ include "rhumb.serviceNamespace" $ | quote }}}]
+  {{- end }}
   {{- if .Values.expose.loadBalancer.enabled }}
   tls: {cert_file: /etc/rhumb/tls/tls.crt, key_file: /etc/rhumb/tls/tls.key}
   {{- end }}
@@ -46,20 +57,29 @@ agent:
 
 {{- define "rhumb.directorDefaults" -}}
 {{ include "rhumb.commonConfig" .Values.director.name }}
+{{- $ipv6 := empty .Values.zone | ternary .Values.agent.ipv6 (hasPrefix "[" (dig "gossip" "advertise" "" .Values.director.config)) }}
 gossip:
-  bind: {{ if hasPrefix "[" (dig "gossip" "advertise" "" .Values.director.config) }}"[::]:7946"{{ else }}0.0.0.0:7946{{ end }}
+  bind: {{ if $ipv6 }}"[::]:7946"{{ else }}0.0.0.0:7946{{ end }}
   key_file: /etc/rhumb/gossip/gossip.key
+{{- if .Values.zone }}
 zone:
   name: {{ quote .Values.zone }}
+{{- else }}
+  advertise: {{ include "rhumb.clusterGossip" . | quote }}
+# No Service leads to this zone.
+zone: {name: rhumb.internal, serial: 1, ns: [{name: ns1, addresses: [127.0.0.1]}]}
+{{- end }}
 director:
   dns:
     listen: [":5300"]
     {{- if include "rhumb.usesACME" . }}
     update_keys_file: /etc/rhumb/acme/dns.keys
     {{- end }}
+  {{- if .Values.zone }}
   redirect:
     listen: [":8443"]
     tls: {cert_file: /etc/rhumb/redirect/tls.crt, key_file: /etc/rhumb/redirect/tls.key}
+  {{- end }}
   state_file: /var/lib/rhumb/director.state
   journal: {path: /var/lib/rhumb/director.journal}
 {{- end }}

@@ -30,7 +30,7 @@ Let's Encrypt issues only five certificates a week for one set of names.
 {{- $wildcard := regexReplaceAll "^[^.]+" $host "*" -}}
 {{- if not (or (has $wildcard $hosts) (regexMatch "^[0-9.]+$|:" $host)) }}{{ $hosts = append $hosts $host }}{{ end -}}
 {{- end -}}
-{{- uniq $hosts | toJson -}}
+{{- concat (empty $zone | ternary list $hosts) (.Values.expose.hosts | default list) | uniq | toJson -}}
 {{- end }}
 
 {{- define "rhumb.image" -}}

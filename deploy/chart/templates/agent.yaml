@@ -3,9 +3,10 @@
 {{- $namespace := .Release.Namespace }}
 {{- $tls := .Values.expose.loadBalancer.enabled }}
 {{- $usage := $agent.usage | default dict }}
+{{- $config := include "rhumb.agentConfig" . | fromYaml }}
 {{- $watched := list }}
 {{- $withPools := list }}
-{{- range $agent.config.agent.discovery }}
+{{- range $config.agent.discovery }}
 {{- if eq (lower .type) "kubernetes" }}{{ $watched = append $watched (.namespace | default $namespace) | uniq }}{{ end }}
 {{- if .inference_pool }}{{ $withPools = append $withPools (.namespace | default $namespace) }}{{ end }}
 {{- end }}
@@ -171,14 +172,11 @@ spec:
         - name: config
           configMap: {name: rhumb-agent}
         - name: fleet
-          secret: {secretName: {{ .Values.secrets.region.name }}, defaultMode: 0440}
-        - name: gossip
-          secret: {secretName: {{ .Values.secrets.gossip.name }}, defaultMode: 0440}
-        - name: admin
-          secret: {secretName: {{ .Values.secrets.admin.name }}, defaultMode: 0440}
+          {{ include "rhumb.secretVolume" (list . .Values.secrets.region.name "fleet.pem" "local.pem" "local.key") }}
+        {{- include "rhumb.commonVolumes" . | nindent 8 }}
         {{- if include "rhumb.authenticates" . }}
         - name: keys
-          secret: {secretName: {{ .Values.secrets.keys.name }}, defaultMode: 0440}
+          {{ include "rhumb.secretVolume" (list . .Values.secrets.keys.name "keys.yaml" "pepper") }}
         {{- end }}
         {{- if $tls }}
         - name: tls
@@ -189,7 +187,7 @@ spec:
           configMap: {name: rhumb-trust}
         {{- end }}
         {{- with $agent.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
-{{- if dig "gossip" "links" nil $agent.config }}
+{{- if $config.gossip.links }}
 ---
 # With gossip.links, the agents do not meet at the directors, so they find each other by this name.
 apiVersion: v1
@@ -203,6 +201,19 @@ spec:
   selector: {app.kubernetes.io/name: rhumb-agent}
   ports:
     - {name: gossip, port: 7946, targetPort: gossip}
+{{- end }}
+{{- if not .Values.zone }}
+---
+# The director checks the gateway here. The name is fixed, because it is in the agents' certificate.
+apiVersion: v1
+kind: Service
+metadata:
+  name: rhumb-agent
+  namespace: {{ $namespace }}
+spec:
+  selector: {app.kubernetes.io/name: rhumb-agent}
+  ports:
+    - {name: http, port: 8000, targetPort: gateway}
 {{- end }}
 {{- if $agent.podDisruptionBudget.enabled }}
 ---

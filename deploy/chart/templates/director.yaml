@@ -1,4 +1,5 @@
-{{- if .Values.director.enabled }}
+{{- if include "rhumb.hasDirector" . }}
+{{- $public := .Values.zone }}
 {{- $director := .Values.director }}
 {{- $namespace := .Release.Namespace }}
 {{- $name := print "rhumb-" $director.name }}
@@ -56,8 +57,15 @@ spec:
         - name: rhumb
           {{- include "rhumb.image" . | nindent 10 }}
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
-          {{- if or .Values.trustedCAs $director.extraEnv }}
+          {{- if or .Values.trustedCAs $director.extraEnv (not $public) }}
           env:
+            {{- if not $public }}
+            # These are for the commands that kubectl exec runs.
+            - {name: RHUMB_ADMIN, value: "https://127.0.0.1:8088"}
+            - {name: RHUMB_CA_FILE, value: /etc/rhumb/admin/tls.crt}
+            - {name: RHUMB_TOKEN_FILE, value: /etc/rhumb/admin/token}
+            - {name: RHUMB_OPERATOR, value: /etc/rhumb/fleet/operator}
+            {{- end }}
             {{- if .Values.trustedCAs }}
             - name: SSL_CERT_DIR
               value: /etc/ssl/certs:/etc/rhumb/trust
@@ -67,7 +75,9 @@ spec:
           ports:
             - {name: dns, containerPort: 5300}
             - {name: dns-udp, containerPort: 5300, protocol: UDP}
+            {{- if $public }}
             - {name: redirect, containerPort: 8443}
+            {{- end }}
             - {name: admin, containerPort: 8088}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
@@ -92,7 +102,9 @@ spec:
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
+            {{- if $public }}
             - {name: redirect, mountPath: /etc/rhumb/redirect, readOnly: true}
+            {{- end }}
             - {name: state-rhumb, mountPath: /var/lib/rhumb}
             {{- if include "rhumb.usesACME" . }}
             - {name: acme, mountPath: /etc/rhumb/acme, readOnly: true}
@@ -105,13 +117,12 @@ spec:
         - name: config
           configMap: {name: {{ $name }}}
         - name: fleet
-          secret: {secretName: {{ include "rhumb.directorSecret" . }}, defaultMode: 0440}
-        - name: gossip
-          secret: {secretName: {{ .Values.secrets.gossip.name }}, defaultMode: 0440}
-        - name: admin
-          secret: {secretName: {{ .Values.secrets.admin.name }}, defaultMode: 0440}
+          {{ include "rhumb.secretVolume" (list . (include "rhumb.directorSecret" .) "fleet.pem" "ns1.pem" "ns1.key" "operator.pem" "operator.key" "keys.yaml") }}
+        {{- include "rhumb.commonVolumes" . | nindent 8 }}
+        {{- if $public }}
         - name: redirect
           secret: {secretName: {{ .Values.secrets.redirect.name | default (include "rhumb.tlsSecret" .) }}, defaultMode: 0440}
+        {{- end }}
         {{- if include "rhumb.usesACME" . }}
         - name: acme
           secret: {secretName: {{ .Values.secrets.acme.name }}, defaultMode: 0440}
@@ -133,28 +144,33 @@ spec:
         resources:
           requests: {storage: {{ $director.storage.size }}}
 ---
+{{- $service := empty $public | ternary (dict "type" "ClusterIP") $director.service }}
+{{- if $public }}
 # The target of the parent zone's delegation and of gossip. It needs a static IP address, the one
 # in gossip.advertise, that serves both UDP and TCP.
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
-  {{- include "rhumb.annotations" $director.service.annotations }}
+  {{- include "rhumb.annotations" $service.annotations }}
 spec:
-  type: {{ $director.service.type }}
-  {{- if eq $director.service.type "LoadBalancer" }}
-  {{- include "rhumb.loadBalancer" $director.service | nindent 2 }}
-  {{- else if $director.service.ip }}
+  type: {{ $service.type }}
+  {{- if eq $service.type "LoadBalancer" }}
+  {{- include "rhumb.loadBalancer" $service | nindent 2 }}
+  {{- else if $service.ip }}
   # The address must be routed to the node that runs the director.
-  externalIPs: [{{ quote $director.service.ip }}]
+  externalIPs: [{{ quote $service.ip }}]
   externalTrafficPolicy: Local
   {{- end }}
   selector: {{ $labels }}
   ports:
+    {{- if $public }}
     - {name: dns, port: 53, targetPort: dns}
     - {name: dns-udp, port: 53, targetPort: dns-udp, protocol: UDP}
     - {name: redirect, port: 443, targetPort: redirect}
+    {{- end }}
     - {name: gossip, port: 7946, targetPort: gossip}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
 ---

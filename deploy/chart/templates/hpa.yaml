@@ -5,6 +5,9 @@
 {{- if not (regexMatch "^[A-Za-z0-9]([\\w.-]{0,61}[A-Za-z0-9])?$" .model) }}
 {{- fail (printf "an HPA cannot select the model %q, which is not a valid label value; set autoscaling.kind to keda" .model) }}
 {{- end }}
+{{- if ne (.namespace | default (include "rhumb.serviceNamespace" $)) $.Release.Namespace }}
+{{- fail (printf "an HPA sees only the metrics of its own namespace; install the chart beside %s, or set autoscaling.kind to keda" .deployment) }}
+{{- end }}
 {{- if not .minReplicas }}{{ fail "an HPA cannot scale to zero; raise minReplicas or set autoscaling.kind to keda" }}{{ end }}
 ---
 # Scales on the highest of its metrics. Demand is the number of pods that the running and queued

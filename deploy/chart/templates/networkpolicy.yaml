@@ -24,7 +24,7 @@ spec:
       ports:
         - {port: admin}
 {{- end }}
-{{- if .Values.director.enabled }}
+{{- if include "rhumb.hasDirector" . }}
 ---
 # The director's admin API is limited to Prometheus and the periodic check.
 apiVersion: networking.k8s.io/v1
@@ -38,9 +38,11 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
+        {{- if .Values.zone }}
         - {port: dns}
         - {port: dns-udp, protocol: UDP}
         - {port: redirect}
+        {{- end }}
         - {port: gossip}
         - {port: gossip-udp, protocol: UDP}
     - from:

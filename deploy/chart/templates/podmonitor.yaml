@@ -1,7 +1,8 @@
 {{- if .Values.monitoring.podMonitor.enabled }}
 {{- $monitor := .Values.monitoring.podMonitor }}
+{{- $secret := get .Values.secrets (empty .Values.zone | ternary "cluster" "admin") }}
 {{- range $daemon, $name := dict "agent" "rhumb-agent" "director" "rhumb-director" "triton" "triton" }}
-{{- if (get $.Values $daemon).enabled }}
+{{- if eq $daemon "director" | ternary (include "rhumb.hasDirector" $) (get $.Values $daemon).enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -23,11 +24,11 @@ spec:
       # Some metrics have a pod label of their own, which names an inference pod.
       honorLabels: true
       authorization:
-        credentials: {name: {{ $.Values.secrets.admin.name }}, key: token}
+        credentials: {name: {{ $secret.name }}, key: {{ empty $.Values.zone | ternary "admin.token" "token" }}}
       tlsConfig:
         serverName: {{ quote $monitor.serverName }}
         ca:
-          secret: {name: {{ $.Values.secrets.admin.name }}, key: tls.crt}
+          secret: {name: {{ $secret.name }}, key: {{ empty $.Values.zone | ternary "admin.crt" "tls.crt" }}}
       {{- end }}
 {{- end }}
 {{- end }}

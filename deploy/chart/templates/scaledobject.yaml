@@ -13,6 +13,7 @@
 {{- $namespace := .Release.Namespace }}
 {{- if eq $scaling.kind "keda" }}
 {{- range $scaling.targets }}
+{{- $targetNamespace := .namespace | default (include "rhumb.serviceNamespace" $) }}
 {{- $demand := printf "rhumb_scale_demand_pods{namespace=%q,model=%q}" $namespace .model }}
 {{- $pods := printf "sum(%s)" $demand }}
 {{- if $scaling.ignoreLow }}
@@ -26,7 +27,7 @@ apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
   name: {{ .deployment }}
-  namespace: {{ $namespace }}
+  namespace: {{ $targetNamespace }}
 spec:
   scaleTargetRef: {name: {{ .deployment }}}
   minReplicaCount: {{ .minReplicas }}
@@ -48,7 +49,7 @@ spec:
         ignoreNullValues: "false"
     {{- end }}
     {{- if $scaling.gpu }}
-    {{- $query = printf "sum(avg by (pod) (nv_gpu_utilization{namespace=%q,pod=~\"%s-[^-]+-[^-]+\"}))" $namespace .deployment }}
+    {{- $query = printf "sum(avg by (pod) (nv_gpu_utilization{namespace=%q,pod=~\"%s-[^-]+-[^-]+\"}))" $targetNamespace .deployment }}
     {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" (divf $scaling.gpu 100)) | nindent 4 }}
     {{- end }}
     {{- with $scaling.cpu }}

@@ -1,17 +1,21 @@
 {{- /* Rejects combinations of values that would install but not work. values.schema.json checks single values. */ -}}
 {{- $expose := .Values.expose -}}
 {{- $hint := "pass the values.yaml that rhumb init wrote for this cluster" -}}
-{{- if not .Values.zone }}{{ fail (print "zone is not set; " $hint) }}{{ end -}}
+{{- if not .Values.zone }}{{ include "rhumb.validateCluster" . }}{{ end -}}
 {{- if not (or .Values.agent.enabled .Values.director.enabled) }}{{ fail "set agent.enabled, director.enabled or both" }}{{ end -}}
 {{- if .Values.checkConfigKeys -}}
   {{- range list "agent" "director" -}}
     {{- $daemon := get $.Values . -}}
-    {{- if $daemon.enabled }}{{ include "rhumb.checkKeys" (list ($.Files.Lines "config-keys.txt") (print . ".config") "" $daemon.config) }}{{ end -}}
+    {{- if or $daemon.enabled (not $.Values.zone) }}{{ include "rhumb.checkKeys" (list ($.Files.Lines "config-keys.txt") (print . ".config") "" $daemon.config) }}{{ end -}}
   {{- end -}}
 {{- end -}}
 {{- if .Values.agent.enabled -}}
+  {{- $agent := (include "rhumb.agentConfig" . | fromYaml).agent -}}
   {{- range list "region" "location" "endpoints" "discovery" -}}
-    {{- if not (get $.Values.agent.config.agent .) }}{{ fail (printf "agent.config.agent.%s is not set; %s" . $hint) }}{{ end -}}
+    {{- if not (get $agent .) }}{{ fail (printf "agent.config.agent.%s is not set; %s" . $hint) }}{{ end -}}
+  {{- end -}}
+  {{- if has .Values.service (list $expose.clusterIP.name (print .Release.Namespace "/" $expose.clusterIP.name)) -}}
+    {{- fail (printf "the gateway's own Service is also named %s; set expose.clusterIP.name to another name" $expose.clusterIP.name) -}}
   {{- end -}}
   {{- $linger := dig "linger" "25s" .Values.agent.config.agent | toString -}}
   {{- $drain := dig "limits" "drain_timeout" "600s" .Values.agent.config.agent | toString -}}

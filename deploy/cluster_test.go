@@ -1,0 +1,139 @@
+package deploy
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+)
+
+// oneCluster returns helm's arguments for a release without a zone.
+func oneCluster(set string) []string { return []string{"--set", "service=triton", "--set", set} }
+
+// TestOneClusterStartsWithItsSecret gives each daemon the files that its volumes select, and checks its configuration.
+func TestOneClusterStartsWithItsSecret(t *testing.T) {
+	f := newFleet(t)
+	secret := filepath.Join(t.TempDir(), "secret")
+	keygen := exec.CommandContext(t.Context(), f.rhumb, "keygen", "cluster", "--out", secret, "--endpoint", "http://rhumb-agent.inference.svc.cluster.local:8000")
+	if out, err := keygen.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	r := renderRelease(t, f.rhumb, oneCluster("generateSecret=false,service=triton-llama,triton.enabled=true")...)
+	daemons, found := r.daemons()
+	for _, check := range []func(*fixture) problems{checkServices, checkSelectors, checkSafety, checkAccess, checkPorts, checkProbes} {
+		found = append(found, check(r.fixture)...)
+	}
+	if len(daemons) != 2 || len(found) > 0 || len(r.custom) > 0 {
+		t.Fatalf("got %d daemons, the problems %v and the other objects %v", len(daemons), found, r.custom)
+	}
+	for _, d := range daemons {
+		root := t.TempDir()
+		mountItems(t, os.DirFS(secret), d.pod.Spec.Volumes, root)
+		// The director's own name resolves only in a cluster.
+		local := strings.NewReplacer("/etc/rhumb", root, "/var/lib/rhumb", root, "rhumb-ns1.inference.svc.cluster.local", "192.0.2.1")
+		file := filepath.Join(root, "daemon.yaml")
+		writePrivate(t, file, []byte(local.Replace(d.text)))
+		check := exec.CommandContext(t.Context(), f.rhumb, "check", "config", file)
+		check.Env = strings.Split(local.Replace(strings.Join(d.env, "\n")), "\n")
+		if out, err := check.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", d.GetName(), err, out)
+		}
+		if _, err := os.Stat(filepath.Join(root, "fleet", "operator.key")); err == nil && d.Agent != nil {
+			t.Error("the agents hold the operator's key")
+		}
+	}
+	for name, s := range get[*corev1.Service](r.fixture) {
+		if s.Spec.Type != "" && s.Spec.Type != corev1.ServiceTypeClusterIP {
+			t.Errorf("the Service %s is exposed as %s", name, s.Spec.Type)
+		}
+	}
+}
+
+// mountItems copies the items of each Secret volume to the directory of its name under root.
+func mountItems(t *testing.T, secret fs.FS, volumes []corev1.Volume, root string) {
+	t.Helper()
+	for _, v := range volumes {
+		if v.Secret == nil {
+			continue
+		}
+		for _, item := range v.Secret.Items {
+			data, err := fs.ReadFile(secret, item.Key)
+			if err != nil || item.Key == "fleet.key" {
+				t.Fatalf("the volume %s must not have %s (error: %v)", v.Name, item.Key, err)
+			}
+			writePrivate(t, filepath.Join(root, v.Name, item.Path), data)
+		}
+	}
+}
+
+func writePrivate(t *testing.T, file string, data []byte) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOneClusterOptions(t *testing.T) {
+	const (
+		proxied = "agent.config.trusted_proxies={10.0.0.0/8},expose.hosts={llm.example.com},"
+		ingress = proxied + "expose.ingress.enabled=true"
+		gateway = proxied + "expose.gatewayAPI.enabled=true,expose.gatewayAPI.className=eg"
+		keyless = "agent.config.agent.auth.mode=none,"
+		targets = `autoscaling.targets=[{"deployment":"d","model":"m","minReplicas":1,"maxReplicas":2}]`
+	)
+	for _, c := range []struct {
+		set     string
+		refused bool
+		want    string
+	}{
+		{ingress, false, `hosts: ["llm.example.com"]`},
+		{gateway, false, `hostnames: ["llm.example.com"]`},
+		{keyless, false, "mode: none"},
+		{keyless + ingress, true, "expose.withoutKeys"},
+		{keyless + gateway, true, "expose.withoutKeys"},
+		{keyless + "expose.nodePort.enabled=true", true, "expose.withoutKeys"},
+		{keyless + ingress + ",expose.withoutKeys=true", false, "kind: Ingress"},
+		{"expose.ingress.enabled=true", true, "expose.hosts"},
+		{"expose.loadBalancer.enabled=true", true, "needs a zone"},
+		{"agent.config.agent.region=eu", true, "needs a zone"},
+		{"service=triton-inference", true, "expose.clusterIP.name"},
+		{"monitoring.podMonitor.enabled=true", false, "{name: rhumb-cluster, key: admin.token}"},
+		{"autoscaling.kind=hpa", false, "kind: HorizontalPodAutoscaler"},
+		{"autoscaling.kind=hpa,service=models/triton", true, "its own namespace"},
+		{"autoscaling.kind=keda,service=models/triton", false, "name: d\n  namespace: models"},
+	} {
+		out, err := helmTemplate(t, append(oneCluster(c.set), "--set-json", targets)...)
+		if (err != nil) != c.refused || !strings.Contains(out, c.want) {
+			t.Errorf("--set %s: error %v, want %q in: %.300s", c.set, err, c.want, out)
+		}
+	}
+}
+
+// TestChartSuitsGitOps checks that renderings are equal, and that every Secret can be one of the user's own.
+func TestChartSuitsGitOps(t *testing.T) {
+	f := newFleet(t)
+	own := []string{"--set", "monitoring.podMonitor.enabled=true"}
+	for _, role := range strings.Fields("cluster region director gossip admin keys tls redirect acme check") {
+		own = append(own, "--set", "secrets."+role+".name=own-"+role)
+	}
+	for _, values := range [][]string{
+		oneCluster("generateSecret=true"),
+		{"-f", filepath.Join(f.dir, "us-east", "values.yaml"), "-f", "chart/examples/cert-manager.yaml", "--set", "check.enabled=true"},
+	} {
+		first, err := helmTemplate(t, slices.Concat(values, own)...)
+		if second, _ := helmTemplate(t, slices.Concat(values, own)...); err != nil || first != second {
+			t.Errorf("%v: two renderings differ (error: %v)", values, err)
+		}
+		if strings.Contains(first, "kind: Secret") || strings.Count(first, "secretName: ") != strings.Count(first, "secretName: own-") {
+			t.Errorf("%v: a Secret is not the user's own:\n%s", values, first)
+		}
+	}
+}
