@@ -387,13 +387,17 @@ manifests: helm ## render deploy/manifests from the Helm chart
 
 QUIET ?= 10m
 STEPS ?=
+KUBE_TESTS ?= TestOneCluster TestKubernetes
 
 # Needs root and installs Kubernetes, Helm and Prometheus under .tools: simulations/internal/kube/README.md.
 .PHONY: test-kube
 test-kube: build helm ## install, upgrade, scale and monitor a fleet on three real control planes; QUIET=1m STEPS=upgrade
-	simulations/internal/kube/setup
-	go test -count=1 -timeout 0 -v ./simulations/internal/kube -run 'TestKubernetes/($(STEPS))' \
-		-args -tools $(CURDIR)/.tools/engines -rhumb $(CURDIR)/bin/rhumb -quiet $(QUIET)
+	simulations/internal/kube/setup $(PREVIOUS_COMMIT)
+	regions/triton/conformance/setup $(TRITON)
+	for test in $(KUBE_TESTS); do \
+		go test -count=1 -timeout 0 -v ./simulations/internal/kube -run $$test'/($(STEPS))' \
+			-args -tools $(CURDIR)/.tools/engines -triton $(CURDIR)/$(TRITON) -rhumb $(CURDIR)/bin/rhumb -quiet $(QUIET); \
+	done
 
 # Needs Node.js. Commit the result: go build embeds it, and lint-scripts checks that it is current.
 DASHBOARD := director/internal/dashboard/web/run

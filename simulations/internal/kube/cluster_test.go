@@ -37,6 +37,7 @@ type cluster struct {
 	api           *rest.RESTClient
 
 	pods, services, secrets, configMaps cache.Store
+	running                             sync.Map // the latest *pod of each NAMESPACE/NAME
 	podsStarted                         atomic.Int32
 	kubelet                             sync.WaitGroup
 	stopKubelet                         context.CancelFunc // kills all pods

@@ -26,8 +26,8 @@ var (
 	directors = []string{"192.0.2.1", "198.51.100.1"}
 )
 
-// The image tags of the first release and of the binary under test.
-const released, current = "0cb4fc6", "latest"
+// The image tags of the first release, the previous one and the binary under test.
+const released, previous, current = "0cb4fc6", "previous", "latest"
 
 const parts = `
 Real: in each of three clusters etcd, the API server, the controller manager and kube-proxy; kubectl, Helm,
@@ -47,6 +47,7 @@ func TestKubernetes(t *testing.T) {
 	sh(t, `cp -r "$1" .`, deploy)
 	buildImage(t, current, *rhumb)
 	buildImage(t, released, filepath.Join(*tools, "released", "bin", "rhumb"))
+	buildImage(t, previous, filepath.Join(*tools, "release", "rhumb"))
 	clusters := startClusters(t, regions)
 	// The test's clients and commands resolve names as the first cluster's pods do.
 	sh(t, `echo "nameserver $1" > resolv.conf; mount --bind resolv.conf /etc/resolv.conf`, clusters[0].gateway)
@@ -60,6 +61,8 @@ func TestKubernetes(t *testing.T) {
 	t.Run("dry-run", func(t *testing.T) { testDryRun(t, clusters[2]) })
 	t.Run("quiet", func(t *testing.T) { testQuiet(t, monitor) })
 	t.Run("usage", func(t *testing.T) { testUsage(t, monitor) }) // before the first release leaves a gap
+	t.Run("previous-chart", func(t *testing.T) { testPreviousChart(t, monitor) })
+	t.Run("mistyped-tag", func(t *testing.T) { testMistypedTag(t, monitor) })
 	t.Run("upgrade", func(t *testing.T) { testUpgrade(t, monitor) })
 	t.Run("director-restart", testDirectorRestart)
 	t.Run("renew-and-rotate", func(t *testing.T) { testRenewAndRotate(t, monitor) })
@@ -69,17 +72,23 @@ func TestKubernetes(t *testing.T) {
 }
 
 // documented returns the shell blocks under a heading of deploy/README.md.
-func documented(t *testing.T, heading string) (blocks []string) {
+func documented(t *testing.T, heading string) []string {
 	t.Helper()
-	text, err := os.ReadFile("deploy/README.md")
+	return blocksOf(t, "deploy/README.md", heading, "sh")
+}
+
+// blocksOf returns the blocks of one language under a heading of a page.
+func blocksOf(t *testing.T, page, heading, language string) (blocks []string) {
+	t.Helper()
+	text, err := os.ReadFile(page)
 	check(t, err)
 	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) == 0 {
-		t.Fatalf("deploy/README.md has no commands under the heading %q", heading)
+		t.Fatalf("%s has no commands under the heading %q", page, heading)
 	}
 	return blocks
 }
@@ -103,7 +112,7 @@ func install(t *testing.T) {
 			$kubectl scale deployment triton-llama --replicas 2`, region)
 	}
 	began := time.Now()
-	out := run(t, documented(t, "Quick start")...)
+	out := run(t, documented(t, "Three regions")...)
 	t.Logf("the quick start took %v and ended with:\n%s", time.Since(began).Round(time.Second), lastLines(out, 8))
 	out = run(t, documented(t, "First request")...)
 	if !strings.Contains(out, `"choices"`) {

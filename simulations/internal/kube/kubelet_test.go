@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/client-go/tools/cache"
 
@@ -30,7 +32,7 @@ func (c *cluster) startKubelet() {
 	c.create(c.t, fmt.Sprintf(`{apiVersion: v1, kind: Node, metadata: {name: node}, status: {
 		addresses: [{type: InternalIP, address: %s}, {type: ExternalIP, address: %s}],
 		conditions: [{type: Ready, status: "True"}], daemonEndpoints: {kubeletEndpoint: {Port: %s}}}}`,
-		c.node, c.gateway, c.serveTLS(c.portForwarder())))
+		c.node, c.gateway, c.serveTLS(c.kubeletAPI())))
 
 	ctx, stop := context.WithCancel(c.t.Context())
 	c.stopKubelet = stop
@@ -52,7 +54,9 @@ func (c *cluster) startKubelet() {
 	c.secrets, informers[0] = c.watch(ctx, "secrets", &corev1.Secret{}, cache.ResourceEventHandlerFuncs{})
 	c.configMaps, informers[1] = c.watch(ctx, "configmaps", &corev1.ConfigMap{}, cache.ResourceEventHandlerFuncs{})
 	c.pods, informers[2] = c.watch(ctx, "pods", &corev1.Pod{}, cache.ResourceEventHandlerFuncs{AddFunc: onPod})
-	c.services, informers[3] = c.watch(ctx, "services", &corev1.Service{}, cache.ResourceEventHandlerFuncs{AddFunc: onService})
+	c.services, informers[3] = c.watch(ctx, "services", &corev1.Service{}, cache.ResourceEventHandlerFuncs{
+		AddFunc: onService, UpdateFunc: func(_, object any) { onService(object) },
+	})
 	for _, run := range informers {
 		c.kubelet.Go(run)
 	}
@@ -74,22 +78,73 @@ func (p *pod) run(ctx context.Context) error {
 	if len(p.Spec.Containers) != 1 || len(p.Spec.InitContainers) != 0 {
 		return errors.New("the kubelet stand-in runs only pods with one container")
 	}
+	if err := p.runContainer(ctx); !apierrors.IsNotFound(err) { // or else it was deleted before it was scheduled
+		return err
+	}
+	return nil
+}
+
+func (p *pod) runContainer(ctx context.Context) error {
+	if err := p.schedule(ctx); err != nil {
+		return err
+	}
+	if image, _ := p.command(); image == "" { // it cannot be pulled
+		for !p.isDeleted() && ctx.Err() == nil {
+			client.Pause(ctx, syncInterval)
+		}
+		return p.remove(ctx)
+	}
+	if err := p.prepare(ctx); err != nil {
+		return err
+	}
+	if p.Spec.RestartPolicy == corev1.RestartPolicyNever {
+		return p.complete(ctx)
+	}
+	if err := p.start(); err != nil {
+		return err
+	}
+	defer func() { _ = p.process.Kill() }() // it is running only after an error or if ctx is canceled
+	if err := p.supervise(ctx); err != nil {
+		return err
+	}
+	return p.terminate(ctx)
+}
+
+// schedule binds the pod to the node, once no anti-affinity forbids that.
+func (p *pod) schedule(ctx context.Context) error {
+	conflicts := func(object any) bool {
+		other := object.(*corev1.Pod)
+		return other.Spec.NodeName != "" && (repels(p.Pod, other) || repels(other, p.Pod))
+	}
+	for slices.ContainsFunc(p.cluster.pods.List(), conflicts) && !p.isDeleted() && ctx.Err() == nil {
+		client.Pause(ctx, syncInterval)
+	}
 	binding := &corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: p.Name}, Target: corev1.ObjectReference{Name: "node"}}
-	err := p.cluster.api.Post().Namespace(p.Namespace).Resource("pods").Name(p.Name).SubResource("binding").Body(binding).Do(ctx).Error()
-	if err == nil {
-		err = p.start(ctx)
+	return p.cluster.api.Post().Namespace(p.Namespace).Resource("pods").Name(p.Name).SubResource("binding").Body(binding).Do(ctx).Error()
+}
+
+func repels(p, other *corev1.Pod) bool {
+	affinity := p.Spec.Affinity
+	if affinity == nil || affinity.PodAntiAffinity == nil || p.Namespace != other.Namespace {
+		return false
 	}
-	if err == nil {
-		defer func() { _ = p.process.Kill() }() // it is running only after an error or if ctx is canceled
-		err = p.supervise(ctx)
+	return slices.ContainsFunc(affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution, func(term corev1.PodAffinityTerm) bool {
+		return labels.SelectorFromSet(term.LabelSelector.MatchLabels).Matches(labels.Set(other.Labels))
+	})
+}
+
+func (p *pod) isDeleted() bool {
+	now := lookUp[corev1.Pod](p.cluster.pods, p.Namespace, p.Name)
+	return now == nil || now.UID != p.UID || now.DeletionTimestamp != nil
+}
+
+// complete runs the pod of a Job, which must succeed.
+func (p *pod) complete(ctx context.Context) error {
+	_, args := p.command()
+	if _, err := runScript(ctx, `env "$@" | tee -a logs/jobs.log`, slices.Concat(p.enter, args)...); err != nil {
+		return err
 	}
-	if err == nil {
-		err = p.terminate(ctx)
-	}
-	if apierrors.IsNotFound(err) { // the pod was deleted before it was scheduled
-		return nil
-	}
-	return err
+	return p.cluster.patchStatus(ctx, "pods", p.Namespace, p.Name, `{"phase":"Succeeded"}`)
 }
 
 // supervise updates the pod's volumes and readiness until the pod is deleted.
@@ -99,7 +154,7 @@ func (p *pod) supervise(ctx context.Context) error {
 	liveness := prober{Probe: c.LivenessProbe, passing: true}
 	reported := corev1.ConditionUnknown
 	for ; ctx.Err() == nil; client.Pause(ctx, syncInterval) {
-		if now := lookUp[corev1.Pod](p.cluster.pods, p.Namespace, p.Name); now == nil || now.UID != p.UID || now.DeletionTimestamp != nil {
+		if p.isDeleted() {
 			return nil
 		}
 		if err := p.updateVolumes(); err != nil {
@@ -160,6 +215,10 @@ func (p *pod) terminate(ctx context.Context) error {
 	if _, err := runScript(ctx, `ip netns delete $1`, p.addr); err != nil {
 		return err
 	}
+	return p.remove(ctx)
+}
+
+func (p *pod) remove(ctx context.Context) error {
 	options := &metav1.DeleteOptions{GracePeriodSeconds: new(int64(0)), Preconditions: &metav1.Preconditions{UID: &p.UID}}
 	return p.cluster.api.Delete().Namespace(p.Namespace).Resource("pods").Name(p.Name).Body(options).Do(ctx).Error()
 }

@@ -28,8 +28,9 @@ import (
 type pod struct {
 	*corev1.Pod // as it was created
 	cluster     *cluster
-	addr        string // also names the pod's folder and network namespace
-	token       string // of the service account
+	addr        string   // also names the pod's folder and network namespace
+	token       string   // of the service account
+	enter       []string // the arguments with which env runs the image's program in the container
 	process     *process.Process
 	started     time.Time
 	projected   map[string]files // the current contents of Secret, ConfigMap and projected volumes, by mount path
@@ -52,23 +53,31 @@ func (p *pod) container() *corev1.Container { return &p.Spec.Containers[0] }
 // tritonStandIn is the rhumb command that runs in place of Triton, on the same ports.
 const tritonStandIn = "pod --listen :8000 --grpc :8001 --openai :9000 --metrics-listen :8002 --slots 8 --inter-token 100ms --load-delay 3s"
 
-// command returns the image and the arguments with which to run the container. A simulated pod replaces Triton.
+// realTriton is an image that stands for the host's Triton, which sees the host's files.
+const realTriton = "real-triton"
+
+// command returns the image and the arguments with which to run the container, or no image if there is none of that tag.
+// A simulated pod replaces NVIDIA's Triton.
 func (p *pod) command() (image string, args []string) {
 	c := p.container()
-	if strings.Contains(c.Image, "tritonserver") {
+	switch _, tag, _ := strings.Cut(c.Image, ":"); {
+	case c.Image == realTriton:
+		return current, c.Args
+	case strings.Contains(c.Image, "tritonserver"):
 		return current, strings.Fields(tritonStandIn)
+	case slices.Contains([]string{released, previous, current}, tag):
+		return tag, c.Args
+	default:
+		return "", nil
 	}
-	if strings.HasSuffix(c.Image, ":"+released) {
-		return released, c.Args
-	}
-	return current, c.Args
 }
 
-func (p *pod) start(ctx context.Context) error {
+// prepare creates the pod's network and files.
+func (p *pod) prepare(ctx context.Context) error {
 	c := p.cluster
 	number := c.podsStarted.Add(1)
 	p.addr = fmt.Sprintf("%s.%d", c.podPrefix, number)
-	image, args := p.command()
+	image, _ := p.command()
 	// The test writes to the folder files, and the container sees it as the read-only folder root.
 	_, err := runScript(ctx, `pod=$1 node=$2 router=$3 link=$4 image=$5 resolver=$6
 		mkdir -p pods/$pod/root
@@ -105,12 +114,23 @@ func (p *pod) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	program := []string{
+		"chroot", fmt.Sprintf("--userspec=%d:%d", *security.RunAsUser, *security.RunAsGroup),
+		fmt.Sprintf("--groups=%d", *security.FSGroup), filepath.Join("pods", p.addr, "root"), "/rhumb",
+	}
+	if p.container().Image == realTriton {
+		program = []string{filepath.Join(*triton, "tritonserver"), "--backend-config=python,shm-region-prefix-name=" + p.Name}
+	}
+	p.enter = slices.Concat([]string{"-i", "PATH=" + os.Getenv("PATH")}, env, []string{"nsenter", "--net=/run/netns/" + p.addr}, program)
+	return nil
+}
+
+func (p *pod) start() error {
+	c := p.cluster
+	c.running.Store(p.Namespace+"/"+p.Name, p)
+	_, args := p.command()
 	p.process = &process.Process{
-		Name: p.Name, Log: filepath.Join("logs", c.name+"."+p.Name+".log"), Bin: "env",
-		Args: slices.Concat([]string{"-i", "PATH=" + os.Getenv("PATH")}, env, []string{
-			"nsenter", "--net=/run/netns/" + p.addr, "chroot", fmt.Sprintf("--userspec=%d:%d", *security.RunAsUser, *security.RunAsGroup),
-			fmt.Sprintf("--groups=%d", *security.FSGroup), filepath.Join("pods", p.addr, "root"), "/rhumb",
-		}, args),
+		Name: p.Name, Log: filepath.Join("logs", c.name+"."+p.Name+".log"), Bin: "env", Args: slices.Concat(p.enter, args),
 		Failed: func(s *process.Stray) { c.t.Errorf("%s: %v", c.name, s) },
 	}
 	p.started = time.Now()

@@ -12,9 +12,10 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
-// portForwarder returns the part of the kubelet's API that kubectl port-forward needs.
-func (c *cluster) portForwarder() http.Handler {
+// kubeletAPI returns the part of the kubelet's API that kubectl port-forward and exec need.
+func (c *cluster) kubeletAPI() http.Handler {
 	mux := http.NewServeMux()
+	mux.HandleFunc("/exec/{namespace}/{name}/{container}", c.serveExec)
 	mux.HandleFunc("/portForward/{namespace}/{name}", func(w http.ResponseWriter, r *http.Request) {
 		p := lookUp[corev1.Pod](c.pods, r.PathValue("namespace"), r.PathValue("name"))
 		if p == nil {

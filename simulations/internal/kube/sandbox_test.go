@@ -19,9 +19,10 @@ import (
 )
 
 var (
-	tools = flag.String("tools", "", "the `folder` that setup has filled; without it the test is skipped")
-	rhumb = flag.String("rhumb", "", "the rhumb `binary` under test")
-	quiet = flag.Duration("quiet", 10*time.Minute, "the `time` for which a healthy fleet must raise no alert")
+	tools  = flag.String("tools", "", "the `folder` that setup has filled; without it the test is skipped")
+	rhumb  = flag.String("rhumb", "", "the rhumb `binary` under test")
+	triton = flag.String("triton", "", "the `folder` of a real Triton")
+	quiet  = flag.Duration("quiet", 10*time.Minute, "the `time` for which a healthy fleet must raise no alert")
 )
 
 // sandboxed is set in the environment of the test's second process.
@@ -60,11 +61,12 @@ func TestMain(m *testing.M) {
 // enterSandbox prepares the namespaces. Afterwards the home and working directory is an empty file system in memory,
 // and the folder logs in it leads to a folder that outlives the test.
 func enterSandbox(t *testing.T) {
-	logs, home := filepath.Join(*tools, "logs", "kube"), filepath.Join(*tools, "kube-home")
+	logs, home := filepath.Join(*tools, "logs", "kube", t.Name()), filepath.Join(*tools, "kube-home")
 	check(t, os.RemoveAll(logs))
 	sh(t, `mkdir -p "$1" "$2" /run/netns
 		mount -t proc proc /proc
 		mount -t tmpfs tmpfs /run/netns
+		mount -t tmpfs tmpfs /dev/shm
 		mount -t tmpfs -o mode=755 tmpfs "$2"
 		ln -s "$1" "$2/logs"
 		ip link set lo up

@@ -1,0 +1,73 @@
+//go:build linux
+
+package kube
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/rhumb-lb/rhumb/simulations/client"
+)
+
+func answers(director string) bool {
+	response, err := dns.Exchange(new(dns.Msg).SetQuestion(zone+".", dns.TypeA), net.JoinHostPort(director, "53"))
+	return err == nil && len(response.Answer) > 0
+}
+
+// testMistypedTag follows the guide's upgrade with an image that does not exist, and then its rollback.
+func testMistypedTag(t *testing.T, monitor prometheus) {
+	ctx, stop := context.WithCancel(t.Context())
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer stop()
+	asking.Go(func() {
+		for ; ctx.Err() == nil; client.Pause(ctx, 200*time.Millisecond) {
+			if !slices.ContainsFunc(directors, answers) {
+				t.Errorf("no director answered at %s", time.Now().Format(time.TimeOnly))
+			}
+		}
+	})
+	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
+	blocks := documented(t, "Upgrade")
+	// A user's shell goes on after an error.
+	if out, err := runScript(ctx, "set +e\n"+strings.NewReplacer("NEW_VERSION", "typo", "15m", "30s").Replace(blocks[0])); err == nil {
+		t.Errorf("the upgrade reported success: %s", out)
+	}
+	images := sh(t, `for region; do kubectl --context $region -n inference get pods -o jsonpath='{..image}'; done`, regions[1:]...)
+	if strings.Contains(images, "typo") || answers(directors[0]) {
+		t.Errorf("the upgrade did not affect exactly the first cluster; the others have %s", images)
+	}
+	run(t, strings.Replace(blocks[1], "15m", "3m", 1), "rhumb check fleet --wait 2m\n")
+	awaitDaemons(t, monitor)
+	for _, director := range directors {
+		if !answers(director) {
+			t.Errorf("%s does not answer after the rollback", director)
+		}
+	}
+	load.finish(t, regions...)
+}
+
+// testPreviousChart puts one cluster on the previous release's chart and image, and upgrades it in place under load.
+func testPreviousChart(t *testing.T, monitor prometheus) {
+	const upgrade = `helm upgrade rhumb "$1" --kube-context us-east -n inference --wait --reset-then-reuse-values --set image.tag=$2`
+	const listClaims = `kubectl --context us-east -n inference get pvc -o jsonpath='{..uid}'
+		kubectl --context us-east -n inference get pods -l app.kubernetes.io/name=rhumb-director -o jsonpath='{..claimName}'`
+	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
+	sh(t, upgrade, filepath.Join(*tools, "previous-chart"), previous)
+	before := sh(t, listClaims)
+	sh(t, upgrade, "deploy/chart", current)
+	if after := sh(t, listClaims); after != before {
+		t.Errorf("the claims have changed from %s to %s", before, after)
+	}
+	awaitDaemons(t, monitor)
+	run(t, "rhumb check fleet --wait 2m\n")
+	load.finish(t, regions...)
+}
