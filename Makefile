@@ -399,6 +399,14 @@ test-kube: build helm ## install, upgrade, scale and monitor a fleet on three re
 			-args -tools $(CURDIR)/.tools/engines -triton $(CURDIR)/$(TRITON) -rhumb $(CURDIR)/bin/rhumb -quiet $(QUIET); \
 	done
 
+RELEASE ?= dist
+
+# Needs root, and installs QEMU and a Debian guest: simulations/internal/guest/README.md.
+.PHONY: test-guest
+test-guest: helm ## run the release in dist in an emulated Debian guest; STEPS=reboot RELEASE=folder
+	simulations/internal/guest/setup $(PREVIOUS_COMMIT) $(PEBBLE)
+	simulations/internal/guest/run $(RELEASE) '$(STEPS)'
+
 # Needs Node.js. Commit the result: go build embeds it, and lint-scripts checks that it is current.
 DASHBOARD := director/internal/dashboard/web/run
 
@@ -461,7 +469,8 @@ lint: ## check format, modules, vet and style
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
-	.ci/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD)
+	.ci/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD) \
+		--check-sourced simulations/internal/guest/{build-disk,run,setup}
 	$(DASHBOARD) lint
 
 .PHONY: docs
