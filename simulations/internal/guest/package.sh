@@ -28,6 +28,20 @@ start_gateway() {
   await is_ready
 }
 
+step_install() {
+  start_gateway "$release"
+  is_whole "$(stream 2)" || fail "the first request failed"
+  if is_whole "$(key=wrong stream 2)"; then fail "a wrong key was accepted"; fi
+
+  create_certificate tls "IP:$guest"
+  set_clock
+  echo "agent: {backends: ['http://$host:9000'], tls: {cert_file: tls.crt, key_file: tls.key}}" >tls.yaml
+  tar -c tls.{crt,key,yaml} | in_guest sudo tar -x -C /etc/rhumb
+  if in_guest sudo rhumb check config /etc/rhumb/tls.yaml; then fail "the check passed a key that only root can read"; fi
+  in_guest 'sudo chown rhumb /etc/rhumb/tls.key && sudo rhumb check config /etc/rhumb/tls.yaml'
+  echo "the service requires a key, and is checked with its own rights"
+}
+
 has_one_process() {
   [[ $(in_guest pgrep --count --exact rhumb) == 1 ]]
 }
@@ -100,7 +114,8 @@ start_member() {
 }
 
 served_serial() {
-  openssl s_client -connect "$guest:443" -servername $zone </dev/null 2>/dev/null | openssl x509 -noout -serial
+  openssl s_client -connect "$guest:443" -servername $zone </dev/null 2>/dev/null |
+    openssl x509 -noout -issuer -serial | paste -s | grep Pebble
 }
 
 has_replaced() {
@@ -109,7 +124,7 @@ has_replaced() {
 }
 
 step_certificate() {
-  local first restored
+  local first renewed restored
   install_package "$release"
   create_certificate pebble "IP:$host"
   in_guest 'sudo tee /etc/rhumb/pebble.crt && echo SSL_CERT_FILE=/etc/rhumb/pebble.crt | sudo tee /etc/rhumb/rhumb.env' <pebble.crt
@@ -117,12 +132,14 @@ step_certificate() {
     profiles: {default: {description: "short", validityPeriod: 60}}}}' >pebble.json
   start pebble env PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 "$tools/pebble/pebble" -config pebble.json -dnsserver "$guest:53"
   start_member --acme "https://$host:14000/dir"
-  first=$(served_serial)
+  first=$(await served_serial)
   await has_replaced "$first"
   kill_server pebble
+  in_guest sleep 1 # for a certificate that has just arrived
+  renewed=$(served_serial)
   in_guest sudo systemctl restart rhumb
   restored=$(await served_serial)
-  [[ $restored != "$first" ]] || fail "after a restart, the gateway serves its first certificate again"
+  [[ $restored == "$renewed" ]] || fail "after a restart, the gateway serves $restored in place of $renewed"
   echo "the renewed certificate survived a restart"
 }
 
