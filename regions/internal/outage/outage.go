@@ -105,17 +105,22 @@ func (w *Watch) hit(begun, ended time.Time, mayHaveArrived bool) bool {
 }
 
 // Lost reports whether an outage has kept the client from receiving a response that has just ended on c. It takes a
-// quarter of a second, or three seconds if the client is silent. If ctx ends first, it decides at once. written
+// quarter of a second, or three seconds if the client or the directors are silent. If ctx ends first, it decides at once. written
 // means that the whole response was written.
 func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time, written bool) bool {
 	ended := w.now()
-	for range maxChecks {
+	for checks := 1; checks <= maxChecks; checks++ {
 		stopping := !wakeup.Sleep(ctx, checkEvery)
 		switch state := w.State(c, w.now().Sub(ended)); {
 		case state == Alive:
 			return false
 		case state == Closed, stopping: // possibly after the client had it all
-			return w.hit(begun, ended, written)
+			lost := w.hit(begun, ended, written)
+			// After a repair, the client's reset arrives before the director's message that shows the end of the outage.
+			awaitsDirector := !lost && w.hit(begun, ended, false)
+			if !awaitsDirector || stopping || checks == maxChecks {
+				return lost
+			}
 		}
 	}
 	return w.hit(begun, w.now(), false)

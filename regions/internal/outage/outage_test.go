@@ -66,3 +66,19 @@ func TestShutdownDecidesFromWhatIsKnown(t *testing.T) {
 		})
 	}
 }
+
+func TestResponseThatEndsAtTheRepairIsLost(t *testing.T) {
+	for untilDirector, want := range map[time.Duration]bool{time.Second: true, 2 * time.Second: true, 4 * time.Second: false} {
+		virtualtime.Test(t, func(t *testing.T) {
+			w := NewWatch(time.Now)
+			w.State = func(net.Conn, time.Duration) State { return Closed }
+			w.Heard()
+			begun := time.Now()
+			<-time.After(10 * time.Second)
+			defer time.AfterFunc(untilDirector, w.Heard).Stop()
+			if got := w.Lost(t.Context(), nil, begun, true); got != want {
+				t.Errorf("a director is heard after %s: lost is %t", untilDirector, got)
+			}
+		})
+	}
+}
