@@ -29,12 +29,15 @@ type Lengths struct {
 	Sigma float64 `json:"sigma"` // of the lognormal distribution with the same variance
 }
 
-// ShapeOf describes requests, or returns false if too few were served.
+// ShapeOf describes the requests that are not batch work, or returns false if too few were served.
 func ShapeOf(all []usage.Request) (Shape, bool) {
 	var prompts, answers []float64
 	var delays, unqueued []usage.Duration
 	var streams, unserved float64
 	for i := range all {
+		if all[i].LowPriority {
+			continue
+		}
 		switch r := &all[i]; {
 		case r.SpilledFrom != "":
 		case r.Outcome == usage.Served:

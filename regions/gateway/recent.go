@@ -3,12 +3,14 @@ package gateway
 import (
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // remember adds a request that has ended to the recent ones. keep says whether it gets a record.
 func (g *Gateway) remember(v *requestState, model string, keep bool) {
 	v.rec.Aside = v.route.takesNoSlot()
+	v.rec.LowPriority = v.class == regions.ClassLow
 	g.recent.Add(&v.rec, model, keep)
 	if v.allowance == nil {
 		return

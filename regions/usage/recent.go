@@ -98,6 +98,8 @@ type Request struct {
 	Agent    string `json:"agent,omitempty"` // absent outside a fleet
 	Streamed bool   `json:"streamed"`
 	Steps    []Step `json:"steps"`
+	// LowPriority marks batch work, which waits for spare capacity.
+	LowPriority bool `json:"low_priority,omitempty"`
 }
 
 // Step is a part of a request's duration.

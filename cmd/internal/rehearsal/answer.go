@@ -22,7 +22,7 @@ func (w *watcher) answer(result *simulations.Result, stopped error) *answer.Answ
 	out := &answer.Answer{Verdict: answer.Survives, Event: answer.EventOf(w.drill), Date: w.began, Assumptions: []string{
 		"a drain is gentler than an outage, which also cuts running requests and fails new ones until clients have moved",
 		"gateways measured the clients' times, without DNS and the network before them",
-		"a key's own errors, such as invalid requests or those over its limit, are not counted",
+		"batch work and a key's own errors, such as invalid requests or those over its limit, are not counted",
 	}}
 	if slices.ContainsFunc(w.feeds, func(f feed) bool { return f.hasGaps }) {
 		out.Assumptions = append(out.Assumptions,

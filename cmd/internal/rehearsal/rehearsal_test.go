@@ -143,6 +143,12 @@ func slowEvery(nth int) func(int, *usage.Request) {
 	}
 }
 
+func slowBatch(n int, r *usage.Request) {
+	if r.LowPriority = n%14 == 0; r.LowPriority {
+		delay(r, 5*time.Second)
+	}
+}
+
 func failKeys(keys, status int, reason string) func(int, *usage.Request) {
 	return func(n int, r *usage.Request) {
 		if n%5 < keys {
@@ -186,6 +192,7 @@ func TestStopsOnlyForHarmOrBlindness(t *testing.T) {
 		"one slow request":          {&fakeFleet{change: slowEvery(10_000)}, nil, answer.Survives, true},
 		"4% slow":                   {&fakeFleet{change: slowEvery(25)}, nil, answer.Fails, false},
 		"7% slow":                   {&fakeFleet{change: slowEvery(14)}, errHarm, answer.Fails, false},
+		"7% slow batch work":        {&fakeFleet{change: slowBatch}, nil, answer.Survives, true},
 		"a short queue":             {&fakeFleet{wait: 2 * time.Second}, nil, answer.Survives, true},
 		"a long queue":              {&fakeFleet{wait: 3 * time.Second}, errHarm, answer.Fails, false},
 		"a key over its limit":      {&fakeFleet{change: failKeys(1, 429, "rate")}, nil, answer.Unproven, true}, // the rest is below the peak

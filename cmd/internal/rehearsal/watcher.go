@@ -105,7 +105,7 @@ func (w *watcher) poll(ctx context.Context) (fresh []request, err error) {
 	for _, f := range w.feeds {
 		for i := range f.fresh {
 			r := &f.fresh[i]
-			isClient := r.SpilledFrom == "" && !strings.HasPrefix(r.ID, ProbeID)
+			isClient := r.SpilledFrom == "" && !r.LowPriority && !strings.HasPrefix(r.ID, ProbeID)
 			if isClient && records.IsInference(r) && records.Blame(r) != records.Client {
 				fresh = append(fresh, requestOf(w.drill, r, now))
 			}

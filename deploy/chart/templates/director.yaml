@@ -112,7 +112,10 @@ spec:
             {{- if .Values.trustedCAs }}
             - {name: trust, mountPath: /etc/rhumb/trust, readOnly: true}
             {{- end }}
-            {{- with $director.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- range $director.extraVolumeMounts }}
+            {{- /* Up to 0.5.0, the volume was named state. */}}
+            - {{ merge (dict "name" (eq .name "state" | ternary "state-rhumb" .name)) . | toJson }}
+            {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}

@@ -380,10 +380,22 @@ func describeHeadroom(o *adminapi.Overview, r *adminapi.Region) string {
 	switch {
 	case len(short) > 0:
 		return "The fleet cannot carry the load of " + list(short) + "."
+	case busiest != nil && hasUnprovenPods(o, r):
+		return fmt.Sprintf("The busiest model, %s, uses %s of the capacity in service, which is unproven.", busiest.Model, percent(busiest.Load/busiest.Capacity))
 	case busiest != nil:
 		return fmt.Sprintf("The fleet can carry the load: the busiest model, %s, uses %s of the capacity in service.", busiest.Model, percent(busiest.Load/busiest.Capacity))
 	}
 	return ""
+}
+
+// hasUnprovenPods reports whether another region's slots for one of r's models are a guess.
+func hasUnprovenPods(o *adminapi.Overview, r *adminapi.Region) bool {
+	isGuessed := func(m adminapi.Model) bool {
+		return m.Proven != nil && slices.ContainsFunc(r.Models, func(own adminapi.Model) bool { return own.Name == m.Name })
+	}
+	return slices.ContainsFunc(o.Regions, func(other adminapi.Region) bool {
+		return other.ID != r.ID && slices.ContainsFunc(other.Models, isGuessed)
+	})
 }
 
 // list joins up to three items in a sentence, and counts the rest.

@@ -35,6 +35,7 @@ type Account struct {
 	Received time.Duration
 	// Streamed reports that the output was a stream, and Aside that the request takes no slot.
 	Streamed, Aside bool
+	LowPriority     bool
 	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
 	Attempts     []Attempt
 	firstAttempt [1]Attempt

@@ -18,6 +18,7 @@ type entry struct {
 	record   usage.Record
 	received time.Duration
 	streamed bool
+	isLow    bool
 	// text holds the borrowed strings of record one after another, and lengths their lengths.
 	lengths  [borrowedStrings]uint8
 	text     []byte
@@ -34,6 +35,7 @@ func borrowed(r *usage.Record) [borrowedStrings]*string {
 
 func (e *entry) set(serial uint64, a *meter.Account) {
 	e.serial, e.record, e.received, e.streamed = serial, a.Record, a.Received, a.Streamed
+	e.isLow = a.LowPriority
 	e.attempts = append(e.attempts[:0], a.Attempts...)
 	e.text = e.text[:0]
 	for i, s := range borrowed(&e.record) {
@@ -45,7 +47,7 @@ func (e *entry) set(serial uint64, a *meter.Account) {
 func clip(text string) string { return text[:min(len(text), maxText)] }
 
 func (e *entry) request() usage.Request {
-	r := usage.Request{Record: e.record, Streamed: e.streamed, Steps: e.steps()}
+	r := usage.Request{Record: e.record, Streamed: e.streamed, LowPriority: e.isLow, Steps: e.steps()}
 	text := string(e.text)
 	for i, s := range borrowed(&r.Record) {
 		*s, text = text[:e.lengths[i]], text[e.lengths[i]:]
