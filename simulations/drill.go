@@ -3,8 +3,6 @@ package simulations
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
-	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -32,7 +30,7 @@ type Drill struct {
 	// remove the mark.
 	Awaits string `yaml:"awaits"`
 	// Recorded is set in a drill that was exported from a fleet.
-	Recorded *provenance.Recorded `yaml:"recorded"`
+	Recorded *Recorded `yaml:"recorded"`
 }
 
 // World describes the simulated fleet.
@@ -86,7 +84,7 @@ type Model struct {
 	// GPU names the pods' performance profile, one of [GPUs].
 	GPU string `yaml:"gpu"`
 	// Speed, if not nil, replaces the speed and the memory of GPU.
-	Speed *podspeed.Speed `yaml:"speed"`
+	Speed *Speed `yaml:"speed"`
 	// Balance is the pod selection policy, as in the agent's configuration. "hash" hashes the
 	// prompt prefix. Empty selects the agent's default.
 	Balance string `yaml:"balance"`
@@ -94,6 +92,9 @@ type Model struct {
 	// Slots out of the agents' configuration. Both apply only in virtual time.
 	NoMetrics  bool `yaml:"no_metrics"`
 	LearnSlots bool `yaml:"learn_slots"`
+	// NextBatch makes agents send a pod twice its Slots, as they do for Triton's scheduler, whose queue is no sign of a
+	// limit. It applies only in virtual time.
+	NextBatch bool `yaml:"next_batch"`
 	// ColdStart is how long a pod takes to load the model when it gets its first request. Withholds is the share of a
 	// streamed response, at its end, that is sent only when it is complete, like a tool call. Both apply only in virtual
 	// time.
@@ -146,6 +147,18 @@ type Clients struct {
 	// TimedAtGateway measures the time to the first byte as gateways record it: without DNS, connecting and the distance to
 	// the client. It applies only in virtual time.
 	TimedAtGateway bool `yaml:"timed_at_gateway"`
+}
+
+// Speed is a pod's measured performance. A response without text counts as one token.
+type Speed struct {
+	// First, plus Prompt for each input token, is the time to the first token on an idle pod. FirstCrowd is the fraction
+	// that each further running request adds.
+	First      time.Duration `yaml:"first"`
+	Prompt     time.Duration `yaml:"prompt"`
+	FirstCrowd float64       `yaml:"first_crowd"`
+	// Token is the time between tokens on an idle pod. Crowd is what each further running request adds.
+	Token time.Duration `yaml:"token"`
+	Crowd time.Duration `yaml:"crowd"`
 }
 
 // Place is a client location with a relative weight.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
@@ -61,7 +60,7 @@ func ParseWithTrace(name string, data []byte, trace string) (*Drill, error) {
 			if !doc.Has(fmt.Sprintf("load[%d].fill", i)) {
 				l.Fill = 0
 			}
-			if l.Rate == provenance.PeakOf(d.Recorded, string(l.Model)).Rate {
+			if l.Rate == d.Recorded.PeakOf(string(l.Model)).Rate {
 				l.Rate = 0
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
@@ -162,7 +161,7 @@ func (c *checker) region(path string, r *Region) {
 	}
 }
 
-func (c *checker) speed(path string, s *podspeed.Speed) {
+func (c *checker) speed(path string, s *Speed) {
 	if s == nil {
 		return
 	}

@@ -83,7 +83,10 @@ func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
 		if m := r.Model(name); m != nil && m.Pods.Taking() > 0 {
 			slots, isLimit := ProvenSlots(m)
 			pods := m.Pods.Taking()
-			out = append(out, Pool{Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(regions.Slots(pods))), Unproven: !isLimit})
+			out = append(out, Pool{
+				Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(regions.Slots(pods))),
+				Unproven: !isLimit, NextBatch: isLimit && m.Slots >= 2*slots,
+			})
 		}
 	}
 	return out

@@ -61,6 +61,8 @@ type Pool struct {
 	Pods   int    `json:"pods"`
 	// Slots is the number of requests at once up to which a pod's size and speed are known.
 	Slots float64 `json:"slots"`
+	// NextBatch means that agents keep as many requests again waiting in a full pod.
+	NextBatch bool `json:"next_batch,omitempty"`
 	// Speed is absent if the pods have served too few requests.
 	Speed *podspeed.Speed `json:"speed,omitempty"`
 	// Throughput is what all pods are known to complete. Unproven means that they may complete more.

@@ -11,12 +11,12 @@ const Usable = 0.9
 type Speed struct {
 	// First, plus Prompt for each input token, is the time to the first token on an idle pod. FirstCrowd is the fraction
 	// that each further running request adds.
-	First      time.Duration `json:"first_ns" yaml:"first"`
-	Prompt     time.Duration `json:"prompt_ns" yaml:"prompt"`
-	FirstCrowd float64       `json:"first_crowd" yaml:"first_crowd"`
+	First      time.Duration `json:"first_ns"`
+	Prompt     time.Duration `json:"prompt_ns"`
+	FirstCrowd float64       `json:"first_crowd"`
 	// Token is the time between tokens on an idle pod. Crowd is what each further running request adds.
-	Token time.Duration `json:"token_ns" yaml:"token"`
-	Crowd time.Duration `json:"crowd_ns" yaml:"crowd"`
+	Token time.Duration `json:"token_ns"`
+	Crowd time.Duration `json:"crowd_ns"`
 }
 
 // Seconds returns how long a request with so many tokens runs, as one of so many on its pod.

@@ -142,6 +142,9 @@ func (a *agent) discover() {
 	known := map[*pod]*prober{}
 	for _, p := range a.region.pods {
 		model := regions.PodModel{Name: p.model.Name, Slots: p.model.Slots}
+		if p.model.NextBatch {
+			model.Slots *= 2
+		}
 		if p.model.LearnSlots && a.w.native() {
 			model.Slots = 0
 		}

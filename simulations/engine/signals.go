@@ -29,7 +29,7 @@ func (a *agent) wantGauges(id regions.PodID) {
 }
 
 func (a *agent) scrapePod(p *pod) {
-	if p.state != up || p.model.NoMetrics {
+	if p.state != up || p.model.NoMetrics || p.model.NextBatch {
 		return
 	}
 	now := a.w.clock.Time()

@@ -114,12 +114,15 @@ func (w *writer) hasRegion(id string) bool {
 }
 
 func (w *writer) pool(model string, p *peaks.Pool) {
-	speed := ""
+	more := ""
+	if p.NextBatch {
+		more = ", next_batch: true"
+	}
 	if s := p.Speed; s != nil {
-		speed = fmt.Sprintf(", speed: {first: %s, prompt: %s, first_crowd: %.5f, token: %s, crowd: %s}",
+		more += fmt.Sprintf(", speed: {first: %s, prompt: %s, first_crowd: %.5f, token: %s, crowd: %s}",
 			s.First.Round(time.Microsecond), s.Prompt, s.FirstCrowd, s.Token.Round(time.Microsecond), s.Crowd)
 	}
-	w.line("        - {name: %q, pods: %d, slots: %.0f%s}", model, p.Pods, math.Floor(p.Slots), speed)
+	w.line("        - {name: %q, pods: %d, slots: %.0f%s}", model, p.Pods, math.Floor(p.Slots), more)
 }
 
 func coordinates(lat, lon float64) string { return fmt.Sprintf(`"%.2f,%.2f"`, lat, lon) }

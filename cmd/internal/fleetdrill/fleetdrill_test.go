@@ -66,7 +66,7 @@ func TestFleet(t *testing.T) {
 	l := d.Load[0]
 	for _, test := range [][2]any{
 		{[]any{len(d.World.Regions), d.World.Regions[0].Drained, d.World.TTL}, []any{3, true, 10 * time.Second}},
-		{d.World.Regions[1], simulations.Region{Name: "eu", At: "53.35,-6.26", Agents: 2, Models: []simulations.Model{{Name: model, Pods: 2, Slots: 10, GPU: simulations.GPUs[0], Speed: speed}}}},
+		{d.World.Regions[1], simulations.Region{Name: "eu", At: "53.35,-6.26", Agents: 2, Models: []simulations.Model{{Name: model, Pods: 2, Slots: 10, GPU: simulations.GPUs[0], Speed: (*simulations.Speed)(speed)}}}},
 		{d.Clients.Places, []simulations.Place{{At: "NO", Weight: 750}, {At: "1.00,2.00", Weight: 250}}},
 		{[]any{len(d.Load), l.Rate, int(l.Fill), d.Want[0].TTFTp99.Value}, []any{1, 1.0, 0, 3.0}},
 		{[]simulations.Lengths{l.Prompt, l.Answer}, []simulations.Lengths{{Median: 200, Sigma: 0.5}, {Median: 50}}},
@@ -131,5 +131,24 @@ func TestIdleMachine(t *testing.T) {
 	f.Overview.Regions[0].Models[0].Pods = 0
 	if _, _, err := Write(f); err == nil || !strings.Contains(err.Error(), "nothing to drill") {
 		t.Errorf("without pods: got %v", err)
+	}
+}
+
+func TestPodsOfOneInstanceTakeSpillover(t *testing.T) {
+	f := recordedFleet(6)
+	f.Overview.Regions[0].State = "ready"
+	m := &f.Peaks.Models[0]
+	m.Peak.Answer.Mean = 1
+	for i, p := range m.Pools {
+		m.Pools[i] = peaks.Pool{Region: p.Region, Pods: 1, Slots: 1, NextBatch: true, Speed: &podspeed.Speed{First: time.Second / 4}}
+	}
+	d := write(t, f)
+	d.Timeline = nil
+	result, err := engine.Run(t.Context(), d, &engine.Rhumb{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if result.Totals.Forwarded == 0 || !result.Held() {
+		t.Errorf("at half of the throughput: %+v", result.Totals)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
-	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
@@ -16,7 +15,7 @@ import (
 type model struct {
 	name    regions.ModelName
 	drill   simulations.Drill // without other models and autoscalers, and with a load that does not depend on the pods
-	peak    provenance.Peak
+	peak    simulations.RecordedPeak
 	present []int
 	serving []int     // the regions that have pods and are not drained
 	rate    float64   // of the loads that are not traces
@@ -28,7 +27,7 @@ func modelsOf(d *simulations.Drill) (all []*model, err error) {
 		if slices.ContainsFunc(all, func(m *model) bool { return m.name == l.Model }) {
 			continue
 		}
-		m := &model{name: l.Model, drill: *d, peak: provenance.PeakOf(d.Recorded, string(l.Model))}
+		m := &model{name: l.Model, drill: *d, peak: d.Recorded.PeakOf(string(l.Model))}
 		m.isolate()
 		if err := m.fixLoad(); err != nil {
 			return nil, fmt.Errorf("load of %s: %w", m.name, err)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
-	"github.com/rhumb-lb/rhumb/internal/provenance"
 	"github.com/rhumb-lb/rhumb/internal/records"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -90,7 +89,7 @@ func (w *watcher) models() (out []answer.Model) {
 		from = min(to, time.Second)
 	}
 	for _, name := range names {
-		peak := provenance.PeakOf(w.drill.Recorded, string(name))
+		peak := w.drill.Recorded.PeakOf(string(name))
 		requests, _ := sum(w.tally.traffic[name], from, to, 0)
 		out = append(out, answer.Model{
 			Name: nameOf(name), Rate: requests / max(1, (to-from).Seconds()), PeakRate: peak.Rate, PeakDate: peak.Date,

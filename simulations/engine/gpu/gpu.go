@@ -25,8 +25,10 @@ type Kind struct {
 	Room int
 	// Load is the time from process start until the model is ready.
 	Load time.Duration
-	// Measured, if not nil, gives the time to the first token in place of Prompt.
-	Measured *podspeed.Speed
+	// First is set for a speed that was measured. It is the time to the first token on an idle pod, without the prompt.
+	// FirstCrowd is the fraction that each further running request adds to both.
+	First      time.Duration
+	FirstCrowd float64
 }
 
 // Fractions of full speed at which decode and prefill run when they overlap. With these, the
@@ -78,8 +80,8 @@ func ByName(name string) (Kind, error) {
 // Residence returns the service time of a request: how long it holds a slot at the given mean
 // batch size, which includes the request itself.
 func (k Kind) Residence(prompt, answer, batch float64) time.Duration {
-	if k.Measured != nil {
-		return time.Duration(podspeed.Seconds(*k.Measured, prompt, answer, batch) * float64(time.Second))
+	if k.isMeasured() {
+		return time.Duration(podspeed.Seconds(k.speed(), prompt, answer, batch) * float64(time.Second))
 	}
 	read := prompt / k.Prompt
 	token := k.Token.Seconds() + max(0, batch-1)*k.Crowd.Seconds()
@@ -215,7 +217,7 @@ func (p *Pod) rates() (read, grow float64) {
 	if p.hung {
 		return 0, 0
 	}
-	if p.kind.Measured != nil {
+	if p.kind.isMeasured() {
 		return p.measuredRates()
 	}
 	if n := len(p.decoding); n > 0 {

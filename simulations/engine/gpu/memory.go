@@ -49,7 +49,7 @@ func (p *Pod) Gauges() (running, waiting int, kv float64) {
 	p.advance()
 	running, budget := len(p.decoding), float64(stepTokens)
 	for _, s := range p.prefilling {
-		if budget > 0 || p.kind.Measured != nil {
+		if budget > 0 || p.kind.isMeasured() {
 			running++
 		}
 		budget -= s.unread

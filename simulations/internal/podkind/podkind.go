@@ -13,7 +13,8 @@ import (
 func Of(m *simulations.Model) (gpu.Kind, error) {
 	kind, err := gpu.ByName(m.GPU)
 	if s := m.Speed; s != nil {
-		kind.Measured = s
+		kind.First = s.First
+		kind.FirstCrowd = s.FirstCrowd
 		kind.Prompt = 1 / max(time.Nanosecond, s.Prompt).Seconds()
 		kind.Token = max(time.Microsecond, s.Token)
 		kind.Crowd = s.Crowd

@@ -1,7 +1,8 @@
-"""Four models for Triton's Python backend, selected by the model's name.
+"""Models for Triton's Python backend, selected by the model's name.
 
 echo     returns its input.
 paced    does the same, and takes 50 ms for each request.
+slow     takes 250 ms.
 history  returns all inputs of the request's sequence so far.
 words    streams the words of its input.
 
@@ -15,6 +16,8 @@ from typing import Any
 
 import numpy as np
 import triton_python_backend_utils as pb
+
+ECHO_SECONDS = {"echo": 0, "paced": 0.05, "slow": 0.25}
 
 
 def read_text(request: Any) -> str:
@@ -34,9 +37,8 @@ class TritonPythonModel:
         self.waiting: set[int] = set()
 
     def execute(self, requests: list[Any]) -> list[Any] | None:
-        if self.name == "paced":
-            time.sleep(0.05 * len(requests))
-        if self.name in ("echo", "paced"):
+        if self.name in ECHO_SECONDS:
+            time.sleep(ECHO_SECONDS[self.name] * len(requests))
             return [make_response(read_text(request)) for request in requests]
         if self.name == "history":
             return [make_response(self.extend_history(request)) for request in requests]

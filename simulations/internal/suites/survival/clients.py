@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import itertools
 import json
 import math
 import random
@@ -16,6 +17,7 @@ from suites.survival.site import Site
 
 NETWORKS = 60
 TIMEOUT_SECONDS = 30
+PERIOD_SECONDS = 10
 
 
 def percentile(values: Sequence[float], percent: int) -> float:
@@ -67,14 +69,22 @@ class Clients:
     def between(self, start: float, end: float) -> list[float]:
         return [wait for arrived, wait in self.waits.items() if start <= arrived < end]
 
+    def arrival_times(self, rate: float) -> Iterator[float]:
+        """Yields random times with an exact count per period, so that an overload's backlog is not left to chance."""
+        count = math.ceil(rate * PERIOD_SECONDS)
+        period = count / rate
+        for start in itertools.count(time.time(), period):
+            yield from sorted(self.rng.uniform(start, start + period) for _ in range(count))
+
     @contextlib.contextmanager
     def sending(self, rate: float) -> Iterator[None]:
         """Sends requests at random times, and waits for them at the end."""
         stop = threading.Event()
 
         def arrive() -> None:
-            due = time.time()
-            while not stop.wait((due := due + self.rng.expovariate(rate)) - time.time()):
+            for due in self.arrival_times(rate):
+                if stop.wait(due - time.time()):
+                    return
                 source = self.fleet.host(100 + self.rng.randrange(NETWORKS), 1)
                 pool.submit(self.request, source, self.engine.body(self.rng))
 

@@ -42,7 +42,7 @@ def start_stand_in(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
 
 
 def start_triton(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
-    return fleet.start_triton(name, host, ["paced"], metrics=True) | {"metrics": f"{host}:{TRITON_METRICS_PORT}"}
+    return fleet.start_triton(name, host, ["slow"], metrics=True) | {"metrics": f"{host}:{TRITON_METRICS_PORT}"}
 
 
 def start_llama(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
@@ -70,5 +70,5 @@ def ration(fleet: Fleet, name: str) -> None:
 ENGINES: dict[str, Engine] = {
     "stand-in": Engine("chat", "/v1/chat/completions", chat, start_stand_in, slots=8, pods=(3, 2, 2)),
     "llama-server": Engine("chat", "/v1/chat/completions", chat, start_llama, slots=4, pods=(1, 1, 1)),
-    "triton": Engine("paced", "/v2/models/paced/infer", tensor, start_triton, slots=1, pods=(1, 1, 1)),
+    "triton": Engine("slow", "/v2/models/slow/infer", tensor, start_triton, slots=1, pods=(1, 1, 1)),
 }

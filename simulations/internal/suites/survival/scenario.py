@@ -14,6 +14,7 @@ PEAK_SECONDS = 68
 QUIET_SECONDS = 12
 # A loss is judged by the requests that arrive in this period after it, in seconds.
 MOVED, JUDGED = 35, 80
+SEEDS = 9  # one run's backlog varies by a quarter
 MEDIAN_TOLERANCE = 0.3
 GAME_DAY_TOLERANCE = 0.2
 HEADLINES = {"The fleet survives": "survives", "The fleet does not": "fails", "It is unproven": "unproven"}
@@ -46,10 +47,10 @@ class Scenario:
         return str(re.findall(pattern, (self.folder / "q1.yaml").read_text())[0])
 
     def recorded(self, *args: str) -> tuple[str, Any]:
-        """Runs the exported drill, and returns its verdict and its result."""
+        """Runs the exported drill, and returns its verdict and its results."""
         text = self.site.drill("run", "q1.yaml", "--record", "run.json", *args)
         verdict = next(verdict for start, verdict in HEADLINES.items() if text.startswith(start))
-        return verdict, json.loads((self.folder / "run.json").read_text())[0]
+        return verdict, json.loads((self.folder / "run.json").read_text())
 
     def peak(self) -> str:
         """No verdict is wrong during a peak, or after a quiet period and a restart."""
@@ -76,7 +77,8 @@ class Scenario:
         """A game day sees what its clients see."""
         with self.clients.sending(self.rate):
             began = time.time()
-            verdict, run = self.recorded("--target", self.site.admin, "--as", "alice", "--yes", "--html", "proof.html")
+            verdict, runs = self.recorded("--target", self.site.admin, "--as", "alice", "--yes", "--html", "proof.html")
+        (run,) = runs
         seconds = max(n + 1 for n, second in enumerate(run["seconds"]) if second["requests"])
         own = percentile(self.clients.between(began + int(self.exported(r"warm: (\d+)s")), began + seconds), 99)
         seen = run["totals"]["p99"] / 1e9
@@ -97,9 +99,9 @@ class Scenario:
 
     def loss(self) -> str:
         """The drill predicts the real loss."""
-        verdict, run = self.recorded()
+        verdict, runs = self.recorded("--seeds", str(SEEDS))
         lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
-        seconds = run["seconds"][lost + MOVED : lost + JUDGED]
+        seconds = [second for run in runs for second in run["seconds"][lost + MOVED : lost + JUDGED]]
         predicted = percentile([second["p50"] / 1000 for second in seconds for _ in range(second["requests"])], 50)
         live, waits, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
         median = percentile(waits, 50)

@@ -1,20 +1,18 @@
-// Package provenance defines the part of a drill that says what it was exported from. Reports show it, and simulations
-// ignore it.
-package provenance
+package simulations
 
 import "time"
 
-// Recorded describes the fleet that a drill was exported from.
+// Recorded describes the fleet that a drill was exported from. Reports show it, and simulations ignore it.
 type Recorded struct {
 	Fleet string `yaml:"fleet"`
 	Date  string `yaml:"date"`
 	// Assumptions say what the drill leaves out or simplifies.
-	Assumptions []string `yaml:"assumptions"`
-	Peaks       []Peak   `yaml:"peaks"`
+	Assumptions []string       `yaml:"assumptions"`
+	Peaks       []RecordedPeak `yaml:"peaks"`
 }
 
-// Peak is what was measured of one model.
-type Peak struct {
+// RecordedPeak is what was measured of one model.
+type RecordedPeak struct {
 	Model string        `yaml:"model"`
 	Date  string        `yaml:"date"`
 	Rate  float64       `yaml:"rate"`
@@ -23,19 +21,19 @@ type Peak struct {
 	// Unproven lists the regions whose pods may carry more than the drill says.
 	Unproven []string `yaml:"unproven"`
 	// Guesses say why the pods may also carry less.
-	Guesses []string `yaml:"guesses"`
-	Regions []Part   `yaml:"regions"`
+	Guesses []string         `yaml:"guesses"`
+	Regions []RecordedRegion `yaml:"regions"`
 }
 
-// Part is a region during a peak.
-type Part struct {
+// RecordedRegion is a region during a peak.
+type RecordedRegion struct {
 	Name string  `yaml:"name"`
 	Pods int     `yaml:"pods"`
 	Rate float64 `yaml:"rate"`
 }
 
 // PeakOf returns a model's peak, or the zero value. r may be nil.
-func PeakOf(r *Recorded, model string) Peak {
+func (r *Recorded) PeakOf(model string) RecordedPeak {
 	if r != nil {
 		for _, p := range r.Peaks {
 			if p.Model == model {
@@ -43,5 +41,5 @@ func PeakOf(r *Recorded, model string) Peak {
 			}
 		}
 	}
-	return Peak{}
+	return RecordedPeak{}
 }
