@@ -280,7 +280,7 @@ func TestDirectorKeepsTheVolumeOfEarlierReleases(t *testing.T) {
 	own := `director.podSpec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack`
 	mount := `director.extraVolumeMounts=[{"name": "state", "mountPath": "/own"}]`
 	set := get[*appsv1.StatefulSet](newFleet(t).render(t, "us-east", "--set", own, "--set-json", mount).fixture)["ns1"]
-	if mounts := set.Spec.Template.Spec.Containers[0].VolumeMounts; !slices.Contains(mounts, corev1.VolumeMount{Name: "state-rhumb", MountPath: "/own"}) {
+	if mounts := set.Spec.Template.Spec.Containers[0].VolumeMounts; mounts[len(mounts)-1].Name != "state-rhumb" || mounts[len(mounts)-1].MountPath != "/own" {
 		t.Errorf("the user's mount of the volume is not among %v", mounts)
 	}
 	if claim := set.Spec.VolumeClaimTemplates[0].Name + "-" + set.Name + "-0"; claim != "state-rhumb-ns1-0" {

@@ -30,7 +30,7 @@ func Worse(a, b Verdict) Verdict {
 // Answer is the outcome of a drill on one's own fleet.
 type Answer struct {
 	Verdict Verdict `json:"verdict"`
-	// Event is what the fleet is to survive, such as "the loss of any one region".
+	// Event is what the fleet is to survive, such as "the worst loss of one region".
 	Event  string    `json:"event"`
 	Fleet  string    `json:"fleet"`
 	Date   time.Time `json:"date"`

@@ -53,7 +53,7 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 	if err != nil {
 		return nil, nil, err
 	}
-	out := newAnswer(d, "the loss of any one region", now)
+	out := newAnswer(d, "the worst loss of one region", now)
 	out.Assumptions = append(out.Assumptions,
 		fmt.Sprintf("a size must pass each loss in %d random runs, with a tenth of its throughput to spare and no new pods", max(1, s.Options.Seeds)))
 	if slices.ContainsFunc(d.Want, func(e simulations.Expectation) bool { return e.Region != "" }) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -113,10 +114,13 @@ load: [{rate: RATE}]
 timeline: [{at: 30s, do: lose-region, region: us}]
 want: [{from: 65s, ttft_p99: <2.5s, error_share: <=0.1%}]
 `
+	campaign.Collect(3 << 30) // as the command does
 	for _, total := range []int{30, 300} {
 		b.Run(fmt.Sprint(total, "pods"), func(b *testing.B) {
 			models := fmt.Sprintf("models: [{name: m, pods: %d, slots: 32, speed: {first: 20ms, prompt: 80us, first_crowd: 0.02, token: 19ms, crowd: 500us}}]", total/3)
 			d := parse(b, text, "MODELS", models, "RATE", fmt.Sprint(3.5*float64(total)))
+			before := cpuSeconds(b)
+			defer func() { b.ReportMetric((cpuSeconds(b)-before)/float64(b.N), "cpu-s/op") }()
 			for b.Loop() {
 				if found := size(b, d, 3); found.Models[0].Pods[0].Needed <= total/3 {
 					b.Fatal(found)
@@ -124,4 +128,12 @@ want: [{from: 65s, ttft_p99: <2.5s, error_share: <=0.1%}]
 			}
 		})
 	}
+}
+
+func cpuSeconds(b *testing.B) float64 {
+	var used syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds()
 }

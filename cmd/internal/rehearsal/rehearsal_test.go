@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
@@ -30,6 +32,8 @@ recorded: {peaks: [{model: llama, rate: 10}]}
 `
 	troubleAt = time.Minute
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var errDown = errors.New("connection refused")
 

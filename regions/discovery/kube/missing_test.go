@@ -11,7 +11,9 @@ import (
 )
 
 func TestStatusSaysWhyPodsAreMissing(t *testing.T) {
-	source, err := New(DefaultOptions("triton"))
+	options := DefaultOptions("triton")
+	options.Models = models
+	source, err := New(options)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -120,6 +120,8 @@ served_serial() {
 
 has_replaced() {
   local serial
+  sleep 5
+  set_clock # Pebble names the time of the renewal
   serial=$(served_serial) && [[ $serial != "$1" ]]
 }
 

@@ -2,7 +2,7 @@
 
 echo     returns its input.
 paced    does the same, and takes 50 ms for each request.
-slow     takes 250 ms.
+slow     takes 250 ms, and has two instances.
 history  returns all inputs of the request's sequence so far.
 words    streams the words of its input.
 

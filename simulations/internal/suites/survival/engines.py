@@ -32,6 +32,11 @@ def chat(rng: random.Random) -> dict[str, Any]:
     return {"model": "chat", "messages": messages, "max_tokens": rng.randint(30, 70), "stream": True}
 
 
+def short_completion(rng: random.Random) -> dict[str, Any]:
+    """A real model has so little CPU that chats would be too few for a median."""
+    return {"model": "chat", "prompt": "Once upon a time", "max_tokens": rng.randint(4, 8), "stream": True}
+
+
 def tensor(_: random.Random) -> dict[str, Any]:
     return {"inputs": [{"name": "text_input", "datatype": "BYTES", "shape": [1], "data": ["x"]}]}
 
@@ -69,6 +74,6 @@ def ration(fleet: Fleet, name: str) -> None:
 
 ENGINES: dict[str, Engine] = {
     "stand-in": Engine("chat", "/v1/chat/completions", chat, start_stand_in, slots=8, pods=(3, 2, 2)),
-    "llama-server": Engine("chat", "/v1/chat/completions", chat, start_llama, slots=4, pods=(1, 1, 1)),
-    "triton": Engine("slow", "/v2/models/slow/infer", tensor, start_triton, slots=1, pods=(1, 1, 1)),
+    "llama-server": Engine("chat", "/v1/completions", short_completion, start_llama, slots=4, pods=(1, 1, 1)),
+    "triton": Engine("slow", "/v2/models/slow/infer", tensor, start_triton, slots=2, pods=(1, 1, 1)),
 }
