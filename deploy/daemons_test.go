@@ -523,7 +523,7 @@ func (p *problems) probe(x workload, c *corev1.Container, probe *corev1.Probe, m
 		if port, _ := x.port(get.Port.String(), corev1.ProtocolTCP); !runsRhumb(c) && port.Name != "http" {
 			p.add(x, "a probe uses Triton's port %s, which does not serve /v2", port.Name)
 		}
-		if m := modelReady.FindStringSubmatch(get.Path); m != nil && !models[m[1]] {
+		if m := modelReady.FindStringSubmatch(get.Path); m != nil && len(models) > 0 && !models[m[1]] { // without a list, agents discover them
 			p.add(x, "no agent has the model %s that a probe asks for", m[1])
 		}
 	}

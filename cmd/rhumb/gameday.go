@@ -98,7 +98,7 @@ func dryRun(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) err
 		if err := c.Get(cmd.Context(), "/api/v1/preflight?"+q.Encode(), &predicted); err != nil {
 			return err
 		}
-		out = append(out, fmt.Sprintf("%s: %s", f.At, &f))
+		out = append(out, fmt.Sprintf("after %s: %s", f.At, &f))
 		for _, s := range predicted.Strains {
 			out = append(out, "  would be rejected at current load: "+s)
 		}
@@ -106,5 +106,6 @@ func dryRun(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) err
 			out = append(out, "  "+s)
 		}
 	}
+	out = append(out, fmt.Sprintf("it ends after %s, and needs requests for each of its models from clients that follow the directors", d.For))
 	return show(cmd, append(out, "dry run: nothing was changed; add --yes to run the drill"))
 }

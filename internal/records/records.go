@@ -55,7 +55,7 @@ type Party uint8
 // The parties.
 const (
 	Nobody Party = iota // it was served, or the client left
-	Client              // it was invalid, or over its key's limit
+	Client              // it was invalid, for an API that the pods lack, or over its key's limit
 	Either              // the pod returned an error, as some do for bad input
 	Fleet
 )
@@ -67,7 +67,7 @@ func Blame(r *usage.Request) Party {
 		return Nobody
 	case strings.HasPrefix(r.Reason, "queue-"):
 		return Fleet
-	case r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError:
+	case r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError, r.Status == http.StatusNotImplemented:
 		return Client
 	case r.Reason == "pod-error", r.Reason == "deadline", r.GRPCStatus != "" && r.Outcome == usage.Refused && r.Reason != "no-pod":
 		return Either

@@ -33,12 +33,12 @@ func (a *Answer) Tables() (out []Table) {
 		Head: []string{"Model", "Verdict", "Requests/s", "Share of peak", "Peak at", "Bound"},
 	}
 	trust := Table{
-		Title: "The simulator's error", Note: "Time until a response begins, at the peak and without a fault.",
+		Title: "The simulator's error", Note: "Time until a response begins, at the peak and without a fault. A positive error is on the safe side.",
 		Head: []string{"Model", "Percentile", "Recorded", "Simulated", "Error"},
 	}
 	for _, m := range a.Models {
 		for _, p := range m.Pods {
-			pods.Rows = append(pods.Rows, []string{m.Name, p.Region, strconv.Itoa(p.Present), p.need()})
+			pods.Rows = append(pods.Rows, []string{m.Name, p.Region, strconv.Itoa(p.Present), p.need(m.Verdict)})
 		}
 		loads.Rows = append(loads.Rows, []string{
 			m.Name, string(m.Verdict), known(m.Rate, fmt.Sprintf("%.1f", m.Rate)), known(m.Rate*m.PeakRate, fmt.Sprintf("%.0f%%", 100*m.Rate/m.PeakRate)),
@@ -56,10 +56,12 @@ func (a *Answer) Tables() (out []Table) {
 	return out
 }
 
-func (p Pods) need() string {
+func (p Pods) need(v Verdict) string {
 	switch {
 	case p.Needed == 0:
 		return "not sized"
+	case p.Unproven && v == Survives:
+		return fmt.Sprintf("at most %d", p.Needed)
 	case p.Unproven:
 		return fmt.Sprintf("%d (unproven)", p.Needed)
 	case p.Needed > p.Present:

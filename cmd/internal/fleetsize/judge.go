@@ -42,6 +42,7 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 		for _, r := range runs {
 			if missed := answer.Missed(r.Result, string(m.name)); missed != "" && r.Result.Policy == report.Rhumb && f.failures == nil {
 				f.failures = []string{missed}
+				f.isClose = m.heldInAny(runs)
 			}
 		}
 		if err := s.conclude(ctx, out, m, f); err != nil {
@@ -49,6 +50,12 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 		}
 	}
 	return out, nil
+}
+
+func (m *model) heldInAny(runs []report.Run) bool {
+	return slices.ContainsFunc(runs, func(r report.Run) bool {
+		return r.Result.Policy == report.Rhumb && answer.Missed(r.Result, string(m.name)) == ""
+	})
 }
 
 // lastingLoss returns the region that a drill loses for good, if nothing else changes its pods, and otherwise -1.
@@ -108,6 +115,9 @@ func (m *model) doubts(f finding, recorded, simulated float64) (out []string) {
 			out = append(out, fmt.Sprintf("%s was much slower at its peak than the simulator predicts", m.name))
 		}
 		return out
+	}
+	if f.isClose {
+		out = append(out, fmt.Sprintf("%s meets its bounds in some random runs and misses them in others", m.name))
 	}
 	if isFarAbove(simulated, recorded) {
 		out = append(out, fmt.Sprintf("%s was much faster at its peak than the simulator predicts", m.name))

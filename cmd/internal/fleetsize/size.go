@@ -77,6 +77,7 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 type finding struct {
 	failures []string // of the present pods
 	lost     int      // the region whose loss they concern, or -1
+	isClose  bool     // the same loss held with another seed
 	needed   []int    // nil if unknown
 	runs     []report.Run
 }
@@ -89,7 +90,7 @@ func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	if err != nil {
 		return finding{}, err
 	}
-	f := finding{lost: present.lost, runs: []report.Run{present.worst}}
+	f := finding{lost: present.lost, isClose: present.isClose, runs: []report.Run{present.worst}}
 	limits := m.present
 	if present.failure != "" {
 		f.failures = []string{present.failure}
@@ -162,6 +163,7 @@ type trial struct {
 	pods    []int
 	failure string // empty if every run held
 	lost    int    // the region of the failure
+	isClose bool   // that loss held with another seed
 	worst   report.Run
 }
 
@@ -195,6 +197,7 @@ func (t *trial) note(m *model, runs []report.Run) {
 	for _, r := range runs {
 		if missed := answer.Missed(r.Result, string(m.name)); missed != "" {
 			t.worst = r
+			t.isClose = m.heldInAny(runs)
 			t.failure = cmp.Or(t.failure, fmt.Sprintf("without %s, %s", m.regionName(t.lost), missed))
 			return
 		}

@@ -137,3 +137,18 @@ func cpuSeconds(b *testing.B) float64 {
 	}
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano()).Seconds()
 }
+
+func TestRunsThatDisagreeProveNothing(t *testing.T) {
+	d := parse(t, drillText)
+	var s Sizer
+	runs, err := s.run(t.Context(), d, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []answer.Verdict{answer.Unproven, answer.Fails} {
+		runs[i].Result.Checks[0].Held = false
+		if found, err := s.Judge(t.Context(), d, runs, time.Time{}); err != nil || found.Verdict != want {
+			t.Errorf("%d of 2 runs miss the bound: %v: %s", i+1, err, found)
+		}
+	}
+}

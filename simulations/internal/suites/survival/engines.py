@@ -14,7 +14,7 @@ from typing import Any
 from harness.fleet import POD_PORT, TOOLS, TRITON_METRICS_PORT, Fleet
 from suites.backends.throttle import cpu_seconds
 
-CORES_PER_LLAMA = 0.15
+CORES_PER_LLAMA = 0.25
 
 
 @dataclass(frozen=True)
@@ -33,8 +33,8 @@ def chat(rng: random.Random) -> dict[str, Any]:
 
 
 def short_completion(rng: random.Random) -> dict[str, Any]:
-    """A real model has so little CPU that chats would be too few for a median."""
-    return {"model": "chat", "prompt": "Once upon a time", "max_tokens": rng.randint(4, 8), "stream": True}
+    """A real model has so little CPU that chats would be too few for a median, and queue by chance."""
+    return {"model": "chat", "prompt": "Once upon a time", "max_tokens": rng.randint(1, 3), "stream": True}
 
 
 def tensor(_: random.Random) -> dict[str, Any]:
