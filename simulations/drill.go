@@ -147,6 +147,8 @@ type Clients struct {
 	// TimedAtGateway measures the time to the first byte as gateways record it: without DNS, connecting and the distance to
 	// the client. It applies only in virtual time.
 	TimedAtGateway bool `yaml:"timed_at_gateway"`
+	// Unlocated hides the clients' locations from directors, as private addresses do. It applies only in virtual time.
+	Unlocated bool `yaml:"unlocated"`
 }
 
 // Speed is a pod's measured performance. A response without text counts as one token.

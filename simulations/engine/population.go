@@ -24,6 +24,8 @@ type population struct {
 	first   []int          // index of each cell's first client, then len(clients)
 	caches  []*cache
 	kinds   [][]int // indexes into caches, by resolver kind
+
+	unlocated bool // the map has none of their networks
 }
 
 // client is a /24 network, such as an office, whose requests share connections.
@@ -56,7 +58,7 @@ const blockBits = 20
 
 // newPopulation assigns clients to locations by weight and to resolvers by share.
 func newPopulation(d *simulations.Drill, rng *rand.Rand) (population, error) {
-	p := population{}
+	p := population{unlocated: d.Clients.Unlocated}
 	var err error
 	if p.cells, err = cellsOf(d); err != nil {
 		return p, err
@@ -194,7 +196,7 @@ func (p *population) nearest(at regions.Location) int {
 func (p *population) identity(cell int, unit uint32) regions.Client {
 	addr := netip.AddrFrom4([4]byte{byte(unit >> 16), byte(unit >> 8), byte(unit)})
 	return regions.Client{
-		Unit: netip.PrefixFrom(addr, regions.UnitBits4), Cell: p.cells[cell].ID,
+		Unit: netip.PrefixFrom(addr, regions.UnitBits4), Cell: p.mapped(cell),
 		Scope: netip.PrefixFrom(addr, blockBits).Masked(),
 	}
 }
@@ -205,7 +207,15 @@ func (p *population) Cell(addr netip.Addr) regions.CellID {
 	b := addr.As4()
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])
 	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].prefix >= unit })
-	return p.cells[p.clients[min(i, len(p.clients)-1)].cell].ID
+	return p.mapped(int(p.clients[min(i, len(p.clients)-1)].cell))
+}
+
+// mapped returns where the map places the networks of a cell.
+func (p *population) mapped(cell int) regions.CellID {
+	if p.unlocated {
+		return regions.UnknownCell
+	}
+	return p.cells[cell].ID
 }
 
 // Population lists a drill's clients and resolvers, for use by other runners.

@@ -169,8 +169,10 @@ func (w *writer) regionRates() map[string]float64 {
 
 // clients writes where the peaks' requests came from.
 func (w *writer) clients() {
+	w.line("clients:")
 	rates := w.clientRates()
 	if len(rates) == 0 {
+		w.line("  unlocated: true")
 		rates = w.regionRates()
 		if !w.Overview.Standalone {
 			w.warn("the clients' locations are unknown, so they are taken to be next to the regions")
@@ -180,7 +182,6 @@ func (w *writer) clients() {
 	for _, l := range w.loads {
 		timeout = max(timeout, 2*l.bound())
 	}
-	w.line("clients:")
 	w.line("  timed_at_gateway: true")
 	w.line("  sdk: {first: %s}", timeout)
 	w.line("  places:")

@@ -152,3 +152,19 @@ func TestPodsOfOneInstanceTakeSpillover(t *testing.T) {
 		t.Errorf("at half of the throughput: %+v", result.Totals)
 	}
 }
+
+func TestClientsOfUnknownLocationAreSpread(t *testing.T) {
+	f := recordedFleet(2)
+	f.Peaks.Models[0].Peak.Places = nil
+	d := write(t, f, "locations are unknown")
+	d.Timeline = nil
+	d.For = time.Minute
+	d.Want = nil
+	result, err := engine.Run(t.Context(), d, &engine.Rhumb{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if total := result.Totals; total.Away < total.Requests/4 {
+		t.Errorf("directors know which region is near: %+v", total)
+	}
+}
