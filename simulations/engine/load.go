@@ -115,7 +115,11 @@ func podThroughput(m simulations.Model, utilization, prompt, answer float64) (fl
 // Pace returns the throughput in requests per second of a pod whose slots are all busy.
 // The load must not be a trace.
 func Pace(m simulations.Model, spec *simulations.Load) (float64, error) {
-	return podThroughput(m, 1, workload.Mean(spec.Prompt), workload.Mean(spec.Answer))
+	answer := workload.Mean(spec.Answer)
+	if m.Speed != nil && spec.Answer.Sigma > 0 {
+		answer = max(1, answer-0.5) // drawn lengths are rounded down, and an export allows for that
+	}
+	return podThroughput(m, 1, workload.Mean(spec.Prompt), answer)
 }
 
 // begin schedules arrivals until the end of the drill.

@@ -1,6 +1,7 @@
 package fleetdrill
 
 import (
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -166,5 +167,14 @@ func TestClientsOfUnknownLocationAreSpread(t *testing.T) {
 	}
 	if total := result.Totals; total.Away < total.Requests/4 {
 		t.Errorf("directors know which region is near: %+v", total)
+	}
+}
+
+func TestShortAnswersKeepTheirThroughput(t *testing.T) {
+	f := recordedFleet(1)
+	f.Peaks.Models[0].Peak.Answer = peaks.Lengths{Mean: 2, Sigma: 0.4}
+	d := write(t, f)
+	if pace, err := engine.Pace(d.World.Regions[0].Models[0], &d.Load[0]); err != nil || math.Round(pace) != 50 {
+		t.Errorf("got %g requests a second, error %v; want ten in 0.2 s", pace, err)
 	}
 }

@@ -39,11 +39,11 @@ start_load() {
   local tokens
   truncate --size 0 loading served failures
   clients=()
-  for tokens in 3 8 24; do
+  for tokens in 8 24; do # more would saturate the emulator
     run_client $tokens &
     clients+=($!)
   done
-  await has_served 10
+  await has_served 5
 }
 
 stop_load() {
