@@ -424,9 +424,12 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # without it. Single tests opt out with racetest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|virtualtime|AfterFunc
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
+# make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
+# and as a fleet in simulations/world.
+RACE_LATER := /(cmd/rhumb|cmd/internal/scaffold|simulations/.*)$$
 # The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
-RACE_ORDER := ./simulations/world ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
-RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)' | \
+RACE_ORDER := ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
+RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)|$(RACE_LATER)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
 # These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
@@ -439,11 +442,11 @@ RACE_TIMEOUT := 10m
 race: build ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off -p $(JOBS) \
-		-timeout $(RACE_TIMEOUT) $$($(RACE_PACKAGES))
+		-timeout $(RACE_TIMEOUT) ./simulations/world $$($(RACE_PACKAGES))
 
 .PHONY: race-all
 race-all: ## like race, with the slow tests that it skips; run it before a release
-	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m CONCURRENT='$(CONCURRENT)|racetest'
+	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|racetest'
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz

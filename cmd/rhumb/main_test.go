@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -18,6 +19,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "rhumb" { // see restartRig.install
 		main()
 	}
+	debug.SetGCPercent(400)                      // fleets in virtual time allocate quickly
 	state, err := os.MkdirTemp("", "rhumb-home") // tests must not use the developer's keys and context
 	if err := errors.Join(err, os.Setenv(home.Variable, state)); err != nil {
 		panic(err)

@@ -3,6 +3,7 @@ package node
 import (
 	"log/slog"
 	"net/netip"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -23,6 +24,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)    // fleets in virtual time allocate quickly
 	regionstest.MinParallel(4) // each new director waits seconds for its gossip to sync
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }

@@ -113,7 +113,8 @@ def start_nginx(fleet: Fleet, home: Path) -> None:
         shell(f"ip address add {host} dev lo")
         fleet.start(f"pod-{host}", fleet.rhumb, "pod", "--listen", f"{host}:8000", "--metrics-listen", "")
         fleet.wait_for(f"http://{host}:8000/v2/health/ready")
-    (home / "nginx.conf").write_text(f"user root; pid {home}/nginx.pid; events {{}} http {{ access_log off; {config} }}")
+    whole = f"user root; pid {home}/nginx.pid; events {{}} http {{ access_log off; {config} }}"
+    (home / "nginx.conf").write_text(whole)
     (home / "share.conf").write_text("split_clients $request_id $to_rhumb { * 0; }")
     shell(f"touch {home}/{{new,old}}-keys.map; mount -t tmpfs none /var/lib/nginx")
     fleet.start("nginx", "nginx", "-e", "stderr", "-c", home / "nginx.conf", "-g", "daemon off; error_log stderr;")
