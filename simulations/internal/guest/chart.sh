@@ -14,9 +14,10 @@ roll_out() {
   start_load
   helm upgrade rhumb "$release"/rhumb-*.tgz --reset-then-reuse-values \
     --set agent.podAnnotations.step=rollout,director.podAnnotations.step=rollout
-  await has_two_agents
+  await has_served $(($(count_served) + 10))
   stop_load
   expect_no_failure
+  await has_two_agents
 }
 
 rhumb_in_pod() {

@@ -17,9 +17,9 @@ kill_server() {
   rm "$1.pid"
 }
 
-# await COMMAND... repeats a command until it succeeds.
+# await COMMAND... repeats a command until it succeeds. With a kubelet, a second of the guest can take over ten outside.
 await() {
-  local deadline=$((SECONDS + 300))
+  local deadline=$((SECONDS + 600))
   until "$@"; do
     ((SECONDS < deadline)) || fail "timed out: $*"
     sleep 1
