@@ -1,11 +1,13 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
 // formerFlags maps the flags of earlier releases to their successors.
@@ -58,7 +61,9 @@ func checkWindow(t *testing.T, cmd *cobra.Command, name string) {
 	t.Helper()
 	accepted := regexp.MustCompile(`minutes=60$|(since|until)=\d{4}-\d\d-\d\d$|^at=\d{4}-\d\d-\d\dT`)
 	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if accepted.MatchString(r.URL.RawQuery) {
+		if cmd.Name() == "export" {
+			serveIdleFleet(w, r)
+		} else if accepted.MatchString(r.URL.RawQuery) {
 			_, _ = io.WriteString(w, "{}")
 		}
 	}))
@@ -82,6 +87,21 @@ func checkWindow(t *testing.T, cmd *cobra.Command, name string) {
 			t.Errorf("%v: exit %d, %s", args, code, errs)
 		}
 	}
+}
+
+// serveIdleFleet stands in for a director with one pod.
+func serveIdleFleet(w http.ResponseWriter, r *http.Request) {
+	var body any
+	switch path.Base(r.URL.Path) {
+	case "overview":
+		region := adminapi.Region{ID: "eu", Models: []adminapi.Model{{Name: "m", Pods: 1, Slots: 1}}}
+		body = adminapi.Overview{Regions: []adminapi.Region{region}, Models: []adminapi.Traffic{{Model: "m"}}}
+	case "peaks":
+		if _, err := time.Parse(time.RFC3339, r.URL.Query().Get("since")); err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}
+	_ = json.NewEncoder(w).Encode(body)
 }
 
 func TestPastTime(t *testing.T) {
