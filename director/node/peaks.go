@@ -113,7 +113,8 @@ func (n *Node) restorePeaks() {
 		err = n.peaks.book.Restore(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Warn("failed to read the daily peaks; their history begins again", "file", file, "error", err)
+		kept := file + ".refused" // a later release may have written it
+		n.log.Warn("failed to read the daily peaks; their history begins again", "file", kept, "error", errors.Join(err, os.Rename(file, kept)))
 	}
 }
 

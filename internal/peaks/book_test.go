@@ -160,3 +160,25 @@ func TestProvenSlots(t *testing.T) {
 		}
 	}
 }
+
+func FuzzRestore(f *testing.F) {
+	r := newRig()
+	r.run(2*time.Minute, 12, 0)
+	data, err := r.Encode()
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(data)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r := newRig()
+		if r.Restore(data) != nil {
+			return
+		}
+		r.run(window+Step, 12, 0)
+		r.Loads()
+		r.Report(noon)
+		if _, err := r.Encode(); err != nil {
+			t.Errorf("the restored book cannot be saved: %v", err)
+		}
+	})
+}
