@@ -55,8 +55,8 @@ type Party uint8
 // The parties.
 const (
 	Nobody Party = iota // it was served, or the client left
-	Client              // it was invalid, for an API that the pods lack, or over its key's limit
-	Either              // the pod returned an error, as some do for bad input
+	Client              // it was invalid, or over its key's limit
+	Either              // the pod returned an error, as some do for bad input, or lacks the API
 	Fleet
 )
 
@@ -67,8 +67,10 @@ func Blame(r *usage.Request) Party {
 		return Nobody
 	case strings.HasPrefix(r.Reason, "queue-"):
 		return Fleet
-	case r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError, r.Status == http.StatusNotImplemented:
+	case r.Status >= http.StatusBadRequest && r.Status < http.StatusInternalServerError:
 		return Client
+	case r.Status == http.StatusNotImplemented:
+		return Either
 	case r.Reason == "pod-error", r.Reason == "deadline", r.GRPCStatus != "" && r.Outcome == usage.Refused && r.Reason != "no-pod":
 		return Either
 	default:

@@ -201,7 +201,8 @@ func TestStopsOnlyForHarmOrBlindness(t *testing.T) {
 		"a long queue":              {&fakeFleet{wait: 3 * time.Second}, errHarm, answer.Fails, false},
 		"a key over its limit":      {&fakeFleet{change: failKeys(1, 429, "rate")}, nil, answer.Unproven, true}, // the rest is below the peak
 		"a key with bad input":      {&fakeFleet{change: failKeys(1, 500, "pod-error")}, nil, answer.Unproven, true},
-		"keys that try another API": {&fakeFleet{change: failKeys(2, 501, "no-port")}, nil, answer.Unproven, true},
+		"a key tries another API":   {&fakeFleet{change: failKeys(1, 501, "no-port")}, nil, answer.Unproven, true},
+		"two keys lose their API":   {&fakeFleet{change: failKeys(2, 501, "no-port")}, errHarm, answer.Fails, false},
 		"two keys with pod errors":  {&fakeFleet{change: failKeys(2, 500, "pod-error")}, errHarm, answer.Fails, false},
 		"a key that finds no room":  {&fakeFleet{change: failKeys(1, 429, "queue-full")}, errHarm, answer.Fails, false},
 		"an agent is unreadable":    {&fakeFleet{hidesRequests: true}, errBlind, answer.Unproven, false},
