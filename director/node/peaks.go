@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // peakState holds the fleet's measured load and throughput.
@@ -113,8 +114,8 @@ func (n *Node) restorePeaks() {
 		err = n.peaks.book.Restore(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		kept := file + ".refused" // a later release may have written it
-		n.log.Warn("failed to read the daily peaks; their history begins again", "file", kept, "error", errors.Join(err, os.Rename(file, kept)))
+		kept, renameErr := userfile.SetAside(file) // a later release may have written it
+		n.log.Warn("failed to read the daily peaks; their history begins again", "file", kept, "error", errors.Join(err, renameErr))
 	}
 }
 

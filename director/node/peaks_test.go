@@ -18,7 +18,7 @@ func TestUnreadablePeaksAreKept(t *testing.T) {
 	}
 	n.restorePeaks()
 	n.savePeaks()
-	if kept, err := os.ReadFile(file + ".refused"); string(kept) != later {
+	if kept, err := os.ReadFile(file + ".damaged-1"); string(kept) != later {
 		t.Errorf("got %q, error %v", kept, err)
 	}
 }
