@@ -122,8 +122,8 @@ func (r Run) view(index int) runView {
 	v := runView{
 		Index: index, Policy: res.Policy, Verdict: r.verdict(), Class: r.class(), Regions: res.Regions, Events: res.Events,
 		How: fmt.Sprintf("%s, seed %d", r.mode(), res.Seed),
-		Totals: fmt.Sprintf("%d requests: %d failed, %d cut, %d resumed, %d forwarded, %d away from the nearest region. TTFT p50 %s, p99 %s, p99.9 %s. Served by %s.",
-			total.Requests, total.Errors, total.Cut, total.Resumed, total.Forwarded, total.Away, roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999), shares(res)),
+		Totals: fmt.Sprintf("%s. TTFT p50 %s, p99 %s, p99.9 %s. Served by %s.",
+			r.counts(), roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999), shares(res)),
 	}
 	for _, c := range res.Checks {
 		class := "bad"

@@ -69,10 +69,19 @@ func (r Run) text(b *strings.Builder) {
 	}
 	_ = t.Flush()
 	total := res.Totals
-	fmt.Fprintf(b, "\n  %d requests: %d failed, %d cut, %d resumed, %d forwarded, %d away from the nearest region\n",
-		total.Requests, total.Errors, total.Cut, total.Resumed, total.Forwarded, total.Away)
+	fmt.Fprintf(b, "\n  %s\n", r.counts())
 	fmt.Fprintf(b, "  TTFT p50 %s, p99 %s, p99.9 %s; peak load/slots %.2f\n", roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999), total.Overshoot)
 	fmt.Fprintf(b, "  served by %s\n", shares(res))
+}
+
+// counts says what became of the requests.
+func (r Run) counts() string {
+	total := r.Result.Totals
+	text := fmt.Sprintf("%d requests: %d failed, %d cut, %d resumed, %d forwarded", total.Requests, total.Errors, total.Cut, total.Resumed, total.Forwarded)
+	if total.Away > 0 { // a game day does not know where its clients are
+		text += fmt.Sprintf(", %d away from the nearest region", total.Away)
+	}
+	return text
 }
 
 // mode says whether the run was live or virtual.
