@@ -143,6 +143,7 @@ func (c *checker) region(path string, r *Region) {
 		seen[string(m.Name)] = true
 		c.between(at+".pods", m.Pods, 0, maxPods)
 		c.between(at+".slots", m.Slots, 1, maxSlots)
+		c.require(!m.NextBatch || !m.LearnSlots, at+".next_batch", "is set together with learn_slots", "remove one of them")
 		c.oneOf(at+".gpu", m.GPU, GPUs)
 		c.speed(at+".speed", m.Speed)
 		c.require(m.ColdStart >= 0, at+".cold_start", "is negative", "use a duration such as 90s")
