@@ -53,3 +53,15 @@ func TestDefaultKeyStandsInOnlyIfItExists(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsMarkLowPriority(t *testing.T) {
+	for priority, want := range map[string]bool{"low": true, "normal": false} {
+		g := newLimitedGateway(t, quota.Limits{})
+		r := chatRequest(g.token)
+		r.Header.Set("Rhumb-Priority", priority)
+		g.send(r)
+		if got := g.Requests(usage.Filter{Limit: 10}); len(got) != 1 || got[0].LowPriority != want {
+			t.Errorf("priority %s: got %+v", priority, got)
+		}
+	}
+}

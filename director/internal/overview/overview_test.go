@@ -194,6 +194,19 @@ func TestAttention(t *testing.T) {
 	}
 }
 
+func TestGuessedCapacityPromisesNothing(t *testing.T) {
+	in := lose(fleet(10), "eu")
+	table := plan(in)
+	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: []adminapi.Region{
+		{ID: "eu", Reason: "no status", Heard: "not", Models: []adminapi.Model{{Name: "llama"}}},
+		{ID: "us", Models: []adminapi.Model{{Name: "llama", Pods: 1, Proven: new(2.0)}}},
+	}}
+	o.Models = Traffic(table, in, o.Regions)
+	if got := fmt.Sprint(Attention(o, table, in.Cells, nil)); !strings.Contains(got, "which is unproven") || strings.Contains(got, "can carry") {
+		t.Errorf("got %s", got)
+	}
+}
+
 // TestLostRegionWithoutItsOwnCell checks that a finding names a destination even if no cell is nearest to the region.
 func TestLostRegionWithoutItsOwnCell(t *testing.T) {
 	in := lose(fleet(10), "eu")
