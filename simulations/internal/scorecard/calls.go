@@ -127,7 +127,7 @@ func (w Workload) script(rng *rand.Rand, capacity float64) script {
 	if w.Clients == OneKey {
 		return s
 	}
-	for range max(10, count/20) {
+	for range max(10, w.Chats, count/20) {
 		at := time.Duration(rng.Float64() * seconds * float64(time.Second))
 		s.chats = append(s.chats, call{at: at, prompt: 50, tokens: w.Tokens / 2, streamed: w.Engine.generates(), chat: true})
 	}

@@ -18,6 +18,9 @@ var (
 // maxDisagreement bounds the factor between a live and a simulated ratio to least connections.
 const maxDisagreement = 1.2
 
+// liveChats keeps a single chat behind a long call from deciding its class. The mean of ten varies by a factor of two.
+const liveChats = 40
+
 // pickLive returns the first workloads that need one gateway and little time, and whose calls are so few and long that the
 // machine's speed does not matter. Each is shortened, and at most three have the same engine.
 func pickLive() (picked []Workload) {
@@ -31,6 +34,7 @@ func pickLive() (picked []Workload) {
 		}
 		r := simulate(w, LeastConnections)
 		if job := r.classes()[allOfJob]; job.calls >= 100 && job.calls <= 1000 && job.mean() > time.Second && r.clock.Now() < 3*time.Minute {
+			w.Chats = liveChats
 			picked = append(picked, w)
 			perEngine[w.Engine]++
 		}

@@ -101,6 +101,7 @@ type Workload struct {
 	Trace    *trace.Trace
 	Load     float64       // share of the pods' capacity
 	Lasts    time.Duration // of the arrivals; 0 selects enough for a stable mean
+	Chats    int           // the fewest chats beside a job
 
 	Clients       Clients
 	Timeout       time.Duration // with two retries; 0 for patient clients
