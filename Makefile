@@ -419,10 +419,10 @@ dashboard: ## rebuild the dashboard's assets from its TypeScript source
 test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps pictures of every view
 	$(if $(SCREENSHOTS),mkdir -p $(SCREENSHOTS) && SCREENSHOTS=$(abspath $(SCREENSHOTS))) $(DASHBOARD) test
 
-# The race detector runs only on packages whose files match CONCURRENT. Of those it skips the ones in
+# The race detector runs only on packages that start goroutines, as CONCURRENT finds. Of those it skips the ones in
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. Single tests opt out with racetest.SkipSlow.
-CONCURRENT := ^[[:space:]]*go |"sync|errgroup|goleak|httptest|synctest|virtualtime|AfterFunc
+CONCURRENT := ^[[:space:]]*go |\.Go\(|AfterFunc|httptest\.New[A-Za-z]*Server
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
 # make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
 # and as a fleet in simulations/world.
@@ -433,7 +433,8 @@ RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}'
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
 # These packages only compute. With instrumentation they are slow enough to delay the health checks of a test fleet.
-UNINSTRUMENTED := compress/flate $(addprefix crypto/internal/fips140/,edwards25519/... nistec/... bigmod)
+UNINSTRUMENTED := compress/flate crypto/ecdh k8s.io/api/... vendor/golang.org/x/crypto/cryptobyte \
+	$(addprefix crypto/internal/fips140/,edwards25519/... nistec/... bigmod mlkem)
 
 RACE_TIMEOUT := 10m
 
@@ -446,7 +447,7 @@ race: build ## run the concurrent tests under the race detector
 
 .PHONY: race-all
 race-all: ## like race, with the slow tests that it skips; run it before a release
-	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|racetest'
+	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|"sync|goleak|httptest|virtualtime|racetest'
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz

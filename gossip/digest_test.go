@@ -9,16 +9,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// skipUnderRace skips a test with a fleet of 24 under the race detector.
 func skipUnderRace(t *testing.T) {
 	t.Helper()
-	if virtualtime.Raced {
-		t.Skip("24 members take a minute under the race detector, and do nothing that the smaller fleets of other tests don't")
-	}
+	racetest.SkipSlow(t, "it repeats for many members what shorter tests do with a few")
 }
 
 // fleetOf24 is 3 directors and an agent in each of 21 regions, 50 ms apart.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -65,6 +66,7 @@ func (s *site) generateAs(token string, tokens int) (int, string) {
 }
 
 func TestFleetSharesABudgetUntilMarch(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	dir, march := t.TempDir(), time.Date(2000, time.March, 1, 0, 0, 0, 0, time.UTC)
 	inFleetAt(t, march.Add(-time.Minute), 0, func(m *members) {
 		t := m.t

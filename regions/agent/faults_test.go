@@ -229,6 +229,7 @@ func TestThirdRegionServesWhileTwoReturnErrors(t *testing.T) {
 // TestThirdRegionServesWhileEnginesOfTwoAreBroken makes engines fail every request, while they pass health checks. Triton
 // then answers generate_stream with status 400, and drops the connection of a streamed completion.
 func TestThirdRegionServesWhileEnginesOfTwoAreBroken(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, spilled := range []bool{false, true} {
 		withFleet := func(f func(g *faultyFleet, breakEngines func())) {
 			withFaultyFleet(t, []int{2, 2, 1}, func(g *faultyFleet) {

@@ -58,6 +58,7 @@ func TestShortLinkOutageRestartsNoRequestThatHasNowhereElseToGo(t *testing.T) {
 }
 
 func TestRequestsLeaveASilentLinkIfTheyCan(t *testing.T) {
+	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, form := range []bool{streamed, unstreamed} {
 		withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
 			g.emptyHome()
