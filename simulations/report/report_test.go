@@ -153,3 +153,14 @@ func TestPage(t *testing.T) {
 		}
 	}
 }
+
+// A game day cannot tell which region is nearest, so its count of 0 is no measurement.
+func TestRequestsAwayAreMentionedOnlyIfCounted(t *testing.T) {
+	run := examples()[0]
+	for away, want := range map[int]string{0: " forwarded", 1: ", 1 away from the nearest region"} {
+		run.Result.Totals.Away = away
+		if got := run.counts(); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want it to end with %q", got, want)
+		}
+	}
+}
