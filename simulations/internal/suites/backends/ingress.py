@@ -72,7 +72,9 @@ def published_text(gateway: Gateway) -> str:
 
 def ingress(backends: Backends[Pod]) -> str:
     def traffic(side: Side) -> list[Exchange]:
-        return concurrently(side.send, [Request(stream=stream) for stream in (True, False) * 2])
+        # On a slow CPU, another prompt would halt a stream for long enough to get it copied, as in behind_prompt.
+        streams = [side.send(Request()) for _ in range(2)]
+        return streams + concurrently(side.send, [Request(stream=False)] * 4)
 
     secret = secrets.token_hex()
     before = [pod.generations().requests for pod in backends.pods]
