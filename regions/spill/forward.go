@@ -121,6 +121,12 @@ func (s *Spiller) slotsIn(region regions.ID, req *regions.Request) regions.Milli
 	return regions.Slots(1)
 }
 
+// isCautious reports whether [cautiousRounds] applies to a request.
+func isCautious(req *regions.Request) bool {
+	goesAtOnce := req.Replayable || req.Aside || remotequeue.IsDuplex(req)
+	return req.LastResort != nil || !goesAtOnce
+}
+
 // holdsBackLocked applies [cautiousRounds].
 func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
 	if req.LastResort != nil && len(queues) > 0 {
@@ -130,7 +136,7 @@ func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTa
 		}
 		return room <= 0
 	}
-	if req.Replayable || req.Aside || remotequeue.IsDuplex(req) || len(queues) < 2 {
+	if !isCautious(req) || len(queues) < 2 {
 		return false
 	}
 	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
@@ -209,7 +215,11 @@ func (s forwarder) Expects(now time.Time, req regions.Request) bool {
 			return true
 		}
 	}
-	return s.holdsBackLocked(&req, scope.withQueues(s.candidatesLocked(now, scope)))
+	// A region counts even if it has room by now, because the queue notices that only at its next poll.
+	isWorking := func(t regions.SpillTarget) bool {
+		return s.hasPods(t.Region, &req) && s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).inFlight > 0
+	}
+	return isCautious(&req) && slices.ContainsFunc(scope.withQueues(s.candidatesLocked(now, scope)), isWorking)
 }
 
 // HasRoom reports whether a target has a free slot for the request.

@@ -59,3 +59,46 @@ func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
 		}
 	}
 }
+
+// A queued request's deadline can fall between the end of another request and the next poll of the queue.
+func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
+	var sources names.Sources
+	var reports []regions.Report
+	row := regions.SpillRow{Source: "us", Model: "llama", Lifetime: time.Minute}
+	for _, id := range []regions.ID{"eu", "jp"} {
+		sources.Agents = append(sources.Agents, names.Source{Region: id, Listing: onlyLlama, Described: true})
+		row.Targets = append(row.Targets, regions.SpillTarget{Region: id})
+		reports = append(reports, regions.Report{Heard: epoch, Status: &regions.Status{
+			Agent: regions.AgentID(id + "/a"), Region: id, Endpoints: []regions.Endpoint{{Host: string(id)}},
+			Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
+		}})
+	}
+	spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
+	spiller.Heard(epoch, row)
+	s := remotequeue.Attach(spiller, func() *names.Table { return names.Build(sources, epoch) })
+	req := regions.Request{Model: "llama"}
+	var running []*remotequeue.Lease
+	for range 10 {
+		if lease, ok := s.Forward(epoch, req); ok {
+			running = append(running, lease)
+		}
+	}
+	if len(running) != 2*cautiousRounds {
+		t.Fatalf("two regions of one slot got %d requests", len(running))
+	}
+	if s.Expects(epoch, regions.Request{Model: "llama", Replayable: true}) {
+		t.Error("a request that is never held back may wait here")
+	}
+	if !s.Expects(epoch, regions.Request{Model: "llama", Not: []regions.ID{"jp"}}) {
+		t.Error("the last region is not expected")
+	}
+	for ended, lease := range running {
+		if !s.Expects(epoch, req) {
+			t.Errorf("no region is expected after %d requests have ended", ended)
+		}
+		lease.Done(epoch, regions.Outcome{End: regions.EndServed})
+	}
+	if s.Expects(epoch, req) {
+		t.Error("regions that hold no request extend the wait")
+	}
+}
