@@ -199,6 +199,25 @@ func TestWaitForALostModelEnds(t *testing.T) {
 	})
 }
 
+func TestOpenCallsDoNotProlongAFutileWait(t *testing.T) {
+	pods := unlikePods{{engine: "triton", model: "big"}, {engine: "triton", model: "big"}}
+	withRemotePods(t, pods, func(c *comparison, near entrance) {
+		wait := c.startJob(near, bigInfer, 1, "X-Takes", "5s")
+		<-time.After(time.Second)
+		refused := clientCall{"other", "/v2/models/big/versions/2/infer", bigInfer.body}
+		c.expectWithin("an unknown version", time.Second, http.StatusNotFound, func() callResult { return c.call(near, refused, 0) })
+		wait()
+		wait = c.startJob(near, bigInfer, 30)
+		<-time.After(1500 * time.Millisecond)
+		for _, p := range pods {
+			p.gone.Store(true)
+		}
+		if failed, took := wait(); failed == 0 || took > 40*time.Second {
+			c.t.Errorf("%d calls failed after %v; without pods, they may wait for 30 s", failed, took)
+		}
+	})
+}
+
 func TestBoundKeyGainsNoRemoteName(t *testing.T) {
 	withRemotePods(t, unlikePods{{engine: "library", model: "big:latest"}}, func(c *comparison, near entrance) {
 		c.mustRun(c.first(), "routes set chat big")

@@ -60,8 +60,8 @@ func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
 	}
 }
 
-// A queued request's deadline can fall between the end of another request and the next poll of the queue.
-func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
+// twoRemoteRegions returns the forwarder of a region without pods.
+func twoRemoteRegions(pods regions.PodCounts) remotequeue.Forwarder {
 	var sources names.Sources
 	var reports []regions.Report
 	row := regions.SpillRow{Source: "us", Model: "llama", Lifetime: time.Minute}
@@ -70,12 +70,17 @@ func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 		row.Targets = append(row.Targets, regions.SpillTarget{Region: id})
 		reports = append(reports, regions.Report{Heard: epoch, Status: &regions.Status{
 			Agent: regions.AgentID(id + "/a"), Region: id, Endpoints: []regions.Endpoint{{Host: string(id)}},
-			Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
+			Models: []regions.ModelStatus{{Name: "llama", Pods: pods}},
 		}})
 	}
 	spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
 	spiller.Heard(epoch, row)
-	s := remotequeue.Attach(spiller, func() *names.Table { return names.Build(sources, epoch) })
+	return remotequeue.Attach(spiller, func() *names.Table { return names.Build(sources, epoch) })
+}
+
+// A queued request's deadline can fall between the end of another request and the next poll of the queue.
+func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
+	s := twoRemoteRegions(regions.PodCounts{Ready: 1})
 	req := regions.Request{Model: "llama"}
 	var running []*remotequeue.Lease
 	for range 10 {
@@ -100,5 +105,32 @@ func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	}
 	if s.Expects(epoch, req) {
 		t.Error("regions that hold no request extend the wait")
+	}
+}
+
+type fullProvider struct{}
+
+func (fullProvider) Ready(time.Time) bool { return false }
+func (fullProvider) Claim(time.Time) bool { return false }
+
+func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
+	for name, c := range map[string]struct {
+		pods    regions.PodCounts
+		silence time.Duration
+		want    bool
+	}{
+		"working":      {pods: regions.PodCounts{Ready: 1}, want: true},
+		"without pods": {},
+		"stalled":      {pods: regions.PodCounts{Ready: 1}, silence: 2 * time.Minute},
+	} {
+		for _, req := range []regions.Request{{Model: "llama"}, {Model: "llama", Replayable: true, LastResort: fullProvider{}}} {
+			s := twoRemoteRegions(c.pods)
+			if _, ok := s.Forward(epoch, req); !ok {
+				t.Fatalf("%s: the first request is held back", name)
+			}
+			if got := s.Expects(epoch.Add(c.silence), req); got != c.want {
+				t.Errorf("%s, with provider %v: expected is %t", name, req.LastResort, got)
+			}
+		}
 	}
 }
