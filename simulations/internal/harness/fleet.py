@@ -149,7 +149,7 @@ class Fleet:
             time.sleep(0.2)
         raise Failure(f"{url} was not ready after {seconds} s: {last}")
 
-    def start_llama(self, name: str, host: str, model: str, *flags: str) -> dict[str, Any]:
+    def start_llama(self, name: str, host: str, model: str, *flags: str, preload: Path | None = None) -> dict[str, Any]:
         """Starts llama-server and returns its pod configuration.
 
         Sampling is greedy and the prompt cache is off, so equal requests get equal responses. The flags come
@@ -157,6 +157,7 @@ class Fleet:
         """
         self.start(
             name,
+            *(("env", f"LD_PRELOAD={preload}") if preload else ()),
             TOOLS / "llama-server/bin/llama-server",
             *("--model", TOOLS / "model/smol.gguf", "--alias", model, "--host", host, "--port", str(POD_PORT)),
             *("--threads", "1", "--threads-http", "32", "--parallel", "2", "--ctx-size", "8192", "--temp", "0"),

@@ -1,20 +1,14 @@
 """The kinds of pods, and their requests."""
 
-import contextlib
-import os
 import random
-import signal
+import subprocess
 import sys
-import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from harness.fleet import POD_PORT, TOOLS, TRITON_METRICS_PORT, Fleet
-from suites.backends.throttle import cpu_seconds
-
-CORES_PER_LLAMA = 0.25
 
 
 @dataclass(frozen=True)
@@ -52,24 +46,9 @@ def start_triton(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
 
 def start_llama(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
     flags = ("--model", str(TOOLS / "quantized/shallow.gguf"), "--parallel", "4", "--ignore-eos")
-    pod = fleet.start_llama(name, host, "chat", *flags)
-    threading.Thread(target=ration, args=(fleet, name), daemon=True).start()
-    return pod
-
-
-def ration(fleet: Fleet, name: str) -> None:
-    """Holds a process to its share of a core, so that survivors do not inherit the CPU of a lost region."""
-    tick = 0.005
-    process = fleet.processes[name]
-    credit = 0.0
-    with contextlib.suppress(OSError):  # it was killed
-        earned = CORES_PER_LLAMA * time.monotonic() - cpu_seconds(process.pid)
-        while fleet.processes.get(name) is process:
-            before = earned
-            earned = CORES_PER_LLAMA * time.monotonic() - cpu_seconds(process.pid)
-            credit = min(tick, credit + earned - before)
-            os.kill(process.pid, signal.SIGCONT if credit > 0 else signal.SIGSTOP)
-            time.sleep(max(tick, -credit / CORES_PER_LLAMA))
+    pace = fleet.folder / f"{name}-pace.so"
+    subprocess.run(["gcc", "-shared", "-fPIC", "-o", pace, Path(__file__).with_name("pace.c"), "-ldl"], check=True)
+    return fleet.start_llama(name, host, "chat", *flags, preload=pace)
 
 
 ENGINES: dict[str, Engine] = {
