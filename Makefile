@@ -7,8 +7,9 @@ SHELL := bash
 
 # Use the installed toolchain; never download one.
 export GOTOOLCHAIN := local
-# With the same flags, builds, tests and linters share the build cache.
-export GOFLAGS += -trimpath
+# With the same flags, builds, tests and linters share the build cache. Stack traces and profiles do not need DWARF;
+# for a debugger, run go build yourself.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 
 ARGS ?=
 RUNS ?= 20
