@@ -16,9 +16,13 @@ type call struct {
 	prompt, tokens int
 	streamed       bool
 	chat           bool // of the second key
-	// conversation is 0 for a call that stands alone. history is the prompt of its previous turn.
+	// document names the text of so many shared tokens with which the prompt begins, or is 0.
+	document uint64
+	shared   int
+	// conversation is 0 for a call that stands alone. history is the rest of its previous turn's prompt.
 	conversation uint64
 	history      int
+	pause        time.Duration // after the answer to an agent's previous turn
 }
 
 // drawCall returns the call numbered i. progress runs from 0 to 1 over the workload.
@@ -50,6 +54,9 @@ func (w Workload) drawCall(rng *rand.Rand, i int, progress float64) call {
 		if progress > 0.5 {
 			tokens *= 4
 		}
+	case Agents, Documents, HotPrefix:
+		prompt = float64(w.shareText(rng, i, &c))
+		tokens *= logNormal(0.4)
 	case Alike:
 	}
 	if w.Trace != nil && w.Engine.generates() {
@@ -78,6 +85,9 @@ func (w Workload) capacity() (rate float64) {
 }
 
 func (w Workload) podCapacity(slots int) float64 {
+	if w.Sizes.sharesText() {
+		w.Slots = []int{slots} // the pod gets only its share of the texts
+	}
 	r := &run{Workload: w}
 	p, rng := r.newPod(slots), rand.New(rand.NewPCG(w.Seed, 1))
 	var ends []time.Duration
@@ -96,6 +106,7 @@ func (w Workload) podCapacity(slots int) float64 {
 type script struct {
 	calls, chats []call
 	workers      int
+	agents       int // if not 0, call i+agents follows the answer to call i
 }
 
 // maxCalls bounds the cost of a run whose length is not given.
@@ -116,6 +127,11 @@ func (w Workload) script(rng *rand.Rand, capacity float64) script {
 	case Workers:
 		s.workers = max(1, int(w.Load*max(1, w.Load)*slots))
 	case Random, Traced:
+	}
+	if w.Sizes == Agents {
+		s = script{agents: w.agents()}
+		count = min(2*agentTurns*s.agents, maxCalls)
+		seconds = float64(count/s.agents*w.Tokens) * w.Step.Seconds()
 	}
 	var at float64
 	for i := range count {

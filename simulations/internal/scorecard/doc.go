@@ -1,6 +1,7 @@
 // Package scorecard judges the rules that decide which pod gets a request, and when.
 //
 // [Generate] makes a seeded workload, and [Score] sends it through the production queue, pool and copies in virtual time.
-// It compares the default settings with plain least connections and with true slots, for each class of request.
+// It compares the default settings with plain least connections, with true slots and with our reimplementation of llm-d's
+// rule, for each class of request.
 // The tests are the entry points; see "make scorecard" and "make scorecard-live".
 package scorecard

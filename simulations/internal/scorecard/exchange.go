@@ -50,24 +50,28 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	}
 }
 
-func (w Workload) request(c call) regions.Request {
+func (r *run) request(c call) regions.Request {
 	req := regions.Request{
 		Model: modelName(c.model), Frontend: regions.OpenAI, Key: "job", Replayable: true,
 		Streams: c.streamed, PromptBytes: c.prompt * bytesPerToken,
 	}
-	if w.StatesTimeout {
-		req.Timeout = cmp.Or(w.Timeout, patientTimeout)
+	if r.StatesTimeout {
+		req.Timeout = cmp.Or(r.Timeout, patientTimeout)
 	}
 	if c.chat {
 		req.Key = "chat"
 	}
 	switch {
-	case c.chat && w.Clients == HighChat:
+	case c.chat && r.Clients == HighChat:
 		req.Class = regions.ClassHigh
-	case !c.chat && w.Clients == LowJob:
+	case !c.chat && r.Clients == LowJob:
 		req.Class = regions.ClassLow
 	}
-	for _, tokens := range [...]int{c.history, c.prompt} {
+	r.requests++
+	if r.Engine.generates() {
+		req.Blocks = c.blocks(r.requests)
+	}
+	for _, tokens := range [...]int{c.shared + c.history, c.prompt} {
 		if c.conversation != 0 && tokens > 0 {
 			hash := (c.conversation<<32 + uint64(tokens)) * 0x9e3779b97f4a7c15
 			req.Turns = append(req.Turns, regions.Turn{Hash: hash ^ hash>>31, Bytes: tokens * bytesPerToken})
@@ -172,7 +176,10 @@ func (a *attempt) release(end regions.End) {
 	if end == regions.EndServed {
 		const envelope = 300
 		out.TTFT, out.Answer = cmp.Or(a.first, out.Took), envelope+a.job.tokens*bytesPerToken
-		out.PromptTokens, out.CachedTokens = a.job.prompt, a.job.cached
+		out.PromptTokens = a.job.prompt
+		if g.run.Cache == CacheReported {
+			out.CachedTokens = a.job.cached
+		}
 	}
 	out.SawBytes = out.TTFT > 0
 	g.copies.Earn(a.request.Model, out.Took)

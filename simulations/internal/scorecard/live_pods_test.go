@@ -96,7 +96,7 @@ func (p livePod) tritonPages(index []object) object {
 
 func (p livePod) generate(w http.ResponseWriter, r *http.Request) {
 	c := call{prompt: 2, tokens: 1} // a canary has no header
-	_, _ = fmt.Sscan(r.Header.Get(callHeader), &c.model, &c.prompt, &c.tokens, &c.streamed, &c.conversation, &c.history)
+	_, _ = fmt.Sscan(r.Header.Get(callHeader), &c.model, &c.prompt, &c.tokens, &c.streamed, &c.conversation, &c.history, &c.document, &c.shared)
 	isLast := make(chan bool, c.tokens+1)
 	j := &job{call: c, output: func() { isLast <- false }, done: func() { isLast <- true }}
 	p.do(func() { p.pod.add(j) })

@@ -121,7 +121,10 @@ func (l *live) newRequest(ctx context.Context, c call) *http.Request {
 		return fmt.Sprint(cmp.Or(c.conversation, uint64(c.at)), strings.Repeat(" pad", tokens))
 	}
 	var messages []object
-	turn := max(1, c.prompt-c.history)
+	if c.shared > 0 {
+		messages = append(messages, object{"role": "system", "content": fmt.Sprint(c.document, strings.Repeat(" doc", c.shared))})
+	}
+	turn := max(1, c.prompt-c.shared-c.history)
 	for range c.history / turn {
 		messages = append(messages, object{"role": "user", "content": text(turn)}, object{"role": "assistant", "content": "~"})
 	}
@@ -134,7 +137,7 @@ func (l *live) newRequest(ctx context.Context, c call) *http.Request {
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.front+path, bytes.NewReader(body))
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Authorization", "Bearer "+l.keys[c.chat])
-	req.Header.Set(callHeader, fmt.Sprint(c.model, c.prompt, c.tokens, c.streamed, c.conversation, c.history))
+	req.Header.Set(callHeader, fmt.Sprint(c.model, c.prompt, c.tokens, c.streamed, c.conversation, c.history, c.document, c.shared))
 	if timeout := l.request(c).Timeout; timeout > 0 {
 		req.Header.Set("X-Stainless-Read-Timeout", fmt.Sprint(timeout.Seconds()))
 	}
@@ -150,10 +153,11 @@ func (l *live) send(c call, to listener) (hangUp func()) {
 			}
 		})
 	}
+	req := l.newRequest(ctx, c)
 	go func() {
 		end := func() { to.refused(0) }
 		defer func() { deliver(end) }()
-		res, err := liveClient.Do(l.newRequest(ctx, c))
+		res, err := liveClient.Do(req)
 		if err != nil {
 			return
 		}

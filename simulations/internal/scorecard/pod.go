@@ -14,7 +14,8 @@ type job struct {
 	done   func()
 	gone   bool // its connection has closed
 
-	unread, made, cached int
+	unread, made, cached      int
+	heldDocument, heldHistory *text // while it runs
 }
 
 // pod is a server with one or more schedulers.
@@ -45,7 +46,7 @@ func (r *run) newPod(slots int) *pod {
 	for range r.replicas() {
 		p.schedulers = append(p.schedulers, &scheduler{
 			run: r, pod: p, slots: slots / r.replicas(), kv: r.kv(slots),
-			loaded: len(r.pods) % r.Models, cache: map[uint64]int{},
+			loaded: len(r.pods) % r.Models, cache: newPrefixCache(),
 		})
 	}
 	r.pods = append(r.pods, p)
@@ -53,6 +54,10 @@ func (r *run) newPod(slots int) *pod {
 }
 
 func (p *pod) add(j *job) {
+	if p.schedulers[0].run.Cache == NoCache {
+		j.document = 0
+		j.conversation = 0
+	}
 	slices.MinFunc(p.schedulers, func(a, b *scheduler) int { return a.load() - b.load() }).add(j)
 }
 

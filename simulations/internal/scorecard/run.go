@@ -16,6 +16,7 @@ const (
 	Untuned          Policy = "untuned"
 	TrueSlots        Policy = "true slots"
 	LeastConnections Policy = "least connections"
+	LLMDRule         Policy = "llm-d's rule (our reimplementation)"
 )
 
 // listener receives a response. No function is called before [proxy.send] has returned.
@@ -49,6 +50,7 @@ type run struct {
 
 	open     int // calls that have yet to end
 	outcomes []outcome
+	requests uint64 // that the gateways have received
 	// work and needless count the tokens of all attempts, and of the copies whose original went on.
 	work, needless int
 }
@@ -56,7 +58,10 @@ type run struct {
 func newRun(w Workload) *run {
 	r := &run{Workload: w, rng: rand.New(rand.NewPCG(w.Seed, 2))}
 	for _, slots := range w.Slots {
-		r.newPod(slots)
+		p := r.newPod(slots)
+		if w.Event == HalfSlow && len(r.pods)%2 == 0 {
+			p.slowdown = 2
+		}
 	}
 	last := r.pods[len(r.pods)-1]
 	last.listed = w.Event != PodAdded
@@ -67,6 +72,10 @@ func newRun(w Workload) *run {
 }
 
 func (r *run) addProxies(policy Policy) {
+	if policy == LLMDRule {
+		r.proxies = []proxy{&llmdRule{run: r, sent: map[sentText]int{}, backlog: map[*pod]int{}}}
+		return
+	}
 	for range r.Gateways {
 		if policy == LeastConnections {
 			r.proxies = append(r.proxies, &leastConnections{run: r, held: map[*pod]int{}, at: map[*job]*pod{}})
@@ -101,7 +110,7 @@ func (r *run) play(pass func(time.Duration)) {
 		for i := range earlier.calls {
 			earlier.calls[i].conversation <<= 16 // others than the later ones
 		}
-		send(script{calls: earlier.calls[:min(len(earlier.calls), 100+4*r.totalSlots())], workers: earlier.workers}, NoEvent)
+		send(script{calls: earlier.calls[:min(len(earlier.calls), 100+4*r.totalSlots())], workers: earlier.workers, agents: earlier.agents}, NoEvent)
 	}
 	send(r.script(rng, capacity), r.Event)
 }
@@ -111,24 +120,26 @@ func (r *run) start(s script, event Event) {
 	for _, c := range s.chats {
 		r.clock.After(c.at, func() { r.call(c, func() {}) })
 	}
-	var sent, ended int
-	var sendNext func()
-	onEnd := func() {
-		if ended++; ended == len(s.calls)/3 {
-			r.apply(event)
-		}
-		if s.workers > 0 {
-			sendNext()
-		}
+	sent := min(len(s.calls), cmp.Or(s.agents, s.workers, len(s.calls)))
+	ended := 0
+	var send func(i int)
+	send = func(i int) {
+		r.call(s.calls[i], func() {
+			ended++
+			if ended == len(s.calls)/3 {
+				r.apply(event)
+			}
+			switch nextTurn := i + s.agents; {
+			case s.agents > 0 && nextTurn < len(s.calls):
+				r.clock.After(s.calls[nextTurn].pause, func() { send(nextTurn) })
+			case s.workers > 0 && sent < len(s.calls):
+				sent++
+				send(sent - 1)
+			}
+		})
 	}
-	sendNext = func() {
-		if sent < len(s.calls) {
-			sent++
-			r.call(s.calls[sent-1], onEnd)
-		}
-	}
-	for _, c := range s.calls[:min(len(s.calls), cmp.Or(s.workers, len(s.calls)))] {
-		r.clock.After(c.at, sendNext)
+	for i, c := range s.calls[:sent] {
+		r.clock.After(c.at, func() { send(i) })
 	}
 }
 
@@ -139,7 +150,7 @@ func (r *run) apply(event Event) {
 		r.announcePods()
 	case PodFreezes:
 		last.frozen = true
-	case NoEvent, PodSlow:
+	case NoEvent, PodSlow, HalfSlow:
 	}
 }
 

@@ -19,8 +19,9 @@ type scheduler struct {
 	waiting, running []*job
 
 	stepping  bool
-	loaded    int            // the model in memory
-	cache     map[uint64]int // tokens of each conversation
+	loaded    int // the model in memory
+	cache     *prefixCache
+	used      int // tokens of the running jobs
 	generated int64
 	gauges    struct{ running, waiting, used int } // as of the last step, as in vLLM
 }
@@ -85,49 +86,64 @@ func (s *scheduler) step() {
 
 // advance gives a job its next token, and reports whether it has ended.
 func (s *scheduler) advance(j *job) bool {
-	if j.gone || j.unread > 0 {
-		return j.gone
+	if j.gone {
+		s.free(j)
+		return true
+	}
+	if j.unread > 0 {
+		return false
 	}
 	j.made++
+	s.used++
 	s.generated++
 	if j.streamed && j.made%tokensPerEvent == 1 {
 		j.output()
 	}
 	if j.made == j.tokens {
+		s.free(j)
 		j.done()
 	}
 	return j.made == j.tokens
 }
 
+// needs returns the memory that a job adds to that of the running ones.
+func (s *scheduler) needs(j *job) int { return j.prompt + j.made - s.cache.inUse(j.call) }
+
+// free releases the memory of a job that stops running.
+func (s *scheduler) free(j *job) {
+	s.cache.end(j)
+	s.used -= s.needs(j)
+}
+
 // schedule preempts the jobs that no longer fit, and starts those that do. It returns the time spent loading a model.
 func (s *scheduler) schedule() (loading time.Duration) {
-	var used, unread int
+	var unread int
 	for _, j := range s.running {
-		used += j.prompt + j.made
 		unread += j.unread
 	}
-	for used > s.kv {
+	for s.used > s.kv {
 		newest := s.running[len(s.running)-1]
 		s.running, s.waiting = s.running[:len(s.running)-1], slices.Insert(s.waiting, 0, newest)
-		used -= newest.prompt + newest.made
+		s.free(newest)
 	}
 	for len(s.waiting) > 0 && len(s.running) < s.slots && unread < promptBudget {
 		j := s.waiting[0]
 		awaitsOtherModel := j.model != s.loaded && len(s.running) > 0
-		if awaitsOtherModel || used+j.prompt+j.made > s.kv {
+		if awaitsOtherModel || s.used+s.needs(j) > s.kv {
 			break
 		}
 		if j.model != s.loaded {
 			s.loaded, loading = j.model, s.run.ModelLoad
-			clear(s.cache)
+			s.cache = newPrefixCache()
 		}
-		j.cached = min(j.history, s.cache[j.conversation])
-		s.cache[j.conversation] = j.prompt
+		s.used += s.needs(j)
+		j.cached = s.cache.start(j)
+		s.cache.shrink(s.kv - s.used)
 		j.unread = j.prompt + j.made - j.cached
-		used += j.prompt + j.made
 		unread += j.unread
 		s.running, s.waiting = append(s.running, j), s.waiting[1:]
 	}
-	s.gauges.running, s.gauges.waiting, s.gauges.used = len(s.running), len(s.waiting), used
+	s.cache.shrink(s.kv - s.used)
+	s.gauges.running, s.gauges.waiting, s.gauges.used = len(s.running), len(s.waiting), s.used
 	return loading
 }

@@ -73,6 +73,8 @@ type Card struct {
 	// ToPlain and ToTuned are geometric means over the classes, of the ratio of mean durations to least connections and
 	// to true slots.
 	ToPlain, ToTuned float64
+	// ToLLMD is the same ratio to [LLMDRule], or 0 unless the workload shares text on several pods that stay healthy.
+	ToLLMD float64
 	// Needless is the share of the work that went into needless copies.
 	Needless float64
 	// Failures counts the failed calls.
@@ -94,6 +96,9 @@ func Score(w Workload) Card {
 		Needless: float64(untuned.needless) / float64(max(1, untuned.work)),
 		Failures: ours[allOfJob].failures + ours[chatClass].failures,
 		Redrawn:  len(w.faults(ours, plain.classes())) > 0,
+	}
+	if w.Sizes.sharesText() && len(w.Slots) > 1 && w.Event != PodFreezes {
+		card.ToLLMD = meanRatio(ours, simulate(w, LLMDRule).classes())
 	}
 	for i := 1; card.Redrawn && i < draws; i++ {
 		w.Seed += 1 << 32

@@ -44,8 +44,23 @@ const (
 	TwoGroups     Sizes = "two-groups"
 	LongPrompts   Sizes = "long-prompts" // a few prompts take much of the KV cache
 	Conversations Sizes = "conversations"
-	Shifting      Sizes = "shifting" // calls become four times as long
+	Shifting      Sizes = "shifting"   // calls become four times as long
+	Agents        Sizes = "agents"     // long conversations, whose turns follow their answers
+	Documents     Sizes = "documents"  // single questions on documents that fill up to half of all caches
+	HotPrefix     Sizes = "hot-prefix" // single questions after the same text
 )
+
+// Cache is what an engine does with the prompts that it has read.
+type Cache uint8
+
+// The kinds of cache.
+const (
+	CacheReported   Cache = iota // each response counts its cached tokens
+	CacheUnreported              // as in vLLM by default
+	NoCache
+)
+
+func (c Cache) String() string { return [...]string{"reported", "unreported", "off"}[c] }
 
 // Arrivals is when calls are sent.
 type Arrivals string
@@ -79,6 +94,7 @@ const (
 	PodRemoved Event = "pod-removed"
 	PodSlow    Event = "pod-slow"
 	PodFreezes Event = "pod-freezes"
+	HalfSlow   Event = "half-slow" // every second pod runs at half speed
 )
 
 // Workload describes pods and their clients.
@@ -90,18 +106,20 @@ type Workload struct {
 	KVPerSlot int           // tokens
 	Step      time.Duration // for a token, or a whole call, with all slots busy
 	Distance  time.Duration // to the pods; it varies by up to as much again
+	Cache     Cache
 	Models    int
 	ModelLoad time.Duration
 	Event     Event
 
-	Sizes    Sizes
-	Tokens   int     // of a typical response
-	Streamed float64 // share of the calls
-	Arrivals Arrivals
-	Trace    *trace.Trace
-	Load     float64       // share of the pods' capacity
-	Lasts    time.Duration // of the arrivals; 0 selects enough for a stable mean
-	Chats    int           // the fewest chats beside a job
+	Sizes        Sizes
+	Tokens       int     // of a typical response
+	SharedTokens int     // of a document, a hot prefix or an agent's mean history
+	Streamed     float64 // share of the calls
+	Arrivals     Arrivals
+	Trace        *trace.Trace
+	Load         float64       // share of the pods' capacity
+	Lasts        time.Duration // of the arrivals; 0 selects enough for a stable mean
+	Chats        int           // the fewest chats beside a job
 
 	Clients       Clients
 	Timeout       time.Duration // with two retries; 0 for patient clients
@@ -113,9 +131,9 @@ type Workload struct {
 
 func (w Workload) String() string {
 	return fmt.Sprintf("seed %d: %s, tells %s, %d pods of %v slots, kv %d, step %v, %d models, %s; "+
-		"%s, %d tokens, %.0f%% streamed, %s at %.0f%%; %s, timeout %v; %d gateways, warm %t",
+		"%s, %d shared, cache %v, %d tokens, %.0f%% streamed, %s at %.0f%%; %s, timeout %v; %d gateways, warm %t",
 		w.Seed, w.Engine, w.Tells, len(w.Slots), slices.Compact(slices.Clone(w.Slots)), w.KVPerSlot, w.Step, w.Models, w.Event,
-		w.Sizes, w.Tokens, 100*w.Streamed, w.Arrivals, 100*w.Load, w.Clients, w.Timeout, w.Gateways, w.Warm)
+		w.Sizes, w.SharedTokens, w.Cache, w.Tokens, 100*w.Streamed, w.Arrivals, 100*w.Load, w.Clients, w.Timeout, w.Gateways, w.Warm)
 }
 
 func (w Workload) totalSlots() (total int) {
@@ -150,6 +168,7 @@ func Generate(seed uint64, traces ...*trace.Trace) Workload {
 	if w.Arrivals == Traced && len(traces) > 0 {
 		w.Trace = oneOf(rng, traces...)
 	}
+	w.drawSharing(rng)
 	return w
 }
 
