@@ -63,6 +63,8 @@ func (p *Pool) RestoreProofs(data []byte) error {
 	if saved.Version != savedVersion {
 		return fmt.Errorf("unknown format version %d", saved.Version)
 	}
+	// Release 0.6.0 could find a pod full while it ran nothing.
+	saved.Proofs = slices.DeleteFunc(saved.Proofs, func(proof savedProof) bool { return proof.Full && proof.Running == 0 })
 	for _, proof := range saved.Proofs {
 		if proof.Running < 1 || proof.Running > maxPeerLoad {
 			return fmt.Errorf("model %q: running is %d, and must be from 1 to %d", proof.Model, proof.Running, maxPeerLoad)

@@ -36,10 +36,14 @@ func (p *proof) ran(running int) {
 func (p *proof) isByStreams() bool { return p.Full && !p.backlogged.IsZero() }
 
 // filled records that the pod ran no more than so many requests although it held more. That may have a passing cause, so
-// each time takes at most a quarter from the proof.
+// each time takes at most a quarter from the proof. A pod that runs nothing is not full: its requests wait for something
+// else, such as the compilation of a grammar.
 func (p *proof) filled(now time.Time, running int) {
+	if running <= 0 {
+		return
+	}
 	p.Running = max(running, p.Running*3/4)
-	if p.Running == running && running > 0 {
+	if p.Running == running {
 		p.Full, p.fullAt, p.confirmed = true, running, now
 	}
 }
