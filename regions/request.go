@@ -21,11 +21,11 @@ type Request struct {
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model
 	// uses cache-aware balancing.
 	Prefix []uint64
-	// Blocks holds the same hashes for any model, if they were computed. They only serve to tell a cache miss
-	// from a slow pod.
+	// Blocks holds the same hashes for any model. They tell a cache miss from a slow pod. Blocks is nil unless the
+	// request has a single prompt from which to generate text.
 	Blocks []uint64
-	// Turns holds the points of the prompt at which an earlier turn of its conversation may have ended, in order, and
-	// then the prompt's own end. It is nil unless the request has a single prompt from which to generate text.
+	// Turns holds the points of the prompt at which an earlier turn of its conversation may have ended, in order: one for
+	// each of Blocks. It remains for other programs; the pool follows conversations by Prefix.
 	Turns []Turn
 	// Frontend is the protocol port that the request needs. Pods without it are
 	// skipped.
@@ -39,6 +39,9 @@ type Request struct {
 	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot
 	// that is free.
 	Overtakes bool
+	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is when that
+	// wait began, or else the present.
+	HeldSince time.Time
 	// MaxWait is how long the request may wait for a slot; 0 is the gateway's default.
 	MaxWait time.Duration
 	// Patience, if not nil, lets the request wait beyond that while its pods are working.

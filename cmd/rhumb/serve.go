@@ -70,7 +70,7 @@ upgrade use rhumb restart, which refuses no client.`,
 	flags.StringVar(&f.tls.CertFile, "tls-cert", "", "PEM certificate `file`, which enables HTTPS")
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
 	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
-	flags.BoolVar(&f.cacheAware, "cache-aware", false, "send each request to the backend that has the start of its prompt cached")
+	flags.BoolVar(&f.cacheAware, "cache-aware", false, "prefer the backend that has the start of a prompt cached, as by default, even if the file sets another agent.balance")
 	f.pages.register(cmd)
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	return cmd

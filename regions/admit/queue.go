@@ -131,12 +131,16 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		if now.Sub(t.enqueued) > o.OverflowAbove {
 			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
 		}
+		line.MayHold = s.mayHold(now, t)
 		switch t.try(now, line) {
 		case Done:
 			l.admit(now, t)
 			if len(lane.tickets) > 0 {
 				l.lanes.endTurn(i)
 			}
+		case Hold:
+			lane.skipped++
+			s.held++
 		case Wait:
 			s.full = true
 			if l.resorts == 0 {

@@ -16,6 +16,7 @@ const (
 	Done Verdict = iota + 1 // the request got a slot or no longer needs one
 	Wait                    // no slot is free
 	Pass                    // no free slot fits this request, but one may fit another
+	Hold                    // a free slot fits, but the request waits for the pod that has its prompt cached; see Line.MayHold
 )
 
 // Line is the state of a model's queue, as passed to a [Try].
@@ -23,6 +24,7 @@ type Line struct {
 	Waiting  int  // queue length; low priority counts only for its own class
 	Ahead    int  // queued requests that a new one would overtake
 	Overflow bool // the request should spill over; see Options
+	MayHold  bool // Try may return Hold
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -97,11 +99,12 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 	}
 	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
 		line.Ahead = n
+		line.MayHold = l.mayEnterToHold(now, &req, n, &ls.opts)
 		verdict := try(now, line)
 		if verdict == Done {
 			return nil, nil
 		}
-		passing = verdict == Pass
+		passing = verdict == Pass || verdict == Hold
 	}
 	if l == nil {
 		l = &queue{kinds: kindCounts{}}

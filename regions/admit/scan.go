@@ -22,6 +22,7 @@ type scan struct {
 	passed     [maxSkipped]needs // those that no free slot meets
 	kinds      int               // used part of passed
 	triedAlone int               // see lane.triedAlone
+	held       int               // requests that have returned Hold
 	full       bool              // no slot is free
 }
 

@@ -21,8 +21,6 @@ import (
 type catalog struct {
 	inventory.Catalog
 	configured []Model
-	// anyCacheAware means that a configured model asks for cache-aware balancing.
-	anyCacheAware bool
 	// settings holds the settings of each configured or discovered model. It has no entries for
 	// LoRA adapters.
 	settings map[regions.ModelName]Model
@@ -64,7 +62,6 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 		if _, adapter := c.Adapters[m.Name]; !adapter {
 			c.settings[m.Name] = m
 		}
-		c.anyCacheAware = c.anyCacheAware || m.Balance == balance.CacheAwareName
 	}
 	c.leaveOutExcess()
 	c.configureDiscovered()
@@ -189,13 +186,9 @@ func (a *Agent) affinity(name regions.ModelName) regions.Affinity {
 	return a.catalog.Load().model(name).Affinity
 }
 
-// cacheAware reports whether a model uses cache-aware balancing or, if name is empty, whether any does.
+// cacheAware reports whether a model uses cache-aware balancing.
 func (a *Agent) cacheAware(name regions.ModelName) bool {
-	c := a.catalog.Load()
-	if name != "" {
-		return cmp.Or(c.model(name).Balance, *a.balance.Load()) == balance.CacheAwareName
-	}
-	return *a.balance.Load() == balance.CacheAwareName || c.anyCacheAware
+	return cmp.Or(a.catalog.Load().model(name).Balance, *a.balance.Load()) == balance.CacheAwareName
 }
 
 // generates reports whether a model is known to generate text.

@@ -202,7 +202,7 @@ func DefaultOptions() Options {
 		Connections: guard.DefaultLimits(),
 		Head:        gateway.DefaultHeadLimits(),
 		Gossip:      gossip.DefaultOptions(),
-		Balance:     "least-connections",
+		Balance:     balance.CacheAwareName,
 		Usage:       Usage{MaxSize: 64 << 20, MaxFiles: 10, AskEngine: true},
 		Linger:      25 * time.Second,
 		Grace:       10 * time.Minute,

@@ -194,7 +194,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Models = a.models
 	gw.Affinity = a.affinity
 	gw.CacheAware = a.cacheAware
-	gw.HashTurns = true
+	gw.HashPrompts = true
 	gw.Generates = a.generates
 	gw.Region = o.Region
 	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months
@@ -214,7 +214,6 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait
-		gw.HashPrompts = true // directors compare regions by their uncached prompts
 		gw.Status = a.statusResponder()
 		a.openTickets()
 		gw.Redeem = a.redeem

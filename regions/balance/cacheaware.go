@@ -6,59 +6,158 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// CacheAware chooses the pod with the least to read before the request's first token, not counting the
-// part of the prompt that the pod has cached. A conversation therefore stays on its pod unless the
-// prompts waiting there outweigh reading its history again elsewhere.
+// CacheAware is the default algorithm. If no candidate has any of the prompt cached, it is [LeastConnections]. Otherwise
+// it also counts the text that a pod would have to read although another pod has it. A conversation or a document
+// therefore stays on its pod unless the wait there far outweighs reading it again.
 //
-// A prompt that no pod has cached prefers the pods that were sent the fewest bytes recently. Otherwise
-// some pods would collect more conversations than their caches hold while others had room.
+// Reading a text again is paid once, whereas a crowded pod costs every request. So a pod that is passed over because of
+// its cache collects what those requests lose, and gets the text when that sum pays for the reading. This spreads a
+// popular prefix and fills a new pod, and moves little between pods that all get requests.
+//
+// All costs are times, in the prompt bytes that a pod reads meanwhile. Judge a change with "make scorecard" and "make
+// bench-routing".
 type CacheAware struct{}
 
-// RereadCost is the weight of prompt bytes that a pod must read although another has them cached,
-// relative to bytes that a request only waits for. Reading them again also delays later requests, and
-// evicts other prompts. With a weight of 1, a busy region can tip into a state in which requests move
-// because of the waits that other moved requests cause.
+// RereadCost is a weight for prompt bytes that a pod must read although another has them cached.
+//
+// Deprecated: The weight that [CacheAware] uses depends on the pod's load.
 const RereadCost = 3
 
-// A pod's cache is ignored while the pod has more than hotFactor times the load of the least loaded
-// one, plus hotSlack requests. A popular prefix is then copied to other pods instead of overloading
-// the first. The slack keeps conversations in place at light load, where ratios mean little.
 const (
-	hotFactor = 2
-	hotSlack  = 8
-)
+	// rereadWeight is the cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
+	// The copy also evicts other prompts. With a low weight, a busy region tips into a state in which requests move because
+	// of the waits that other moved requests cause.
+	rereadWeight = 8
 
-// Bytes that are new to all pods cost 1 + churnCost times as much on a pod that was sent the mean of
-// recent bytes as on one that was sent none. A pod counts as at most maxChurn times the mean, so that at
-// light load, where one pod may have had all requests, a prompt does not wait long to avoid it.
-const (
-	churnCost = 3
-	maxChurn  = 2
-)
+	// On a pod that has a whole such prompt to read first, reading again costs 1 + behindWeight times as much. While all pods
+	// are behind, as after a cold start, a move only adds to their work.
+	behindWeight = 3
 
-// baseLoad is the number of requests added to each pod's load. A few more running requests barely
-// delay a first token, and they end long before a conversation that would be placed because of them.
-const baseLoad = 16
+	// New bytes cost 1 + churnWeight times as much on a pod that was sent the mean of recent bytes as on one that was sent
+	// none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
+	// may have had all requests.
+	churnWeight = 2
+	maxChurn    = 2
+
+	// A new conversation that shares at most shortHead bytes, such as a system prompt, may begin on a pod below unusedChurn at
+	// no cost. Otherwise users who never collide would all share one cache, which on a small server holds one conversation.
+	shortHead   = 8192
+	unusedChurn = 0.25
+
+	// Reading delays the pod's running requests, and about laterRequests that arrive meanwhile.
+	laterRequests = 3
+
+	// crowdingWeight is the cost of the share of a request's service time that one slot stands for. Each request in a batch
+	// slows the others by about that share.
+	crowdingWeight = 3
+
+	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
+	// about as long as an unused pod would need to read the text.
+	ownDelayWeight = rereadWeight * (1 + laterRequests)
+
+	// backlogShare of a pod's prompts is still unread on average, since a prompt counts until its first token.
+	backlogShare = 0.5
+
+	// maxAhead bounds the requests for whose slots a wait is counted. Pods with longer queues are all overloaded, and a move
+	// between them would only add work.
+	maxAhead = 6
+
+	// forgoneShare is the part of the requests' losses that pays for reading a text again. The rest may be chance.
+	forgoneShare = 0.5
+
+	// minRereadShare of the cost of reading again always counts, so that a cache decides between otherwise equal pods.
+	minRereadShare = 0.001
+)
 
 // Select implements [Selector].
 func (CacheAware) Select(now time.Time, req regions.Request, among []Candidate) int {
-	if len(req.Prefix) == 0 {
+	p := newPlacement(&req, among)
+	if len(req.Prefix) == 0 || p.longest == 0 {
 		return LeastConnections{}.Select(now, req, among)
 	}
-	lowest, longest, meanRecent := load(&among[0]), 0, 1.0
-	for i := range among {
-		lowest = min(lowest, load(&among[i]))
-		longest = max(longest, among[i].Cached)
-		meanRecent += float64(among[i].RecentBytes) / float64(len(among))
-	}
-	fresh := float64(max(1, req.PromptBytes-longest))
-	return cheapest(among, func(c *Candidate) float64 {
-		reread := longest - c.Cached
-		if load(c) > hotFactor*lowest+hotSlack/float64(c.ModelSlots) {
-			reread = longest
-		}
-		churn := min(float64(c.RecentBytes)/meanRecent, maxChurn)
-		bytes := float64(c.Prefill) + RereadCost*float64(reread) + fresh*(1+churnCost*churn)
-		return (load(c) + baseLoad/float64(c.ModelSlots)) * bytes * float64(max(c.Pace, regions.Whole))
+	best := cheapest(among, func(c *Candidate) float64 {
+		ifCached, reread := p.costs(c)
+		return ifCached + max(reread-c.Record.credit(), minRereadShare*reread)
 	})
+	paid, _ := p.costs(&among[best])
+	for i := range among {
+		if c := &among[i]; c.Cached < p.longest {
+			ifCached, _ := p.costs(c)
+			c.Record.addCredit(forgoneShare * max(0, paid-ifCached))
+		}
+	}
+	return best
+}
+
+// placement holds what the candidates for one request have in common.
+type placement struct {
+	promptBytes  int
+	streams      bool
+	longest      int                // the most bytes that a candidate has cached
+	continues    bool               // those bytes are the previous turn of a conversation
+	holderIsIdle bool               // that candidate has no request
+	largest      regions.MilliSlots // the highest weight
+	meanRecent   float64            // of recentPerSlot
+}
+
+func newPlacement(req *regions.Request, among []Candidate) placement {
+	p := placement{promptBytes: req.PromptBytes, streams: req.Streams}
+	for i := range among {
+		c := &among[i]
+		if c.Cached > p.longest {
+			p.longest = c.Cached
+			p.continues = c.Continues
+			p.holderIsIdle = c.InFlight == 0
+		}
+		p.largest = max(p.largest, c.ModelSlots)
+		p.meanRecent += recentPerSlot(c)
+	}
+	p.meanRecent /= float64(len(among))
+	return p
+}
+
+func recentPerSlot(c *Candidate) float64 { return float64(c.RecentBytes) / float64(c.ModelSlots) }
+
+// costs returns what the request would cost on a candidate if that had the longest cached text, and the cost of reading
+// the part of this text that it lacks.
+func (p *placement) costs(c *Candidate) (ifCached, reread float64) {
+	slowness := float64(max(c.Pace, regions.Whole)) / float64(regions.Whole)
+	delayed := slowness * (load(c)*float64(p.largest) + laterRequests)
+	churn := p.churn(c)
+	service := float64(c.ServiceBytes)
+
+	work := float64(max(1, p.promptBytes-p.longest))
+	if staysUndisturbed := p.continues && p.holderIsIdle && 2*p.longest > p.promptBytes; !staysUndisturbed {
+		work *= 1 + churnWeight*churn
+	}
+	work += crowdingWeight * service * float64(regions.Slots(1)) / float64(p.largest)
+	ownDelay := slowness*(1+roundsAhead(c))*service - service
+	if p.streams {
+		ownDelay += backlogShare * float64(c.Prefill)
+	}
+	ifCached = delayed*work + ownDelayWeight*ownDelay
+
+	missing := p.longest - c.Cached
+	if !p.continues && churn < unusedChurn && missing <= shortHead {
+		return ifCached, 0
+	}
+	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
+	return ifCached, delayed * rereadWeight * float64(missing) * (1 + churn) * (1 + behindWeight*behind)
+}
+
+// churn returns the bytes that a pod was recently sent, relative to the candidates' mean.
+func (p *placement) churn(c *Candidate) float64 {
+	if p.meanRecent == 0 {
+		return 0
+	}
+	return min(recentPerSlot(c)/p.meanRecent, maxChurn)
+}
+
+// roundsAhead returns how many service times the request would wait for a slot inside the pod.
+func roundsAhead(c *Candidate) float64 {
+	ahead := c.ModelInFlight + 1 - c.Parallel
+	if c.Parallel == 0 || ahead <= 0 {
+		return 0
+	}
+	return float64(min(ahead, maxAhead)) / float64(c.Parallel)
 }

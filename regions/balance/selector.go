@@ -46,6 +46,10 @@ type Candidate struct {
 	// RecentBytes is a decayed sum of the prompt bytes that this agent has sent to the pod. The more a
 	// pod is sent, the sooner it evicts a prompt.
 	RecentBytes int
+	// ServiceBytes is the mean time for which a request of the model holds a slot, as the prompt bytes that a pod reads
+	// in that time. Parallel is how many requests the pod runs at once. Both are 0 if they are unknown.
+	ServiceBytes int
+	Parallel     int
 	// LastClaim is the sequence number of the last request assigned to the pod,
 	// or zero.
 	LastClaim uint64

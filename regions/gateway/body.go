@@ -12,11 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/turns"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/peek"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -44,13 +42,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		err = v.readStream(r, limits)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
-		// If the body names the model or the path names a route, the serving model is not known yet. For an
-		// empty name, CacheAware reports whether any model needs prefix hashes.
-		measured := g.opts.HashPrompts && v.route.frontend != regions.GRPC && v.route.name != routeInfer
-		if measured || g.opts.CacheAware(v.names.Canonical(v.route.model)) || v.names.Routes()[v.route.model] != nil && g.opts.CacheAware("") {
-			v.hasher = new(prefix.Hasher)
-		}
-		v.hashesTurns = g.opts.HashTurns
+		v.needsHashes = g.needsHashes(v)
 		err = v.readBody(r, limits)
 	}
 	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
@@ -170,15 +162,12 @@ func (v *requestState) scanJSON(body *client.Body) error {
 			native.set(key, value)
 		}
 	}
-	var messages turns.Messages
-	o.Message = messages.Add
 	if err := v.fields.ScanJSON(body, &o); err != nil && !o.Triton {
 		return err
 	}
 	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: v.fields.Samples}
 	if v.route.name != routeInfer {
 		v.measureText(body)
-		v.findTurns(body, &messages)
 		v.prompt = o.Prompt
 	} else if v.state.id != "" && body.Length() <= maxDecoded {
 		v.state.decodeInfer(body.Bytes())

@@ -88,11 +88,12 @@ type Options struct {
 	// Affinity returns a model's session affinity setting. Nil disables affinity.
 	Affinity func(regions.ModelName) regions.Affinity
 	// CacheAware reports whether a model's requests need [regions.Request.Prefix]. An empty name asks
-	// whether any model's do. Nil means that none do.
+	// whether any model's do. Nil means that none do, unless HashTurns is set.
 	CacheAware func(regions.ModelName) bool
 	// HashPrompts sets [regions.Request.Blocks] for the prompts of all models.
 	HashPrompts bool
-	// HashTurns sets [regions.Request.Turns].
+	// HashTurns sets [regions.Request.Turns], and implies HashPrompts. If CacheAware is nil, it also makes all models
+	// cache-aware. It remains for other programs; the agent does not use it.
 	HashTurns bool
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
@@ -166,7 +167,7 @@ func (o Options) withDefaults() Options {
 		o.Generates = func(regions.ModelName) bool { return false }
 	}
 	if o.CacheAware == nil {
-		o.CacheAware = func(regions.ModelName) bool { return false }
+		o.CacheAware = func(regions.ModelName) bool { return o.HashTurns }
 	}
 	if o.Affinity == nil {
 		o.Affinity = func(regions.ModelName) regions.Affinity { return regions.Affinity{} }
@@ -456,19 +457,12 @@ func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error
 // request collects the inputs for choosing a pod.
 func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 	state := v.state.of(v.route)
-	var blocks, cached []uint64
-	if v.hasher != nil {
-		blocks = v.hasher.Blocks()
-	}
-	if blocks != nil && g.opts.CacheAware(v.route.model) {
-		cached = blocks
-	}
 	return regions.Request{
 		PromptBytes: v.promptBytes,
 		MaxTokens:   v.fields.MaxTokens(),
-		Prefix:      cached,
-		Blocks:      blocks,
-		Turns:       v.turns,
+		Prefix:      g.cacheableBlocks(v),
+		Blocks:      v.blocks,
+		Turns:       g.turns(v),
 		State:       state,
 		Model:       v.route.model,
 		Version:     v.modelVersion(),

@@ -17,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -44,16 +43,15 @@ type requestState struct {
 	class     regions.Class
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
-	streams          bool           // the client asked for an event stream
-	usesName         bool           // Ollama would read the model from "name"
-	isForm           bool           // the body is a multipart form
-	prompt           []byte         // prefix of the prompt
-	promptBytes      int            // size of the text that the model reads or, if the body has none, of the body
-	hasher           *prefix.Hasher // nil unless the prompt's hashes may be needed
-	hashesTurns      bool
-	turns            []regions.Turn
-	done             bool   // the handler returned without a panic
-	refusalText      string // what the client was told, if the gateway refused the request
+	streams          bool   // the client asked for an event stream
+	usesName         bool   // Ollama would read the model from "name"
+	isForm           bool   // the body is a multipart form
+	prompt           []byte // prefix of the prompt
+	promptBytes      int    // size of the text that the model reads or, if the body has none, of the body
+	needsHashes      bool
+	blocks           []uint64 // see regions.Request.Blocks
+	done             bool     // the handler returned without a panic
+	refusalText      string   // what the client was told, if the gateway refused the request
 
 	residency    regions.Residency // of the host name, the key and the request
 	hostsUnknown bool              // the restrictions of host names have not been received

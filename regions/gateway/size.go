@@ -5,10 +5,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/turns"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/prompthash"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -17,29 +16,19 @@ import (
 // hashes the text in the order in which engines cache it.
 func (v *requestState) measureText(body *client.Body) {
 	var text meter.Text
-	if v.hasher != nil {
-		text.To = v.hasher
+	var hasher prompthash.Hasher
+	if v.needsHashes {
+		text.To = &hasher
 	}
 	v.fields.WriteText(&text, body, fields.Context)
 	v.fields.WriteText(&text, body, fields.Prompt)
+	v.keepHashes(hasher.Blocks())
 	text.To = nil // what follows would keep a conversation's next turn from matching
 	v.fields.WriteText(&text, body, fields.Extra)
 	if v.route.name == routeExtra && text.Size == 0 { // any field may hold the prompt
 		_, _ = body.WriteTo(&text) // a body that cannot be read is not sent either
 	}
 	v.promptBytes = cmp.Or(text.Size, v.promptBytes)
-}
-
-// findTurns sets the hashes by which the pool recognizes a conversation. A prompt of less than a block gets none.
-func (v *requestState) findTurns(body *client.Body, messages *turns.Messages) {
-	switch v.route.name {
-	case routeEmbeddings, routeRerank, routeAudio, routeTokenize:
-		return
-	}
-	if !v.hashesTurns || v.rec.Shape.Prompts > 1 || v.promptBytes < prefix.Bytes(1) {
-		return
-	}
-	v.turns = messages.Turns(body, &v.fields, v.promptBytes)
 }
 
 // sizeOf returns the tokens that a request can use.

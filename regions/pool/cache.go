@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"math"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -13,6 +12,7 @@ import (
 type cache struct {
 	retention kvcache.Retention
 	sent      kvcache.Fading // prompt bytes
+	emptied   time.Time      // when the engine last started or loaded another version
 	match     kvcache.Match  // scratch space for Claim
 }
 
@@ -25,6 +25,8 @@ func (p *Pool) describeCache(now time.Time, s *backend, req *regions.Request, c 
 	c.Cached = s.cache.retention.Expect(now, s.cache.match)
 	c.Continues = s.cache.match.Continues
 	c.RecentBytes = int(s.cache.sent.Value(now))
+	c.ServiceBytes = s.model.serviceBytes()
+	c.Parallel = s.parallel()
 }
 
 // recordPrompt records that the lease's pod is sent the request's prompt.
@@ -64,50 +66,6 @@ func (m *model) prefillRate() float64 {
 		return 0
 	}
 	return float64(m.promptBytes.Value()) / took.Seconds()
-}
-
-// addWarmPodsLocked adds to the candidates those full pods that are worth waiting for, because of what
-// they have cached. The request then waits in the engine's own queue, where all agents count it.
-func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
-	if len(req.Prefix) == 0 || req.Overtakes || len(req.Tried) > 0 || len(p.full) == 0 || p.restrainsLocked(now, req) {
-		return
-	}
-	free := len(p.candidates)
-	for _, s := range p.full {
-		c, _ := s.candidate(now, s.open())
-		p.describeCache(now, s, req, &c)
-		p.candidates = append(p.candidates, c)
-	}
-	leastCached, leastPrefill := math.MaxInt, math.MaxInt
-	for i := range p.candidates {
-		leastCached = min(leastCached, p.candidates[i].Cached)
-		leastPrefill = min(leastPrefill, p.candidates[i].Prefill)
-	}
-	full := p.candidates[free:]
-	p.candidates = p.candidates[:free]
-	for i, s := range p.full {
-		c := full[i]
-		wait, ok := s.slotWait(now, c.ModelInFlight, &p.options)
-		c.Prefill = max(c.Prefill, wait) // the pod reads its backlog while the request waits
-		if ok && c.Prefill-leastPrefill < balance.RereadCost*(c.Cached-leastCached) {
-			p.candidates = append(p.candidates, c)
-			p.backends = append(p.backends, s)
-		}
-	}
-}
-
-// slotWait returns the expected wait for a slot on a full pod that has inFlight requests, as the prompt
-// bytes that a pod reads in that time. It returns false if the pod must not be sent more requests, as
-// when the operator has limited them, or if the wait is unknown.
-func (s *backend) slotWait(now time.Time, inFlight int, o *Options) (bytes int, ok bool) {
-	given, _ := s.given(now, o)
-	capped := given.Configured > 0 && inFlight >= given.Configured
-	if capped || !s.trusted() || s.open() < s.slots || inFlight < s.slots {
-		return 0, false
-	}
-	wait := s.model.residence.Value().Duration().Seconds() * float64(inFlight-s.slots+1) / float64(s.slots)
-	bytes = int(min(wait*s.model.prefillRate(), maxPrefill))
-	return bytes, bytes > 0
 }
 
 // Caches returns what the model's pods in rotation are expected to have cached of the request's prompt.

@@ -53,7 +53,7 @@ func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
 			complete(t, p, now, conversation(id, 73), cached, "a")
 			complete(t, p, now, conversation(200+id, 73), 0, "b")
 		}
-		p.SetPeers(now, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 50_000}})
+		p.SetPeers(now, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 200_000}})
 		if got := complete(t, p, now, conversation(9, 73), 0); got != want {
 			t.Errorf("after reports of %d cached tokens: got pod %s, want %s", cached, got, want)
 		}
@@ -63,9 +63,9 @@ func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
 // A pod must not collect conversations until its cache overflows.
 func TestNewConversationsAvoidABusyCache(t *testing.T) {
 	p := caching("a=llama:64 b=llama:64")
-	complete(t, p, epoch, conversation(1, 72), 0, "a")
+	complete(t, p, epoch, turn(1, 10), 0, "a")
 	for id := range uint64(5) {
-		if got := complete(t, p, epoch, conversation(10+id, 32), 0); got != "b" {
+		if got := complete(t, p, epoch, turn(10+id, 1), 0); got != "b" {
 			t.Errorf("conversation %d began on pod %s", id, got)
 		}
 	}
@@ -96,6 +96,57 @@ func TestConversationWaitsForItsFullPod(t *testing.T) {
 		next.Overtakes = c.overtakes
 		if got := complete(t, p, epoch, next, 0); got != c.want {
 			t.Errorf("%s: got pod %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestConversationIsHeldForAPodAtItsMaximum(t *testing.T) {
+	for name, c := range map[string]struct {
+		held     time.Duration // a request takes 4 s
+		onA, onB uint32
+		want     pool.Refusal
+	}{
+		"at first":               {0, 8, 6, pool.HeldForCache},
+		"for a while":            {time.Second, 8, 6, pool.HeldForCache},
+		"not for a whole round":  {4 * time.Second, 8, 6, pool.Claimed},
+		"until its pod has room": {time.Second, 7, 6, pool.Claimed},
+		"not if all are full":    {0, 8, 8, pool.Full},
+	} {
+		p := caching("a=llama:8 b=llama:8")
+		complete(t, p, epoch, conversation(1, 72), 0, "a")
+		complete(t, p, epoch, conversation(2, 72), 0, "b")
+		p.SetPeers(at(c.held), "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: c.onA}, {Pod: "b", Model: "llama", InFlight: c.onB}})
+		next := conversation(1, 73)
+		next.HeldSince = epoch
+		if _, got := p.Claim(at(c.held), next); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAMuchSmallerBatchLowersAPodsWeight(t *testing.T) {
+	for name, c := range map[string]struct {
+		gauges regions.Facts // of pod a, while b runs 32
+		want   int           // of the next 10 requests
+	}{
+		"long prompts filled its memory": {regions.Facts{Active: 8, KV: 890}, 5},
+		"it stopped at 24":               {regions.Facts{Active: 24, Waiting: 9, KV: 100}, 5},
+		"it stopped at 8":                {regions.Facts{Active: 8, Waiting: 9, KV: 100}, 2},
+	} {
+		p := caching("a=llama b=llama")
+		for i := range 5 {
+			c.gauges.At = at(time.Duration(1+i) * time.Second)
+			p.Learn(c.gauges.At, "a", "llama", c.gauges)
+			p.Learn(c.gauges.At, "b", "llama", regions.Facts{Active: 32, KV: 100, At: c.gauges.At})
+		}
+		now := at(6 * time.Second)
+		p.Learn(now, "a", "llama", regions.Facts{At: now})
+		p.Learn(now, "b", "llama", regions.Facts{At: now})
+		for range 10 {
+			p.Claim(now, regions.Request{Model: "llama"})
+		}
+		if a, _ := p.Pod("a", "llama"); a.InFlight != c.want {
+			t.Errorf("%s: the pod got %d requests, want %d", name, a.InFlight, c.want)
 		}
 	}
 }

@@ -27,6 +27,9 @@ const (
 	// to download or a grammar to compile.
 	minOverdue = 2
 
+	// silentAfter spans two scrapes of a busy pod, whose counter may be the only sign of its output.
+	silentAfter = 2 * time.Second
+
 	// foundFor is how long a limit that was found for one pod applies to the model's pods without one.
 	foundFor = 5 * time.Second
 )
@@ -50,6 +53,8 @@ func (s *backend) resize(now time.Time, o *Options) {
 	given, source := s.given(now, o)
 	s.size = s.estimator.Size(now, given)
 	s.slots, s.source = s.size.Slots, source
+	replacesGuess := o.Infer && source == regions.SlotsConfigured && s.size.Basis == capacity.Stated && s.facts.Batch == 0
+	s.rampsByWeight = s.size.Basis == capacity.Guessed || replacesGuess
 	if s.size.Basis != capacity.Found {
 		return
 	}
@@ -76,6 +81,10 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
 	f, w, m := &s.facts, s.workers, s.model
 	g := capacity.Given{Configured: max(0, s.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
+	// Memory can fill a pod far below a stated maximum, so its gauges matter as much as without one.
+	hasGauges := now.Sub(s.gauged) < gaugesFor
+	g.Gauged = hasGauges && f.Batch == 0
+	g.Silent = s.stall.silent >= silentAfter
 	slots, source := f.Slots, f.Source
 	if w != nil && w.Slots > 0 {
 		slots, source = w.scale(w.Slots), w.Source
@@ -98,8 +107,10 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 		g.Configured = g.Default
 		return g, regions.SlotsLearned
 	}
-	g.Guess, g.Small = w.scale(m.guess), s.pod.small
-	g.Batch, g.Gauged = f.Batch, now.Sub(s.gauged) < gaugesFor
+	g.Guess = w.scale(m.guess)
+	g.Small = s.pod.small
+	g.Batch = f.Batch
+	g.Gauged = hasGauges
 	if m.found > 0 {
 		g.Sibling = w.scale(m.found)
 	}

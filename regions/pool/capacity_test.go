@@ -158,9 +158,10 @@ func TestCacheAware(t *testing.T) {
 	})
 	t.Run("a conversation waits for short prompts on its pod", func(t *testing.T) {
 		p, pods := cacheAware(), map[regions.PodID]int{}
-		runStreams(t, p, 1, 1, 2, 3, 4, 5, 6)
+		pods[complete(t, p, epoch, conversation(1, 72), 0)]++
 		for range 3 {
-			pods[openStream(t, p, epoch, 1, 2, 3, 4, 5, 6).Pod().ID]++
+			l, _ := p.Claim(epoch, conversation(1, 73))
+			pods[l.Pod().ID]++
 		}
 		if len(pods) != 1 {
 			t.Errorf("requests per pod: %v", pods)

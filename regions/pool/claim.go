@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
@@ -22,11 +23,12 @@ const (
 	Full                 // the suitable pods have no free slot; queue and try again
 	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
 	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
+	HeldForCache         // a slot is free, but the request should wait for its cache; only with [regions.Request.HeldSince]
 )
 
 // String is the refusal's name in logs and metrics.
 func (r Refusal) String() string {
-	names := [...]string{"claimed", "unknown-model", "no-pod", "all-tried", "full", "no-port", "pinned-pod-out"}
+	names := [...]string{"claimed", "unknown-model", "no-pod", "all-tried", "full", "no-port", "pinned-pod-out", "held-for-cache"}
 	if int(r) < len(names) {
 		return names[r]
 	}
@@ -50,7 +52,7 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 //
 // A pod must have a free slot for the model,
 // counting the known requests of other agents. Requests with Aside set need no
-// slot. A request may also get a full pod that has its prompt cached, if waiting there is quicker.
+// slot. While any pod has room, a request may instead get a full pod that has its prompt cached.
 // For requests of low priority, see [Pool.SetLowShare].
 func (p *Pool) Claim(now time.Time, req regions.Request) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
@@ -69,7 +71,6 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	m.senders.Add(now, sender.Of(req))
 	p.renewReserveLocked(now, req)
 	refusal := p.findCandidatesLocked(now, m, req)
-	p.addWarmPodsLocked(now, req)
 	if len(p.backends) == 0 {
 		p.holdLocked(now, m)
 		return nil, refusal
@@ -78,18 +79,21 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if req.Aside {
 		return p.claimSlotlessLocked(), Claimed
 	}
+	p.addWarmPodsLocked(now, req)
 	p.preferLargeContextsLocked(m, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {
-		i = p.preferHomeLocked(now, m.selector.Select(now, *req, p.candidates))
+		i = m.selector.Select(now, *req, p.candidates)
+	}
+	if slices.Contains(p.awaited, p.backends[i]) {
+		return nil, HeldForCache
 	}
 	reuses := p.prefersConnected(m, req)
-	if reuses && p.backends[i] != p.home.backend {
+	if reuses {
 		i = p.preferConnectedLocked(now, m, i)
 	}
 	l := p.occupyLocked(now, p.backends[i], req, p.candidates[i].Cached)
 	l.reuses = reuses
-	l.recordTurn(now, req, l.backend == p.home.backend)
 	return l, Claimed
 }
 
@@ -113,6 +117,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 		return nil
 	}
 	p.claims++
+	best.cache.match = kvcache.Match{} // that of an earlier request
 	return p.occupyLocked(now, best, &req, 0)
 }
 
@@ -139,8 +144,8 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 	s.step(now, outlier.Tick, &p.options)
 	l.claimedAt = now
 	l.size = sizeOf(req)
-	l.unseen = max(1, l.uncached)
-	if req.Prefix == nil || !req.Streams {
+	l.unseen = max(1, req.PromptBytes-cached)
+	if req.Prefix == nil {
 		l.unseen = s.unseenBytes(req, &p.seen)
 	}
 	s.expectPrompt(now, max(l.work, req.PromptBytes))
@@ -151,7 +156,6 @@ func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cac
 // applies if there is no candidate. A large pool is scanned only if samples find no trusted pod with room.
 func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
-	p.findHomeLocked(now, m, req)
 	if m.loading.onDemand && !req.Aside {
 		return p.examineLoadedLocked(now, m, req)
 	}
@@ -191,9 +195,11 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 		}
 		switch isFree := s.trusted() && c.ModelInFlight < open; {
 		case !isFree && trusted:
+			p.full = append(p.full, s)
 			continue
 		case isFree && !trusted:
 			trusted = true
+			p.full = append(p.full, p.backends...)
 			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
 		}
 		p.describeCache(now, s, req, &c)

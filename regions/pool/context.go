@@ -25,7 +25,7 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 
 // preferLargeContextsLocked keeps only the candidates that are likeliest to hold the request, if any seems too small.
 func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
-	if !m.contextsDiffer || len(req.Turns) == 0 { // the size of a batch or a file says little about the context it needs
+	if !m.contextsDiffer || len(req.Blocks)+len(req.Turns) == 0 { // the size of a batch or a file says little about the context it needs
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens

@@ -1,6 +1,8 @@
 package pool_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,14 +19,12 @@ func following(index *prefix.Index, text string) *pool.Pool {
 	return readyWith(o, text)
 }
 
-// turn returns a conversation's nth request. It has a shared system prompt, and 10,000 bytes for that and each turn.
+// turn returns a conversation's nth request. It has a shared system prompt of 4,000 bytes, and 16,000 for each turn.
 func turn(id uint64, n int) regions.Request {
-	req := regions.Request{Model: "llama", Streams: true, Turns: []regions.Turn{{Hash: 1, Bytes: 10_000}}}
-	for i := 1; i <= n; i++ {
-		req.PromptBytes = 10_000 * (1 + i)
-		req.Turns = append(req.Turns, regions.Turn{Hash: (id<<8 + uint64(i)) * 0x2545f4914f6cdd1d, Bytes: req.PromptBytes})
-	}
-	return req
+	text := strings.Repeat("rule", 1000) + strings.Repeat(fmt.Sprintf("%8d", id), 2000*n)
+	var h prefix.Hasher
+	_, _ = h.Write([]byte(text))
+	return regions.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks(), Blocks: h.Blocks()}
 }
 
 func TestConversationsSpreadAndThenStay(t *testing.T) {
@@ -58,17 +58,15 @@ func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
 		prefill     uint32 // on a
 		want        regions.PodID
 	}{
-		"two requests more":      {"a=llama:8 b=llama:8", 2, 0, 0, "a"},
-		"three more":             {"a=llama:8 b=llama:8", 3, 0, 0, "b"},
-		"three more on a GPU":    {"a=llama:256 b=llama:256", 3, 0, 0, "b"},
-		"a tenth more":           {"a=llama:256 b=llama:256", 110, 100, 0, "a"},
-		"a fifth more":           {"a=llama:256 b=llama:256", 120, 100, 0, "b"},
-		"one of two slots":       {"a=llama:2 b=llama:2", 1, 0, 0, "b"},
-		"full":                   {"a=llama:8 b=llama:8", 8, 7, 0, "b"},
+		"three requests more":    {"a=llama:8 b=llama:8", 3, 0, 0, "a"},
+		"twenty more on a GPU":   {"a=llama:256 b=llama:256", 20, 0, 0, "a"},
+		"a fifth more":           {"a=llama:256 b=llama:256", 120, 100, 0, "a"},
+		"a hundred more":         {"a=llama:256 b=llama:256", 100, 0, 0, "b"},
+		"at its maximum":         {"a=llama:8 b=llama:8", 8, 7, 0, "b"},
 		"unknown slots":          {"a=llama b=llama", 1, 0, 0, "b"},
 		"unknown slots, as busy": {"a=llama b=llama", 1, 1, 0, "a"},
 		"a short prompt ahead":   {"a=llama:8 b=llama:8", 1, 0, 30_000, "a"},
-		"a long prompt ahead":    {"a=llama:8 b=llama:8", 1, 0, 50_000, "b"},
+		"a long prompt ahead":    {"a=llama:8 b=llama:8", 1, 0, 200_000, "b"},
 	} {
 		p := following(new(prefix.Index), c.pods)
 		complete(t, p, epoch, turn(1, 1), 0, "a")
@@ -97,7 +95,7 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 				if pod == "a" {
 					out.Took = atHome
 				}
-				l, refusal := p.Claim(now, regions.Request{Model: "llama", Streams: true, Pods: []regions.PodID{pod}})
+				l, refusal := p.Claim(now, regions.Request{Model: "llama", Streams: true, PromptBytes: 10_000, Pods: []regions.PodID{pod}})
 				if refusal != pool.Claimed {
 					t.Fatalf("claim of %s: %v", pod, refusal)
 				}
@@ -112,24 +110,65 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 	}
 }
 
-func TestOneKeyCannotMoveAnothersConversation(t *testing.T) {
+func TestLoneConversationNeverMoves(t *testing.T) {
 	p := following(new(prefix.Index), "a=llama:8 b=llama:8")
-	complete(t, p, epoch, turn(2, 1), 0, "b")
-	same := turn(1, 1)
-	same.Key = "other"
-	complete(t, p, epoch, same, 0, "b")
-	complete(t, p, epoch, turn(1, 1), 0, "a")
-	complete(t, p, epoch, same, 0, "b")
-	complete(t, p, epoch, turn(3, 1), 0, "a")
-	if got := complete(t, p, epoch, turn(1, 2), 0); got != "a" {
-		t.Errorf("the conversation moved to %s", got)
+	home := complete(t, p, epoch, turn(1, 1), 0)
+	for i := range 1000 {
+		if got := complete(t, p, at(time.Duration(i)*time.Second), turn(1, 1+i/100), 0); got != home {
+			t.Fatalf("turn %d moved", i)
+		}
 	}
 }
 
-func TestRoundRobinIgnoresConversations(t *testing.T) {
-	p := following(new(prefix.Index), "a=llama:8 b=llama:8")
-	p.AddModel("llama", balance.RoundRobin{})
-	if first := complete(t, p, epoch, turn(1, 1), 0); complete(t, p, epoch, turn(1, 2), 0) == first {
-		t.Errorf("both turns went to %s", first)
+func TestShortChatsWithOneSystemPromptGetTheirOwnServers(t *testing.T) {
+	p := following(new(prefix.Index), "a=llama:1 b=llama:1 c=llama:1")
+	used := map[regions.PodID]bool{}
+	for id := range uint64(3) {
+		req := turn(id, 1)
+		req.Prefix = req.Prefix[:29]
+		req.PromptBytes = prefix.Bytes(29)
+		used[complete(t, p, epoch, req, 0)] = true
+	}
+	if len(used) != 3 {
+		t.Errorf("three users share %v", used)
+	}
+}
+
+func TestOnlyReusableTextGetsCredit(t *testing.T) {
+	later := at(time.Minute)
+	for name, c := range map[string]struct {
+		change func(*pool.Pool, *regions.Request)
+		cached bool
+	}{
+		"the same model":  {func(*pool.Pool, *regions.Request) {}, true},
+		"an adapter":      {func(_ *pool.Pool, req *regions.Request) { req.Adapter = "sql" }, false},
+		"another version": {func(_ *pool.Pool, req *regions.Request) { req.Version = 2 }, false},
+		"a restart": {func(p *pool.Pool, _ *regions.Request) {
+			p.SetState(later, "a", "llama", regions.PodGone)
+			p.SetState(later, "a", "llama", regions.PodReady)
+		}, false},
+		"a new pod of that name": {func(p *pool.Pool, _ *regions.Request) {
+			p.SetPods(later, pods("b=llama:8"))
+			p.SetPods(later, pods("a=llama:8 b=llama:8"))
+			p.SetState(later, "a", "llama", regions.PodReady)
+		}, false},
+	} {
+		p := following(new(prefix.Index), "a=llama:8 b=llama:8")
+		complete(t, p, epoch, turn(1, 1), 0, "a")
+		next := turn(1, 2)
+		c.change(p, &next)
+		if got := p.Caches(later, next).Cached; got > 0 != c.cached {
+			t.Errorf("%s: %d bytes count as cached", name, got)
+		}
+	}
+}
+
+func TestOtherAlgorithmsIgnoreConversations(t *testing.T) {
+	for _, selector := range []balance.Selector{balance.RoundRobin{}, balance.LeastConnections{}} {
+		p := following(new(prefix.Index), "a=llama:8 b=llama:8")
+		p.AddModel("llama", selector)
+		if first := complete(t, p, epoch, turn(1, 1), 0); complete(t, p, epoch, turn(1, 2), 0) == first {
+			t.Errorf("%T: both turns went to %s", selector, first)
+		}
 	}
 }

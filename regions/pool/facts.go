@@ -58,6 +58,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	changed := s.facts.Fingerprint != f.Fingerprint
 	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
 		s.incarnation = new(incarnation)
+		s.cache.emptied = now
 		s.forgetLimits()
 	}
 	s.incarnation.fingerprint = f.Fingerprint

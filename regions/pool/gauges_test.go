@@ -25,7 +25,7 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 			p.Learn(now, "a", "llama", f)
 			p.Tick(now)
 		}
-		for range rapid.IntRange(1, 20).Draw(t, "phases") {
+		for range 30 {
 			f := regions.Facts{
 				Active:  counts.Draw(t, "running"),
 				Waiting: counts.Draw(t, "waiting"),
@@ -35,10 +35,15 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 			for range rapid.IntRange(1, 25).Draw(t, "reports") {
 				report(f, every)
 			}
-		}
-		report(regions.Facts{}, time.Second)
-		if _, refusal := p.Claim(now, regions.Request{Model: "llama"}); refusal != pool.Claimed {
-			t.Fatalf("got %v from %+v", refusal, p.Pods())
+			if rapid.Bool().Draw(t, "stays busy") {
+				continue
+			}
+			report(regions.Facts{}, time.Second)
+			lease, refusal := p.Claim(now, regions.Request{Model: "llama"})
+			if refusal != pool.Claimed {
+				t.Fatalf("got %v from %+v", refusal, p.Pods())
+			}
+			lease.Done(now, regions.Outcome{End: regions.EndClientGone})
 		}
 	})
 }

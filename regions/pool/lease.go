@@ -367,7 +367,10 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 		sample.Streamed = l.streaming
 		running = min(running, regions.MicrosOf(s.recordServed(now, sample, o)))
 	}
-	if !out.Parts {
+	if out.Parts {
+		m.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), o.HalfLife)
+	} else {
+		m.answerBytes.Add(now, int64(out.Answer), o.HalfLife)
 		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
 	}
 	l.measureLoad(now, out, running)

@@ -104,7 +104,7 @@ func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration
 func (s *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
-		return m.isHeld(now) && other.load(now) > 0 && now.Sub(s.pod.memory.changed) < displaceLoads*m.loading.loadTime()
+		return m.isHeld(now) && now.Sub(s.pod.memory.changed) < displaceLoads*m.loading.loadTime()
 	}
 	since := m.loading.waitingSince
 	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(s.model.loading.waitingSince, now))

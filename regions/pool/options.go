@@ -22,7 +22,7 @@ type Options struct {
 	// Infer makes DefaultSlots a first guess, which grows while the pod starts what it is sent. The pool
 	// then finds a full pod by Triton's configuration, late first tokens or its throughput.
 	Infer bool
-	// Prefixes, if not nil, records which prompts each pod was sent. Conversations need it to stay on their pods.
+	// Prefixes, if not nil, records which prompts each pod was sent. Cache-aware balancing needs it.
 	Prefixes *prefix.Index
 	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
 	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.
@@ -32,7 +32,7 @@ type Options struct {
 	// HalfLife is the half-life of the pool's mean service time and TTFT.
 	HalfLife time.Duration
 	// Selector is called once per model to create its selector. Nil means
-	// [balance.LeastConnections].
+	// [balance.CacheAware], which is least connections for requests without [regions.Request.Prefix].
 	Selector func(regions.ModelName) balance.Selector
 	// Seed randomizes tie-breaking between pods. It should differ between the
 	// agents of a region.

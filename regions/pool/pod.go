@@ -74,6 +74,7 @@ type backend struct {
 
 	wanted time.Time // when a request last found it full
 
+	rampsByWeight  bool // a slow start lowers only its weight
 	estimator      capacity.Estimator
 	provenFor      regions.Fingerprint // the latest that was known
 	arrivals       capacity.Arrivals
@@ -128,6 +129,8 @@ type model struct {
 	first       balance.Mean[regions.Micros] // time to first byte of all responses
 	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
 	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
+	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
+	answerBytes balance.Mean[int64]          // of the responses that are not streamed
 	baseline    baseline
 	retention   kvcache.Retention // of all pods together
 	speed       speed
@@ -161,7 +164,7 @@ func (s *backend) open() int {
 // admits returns the load at which the backend gets no more requests, given its open slots. Slow start lowers a
 // limit, but sets none of its own except for a pod that has been failing.
 func (s *backend) admits(open int) int {
-	hasLimit := s.size.Basis != capacity.Guessed && s.size.Admits < capacity.Unlimited
+	hasLimit := !s.rampsByWeight && s.size.Admits < capacity.Unlimited
 	isLimited := hasLimit || s.outlier.Trial()
 	if isSlowed := open < s.slots && isLimited; isSlowed || open == 0 {
 		return open
@@ -268,6 +271,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
 			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
 			s.workers = nil
+			s.cache.emptied = now
 			s.forgetLimits()
 			s.record.Forget()
 		}

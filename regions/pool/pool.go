@@ -52,10 +52,10 @@ type Pool struct {
 	seen       seenTables
 	shortlist  []*backend          // scratch space: the pods to examine for a request
 	hints      kvcache.Hints       // scratch space: where to look for its prompt
-	home       home                // scratch space: the pod of its conversation
 	candidates []balance.Candidate // scratch space for Claim
 	backends   []*backend          // scratch space for Claim, parallel to candidates
 	full       []*backend          // scratch space for Claim: pods without a free slot
+	awaited    []*backend          // scratch space for Claim: candidates that cannot be sent the request yet
 	paces      []regions.Permille  // scratch space for compareLocked
 	residences []regions.Permille  // scratch space for compareLocked
 }
@@ -63,7 +63,7 @@ type Pool struct {
 // New makes a pool without pods.
 func New(o Options) *Pool {
 	if o.Selector == nil {
-		o.Selector = func(regions.ModelName) balance.Selector { return balance.LeastConnections{} }
+		o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
 	}
 	p := &Pool{
 		options:  o,

@@ -84,9 +84,6 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 			p.shortlist = append(p.shortlist, s)
 		}
 	}
-	if p.home.backend.allowed(req) {
-		add(p.home.backend)
-	}
 	if s := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && s.allowed(req) {
 		add(s)
 	}
@@ -111,12 +108,13 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 
 func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
 
-// matchLocked returns what a pod was sent of the request's prompt.
+// matchLocked returns what a pod was sent of the request's prompt since its cache was last empty.
 func (p *Pool) matchLocked(now time.Time, s *backend, req *regions.Request) kvcache.Match {
+	maxAge := now.Sub(s.cache.emptied)
 	if len(s.model.backends) <= scanLimit {
-		return p.options.Prefixes.Find(now, string(s.pod.id), req)
+		return p.options.Prefixes.Find(now, string(s.pod.id), req).Within(maxAge)
 	}
-	return p.options.Prefixes.FindHinted(now, string(s.pod.id), req, &p.hints)
+	return p.options.Prefixes.FindHinted(now, string(s.pod.id), req, &p.hints).Within(maxAge)
 }
 
 // recordHintsLocked records where a prompt went. It begins well before the pool needs the hints, so that

@@ -133,6 +133,7 @@ func (s *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 	if restarted = wasUp && (wasUnanswered || !c.Pass()); restarted {
 		s.incarnation = new(incarnation)
 		s.outages++
+		s.cache.emptied = now
 		s.step(now, outlier.Down, o)
 	}
 	if c.Pass() {

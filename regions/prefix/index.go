@@ -67,10 +67,13 @@ type write struct {
 }
 
 // holderSalt returns the value that turns a block's hash into its key at one holder. The value also
-// depends on the model or LoRA adapter, because each has its own cached prefixes.
+// depends on the model or LoRA adapter and its version, because each has its own cached prefixes.
 func holderSalt(holder string, req *regions.Request) uint64 {
-	return xxhash.Sum64String(holder)*31 + xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model)))
+	return xxhash.Sum64String(holder)*31 + xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model))) + uint64(req.Version)*versionStep
 }
+
+// versionStep is an odd number that spreads the versions of a model over the table.
+const versionStep = 0xbf58476d1ce4e5b9
 
 // endMark turns a block's key into the key that records that a prompt ended with that block.
 const endMark = 0x9e3779b97f4a7c15

@@ -8,6 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 )
 
+// These methods remain for other programs; the agent follows conversations by their blocks.
+//
 // A conversation's turn takes one entry, which is shared like any other. The turn's hash selects the entry, and the tag
 // is the holder's ID, masked by that hash. One lookup thus finds the holder in a pool of any size.
 

@@ -215,7 +215,7 @@ func withoutEstimate(t usage.Tokens) usage.Tokens {
 // corrects its estimates of caches. The counts of a resumed stream span several pods, and are left out.
 func (a *attempt) addCacheReport(out *regions.Outcome) {
 	x := a.x
-	if len(x.req.Prefix)+len(x.req.Turns) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
+	if len(x.req.Prefix) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
 		return
 	}
 	t := x.reportedTokens()

@@ -156,7 +156,7 @@ func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
 func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
-	req.Blocks, req.Turns = k.blocks(), k.turns()
+	req.Blocks = k.blocks()
 	if a.region.balance(req.Model) == balance.CacheAwareName {
 		req.Prefix = req.Blocks
 	}

@@ -273,20 +273,17 @@ func (r *region) capacity() (load, slots float64) {
 func (r *region) setSelector(o *pool.Options) {
 	rng := rand.New(rand.NewPCG(o.Seed, 1))
 	o.Selector = func(name regions.ModelName) balance.Selector {
-		if r.balance(name) == "" {
-			return balance.LeastConnections{}
-		}
 		chosen, _ := balance.ByName(r.balance(name), rng) // already validated
 		return chosen
 	}
 }
 
-// balance returns the name of a model's balancing algorithm, or "" for the default.
+// balance returns the name of a model's balancing algorithm.
 func (r *region) balance(name regions.ModelName) string {
 	for i := range r.spec.Models {
 		if m := &r.spec.Models[i]; m.Name == name && m.Balance != "" {
 			return m.Balance
 		}
 	}
-	return ""
+	return balance.CacheAwareName
 }

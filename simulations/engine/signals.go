@@ -84,22 +84,6 @@ func (k *work) blocks() []uint64 {
 	}
 }
 
-// turns returns the hashes by which the gateway would recognize a conversation. Its next turn begins with a prefix of
-// this turn's prompt and answer, and a recorded prompt ends with its last prefix. Other prompts get none.
-func (k *work) turns() []regions.Turn {
-	if k.conversation == 0 && prefixTokens(k.prefixes) < k.prompt {
-		return nil
-	}
-	var out []regions.Turn
-	for _, p := range k.prefixes {
-		out = append(out, regions.Turn{Hash: hashPart(p.Name, p.Tokens), Bytes: p.Tokens * bytesPerToken})
-	}
-	if k.conversation != 0 {
-		out = append(out, regions.Turn{Hash: hashPart(k.conversation, k.prompt+k.answer), Bytes: k.prompt * bytesPerToken})
-	}
-	return out
-}
-
 // hashPart stands in for the hash of the named text up to an offset.
 func hashPart(name uint64, end int) uint64 {
 	h := (name*0x9e3779b97f4a7c15 + uint64(end)) * 0xbf58476d1ce4e5b9 // SplitMix64's multipliers

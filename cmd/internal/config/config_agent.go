@@ -31,9 +31,9 @@ type Agent struct {
 	TLS TLS `mapstructure:"tls" reload:"live"`
 	// Enables HTTPS with an automatic certificate, in place of `tls`. Needs `zone.name`; see docs/certificates.md.
 	ACME ACME `mapstructure:"acme"`
-	// Pod selection: least-connections, cache-aware, round-robin, weighted, ip-hash, uri-hash, hash,
+	// Pod selection: cache-aware, least-connections, round-robin, weighted, ip-hash, uri-hash, hash,
 	// peak-ewma or lanes.
-	Balance string `mapstructure:"balance" default:"least-connections" case:"lower" reload:"live"`
+	Balance string `mapstructure:"balance" default:"cache-aware" case:"lower" reload:"live"`
 	// Finds a pod's slots (concurrent requests) from Triton's configuration or from measurements, if none
 	// are set or reported. With false, such a pod has 8.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`

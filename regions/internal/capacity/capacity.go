@@ -40,6 +40,8 @@ type Estimator struct {
 	completions completions
 	window      window
 	proof       proof
+
+	mostReported int // the highest count of running requests in the gauges
 }
 
 // Given is what is known about a pod without watching it. Zero fields are unknown.
@@ -54,6 +56,8 @@ type Given struct {
 	Sibling int
 	// Gauged means that the pod reports its queue, which makes measurements unnecessary.
 	Gauged bool
+	// Silent means that the pod holds requests, and has shown no output for some seconds.
+	Silent bool
 	// Small means that the engine is of a kind that runs few requests at once.
 	Small bool
 	// OwnQueue means that the engine's queue has priorities or a policy, which act only on the requests that it holds.
@@ -98,7 +102,7 @@ func (e *Estimator) Size(now time.Time, g Given) Size {
 		size.Slots, size.Basis = fits, Found
 	}
 	size.Shared = size.Shared && fits >= size.Admits
-	size.Weight = min(size.Weight, fits)
+	size.Weight = e.weight(g, size.Weight, fits)
 	limit := min(size.Admits, queue)
 	keepsBusy := min(limit+e.margin(now, g), memory)
 	keepsBusy += e.dipMargin(g, keepsBusy)

@@ -73,6 +73,7 @@ func (e *Estimator) Reported(now time.Time, size Size, r Report) (gauged bool) {
 	}
 	e.memory = e.memory.Memory(r.Running, r.KV, now)
 	e.proof.ran(r.Running)
+	e.mostReported = max(e.mostReported, r.Running)
 	if r.Waiting < 0 {
 		return false
 	}

@@ -20,9 +20,10 @@ func (e *Estimator) margin(now time.Time, g Given) int {
 const maxDipMargin = 8
 
 // dipMargin returns how many more requests a pod gets while its gauges put its limit far below what it has run. The cause is
-// usually one large request, and the pod would be idle from the end of that until its next report.
+// usually one large request, and the pod would be idle from the end of that until its next report. A pod with a stated
+// maximum gets none, so that its backlog can spill over if it has stalled instead.
 func (e *Estimator) dipMargin(g Given, limit int) int {
-	if !g.Gauged {
+	if !g.Gauged || g.stated() > 0 {
 		return 0
 	}
 	return min(max(0, e.proof.Running*3/4-limit), maxDipMargin)

@@ -26,6 +26,18 @@ type Match struct {
 	Continues bool
 }
 
+// Within returns the part of the match that may have been sent within maxAge.
+func (m Match) Within(maxAge time.Duration) Match {
+	switch { // an age may be up to a second too high
+	case m.Whole.Age-time.Second <= maxAge:
+		return m
+	case m.Head.Age-time.Second <= maxAge:
+		return Match{Whole: m.Head}
+	default:
+		return Match{}
+	}
+}
+
 // Forecast holds what was known about a request when it was sent, to compare with the engine's report.
 type Forecast struct {
 	Match

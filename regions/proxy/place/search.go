@@ -59,8 +59,9 @@ type Search struct {
 	// pointer keeps Search comparable.
 	shunned *[]regions.PodID
 
-	comparedCaches bool // followCache has run
-	leavesPeer     bool // the destination that was shunned last is another region
+	heldSince      time.Time // when the request first passed up a free slot for its cache
+	comparedCaches bool      // followCache has run
+	leavesPeer     bool      // the destination that was shunned last is another region
 
 	deadline time.Time     // for all waiting; see Queued
 	limit    time.Duration // from which deadline was set
@@ -101,9 +102,16 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	}
 	req.Overtakes = line.Ahead > 0
-	refusal := s.claim(now)
+	refusal := s.claim(now, line.MayHold)
 	if refusal == pool.Claimed {
 		return admit.Done
+	}
+	if refusal == pool.HeldForCache {
+		s.heldSince = cmp.Or(s.heldSince, now)
+		s.known = true
+		s.tried = true
+		s.none = false
+		return admit.Hold
 	}
 	s.known = s.known || refusal != pool.UnknownModel
 	s.tried, s.none = true, refusal != pool.Full
@@ -183,9 +191,13 @@ func (s *Search) Exclude(region regions.ID) {
 }
 
 // claim tries to lease a local pod.
-func (s *Search) claim(now time.Time) pool.Refusal {
+func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
 	req := s.Request
-	lease, refusal := s.Places.Pool.Claim(now, s.local())
+	local := s.local()
+	if isContinuation := req.Same != (regions.Fingerprint{}); mayHold && !isContinuation {
+		local.HeldSince = cmp.Or(s.heldSince, now)
+	}
+	lease, refusal := s.Places.Pool.Claim(now, local)
 	if refusal == pool.AllTried && s.again != "" {
 		// The only remaining pod may just have closed an idle connection. Try it on a new one.
 		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id regions.PodID) bool { return id == s.again })
@@ -287,7 +299,7 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 	tried := s.Request.Tried
 	s.Avoid(failed, false)
 	s.Begin(now)
-	if s.claim(now) != pool.Claimed {
+	if s.claim(now, false) != pool.Claimed {
 		s.Request.Tried = tried
 		return Place{}, false
 	}

@@ -70,12 +70,7 @@ func (r *run) request(c call) regions.Request {
 	r.requests++
 	if r.Engine.generates() {
 		req.Blocks = c.blocks(r.requests)
-	}
-	for _, tokens := range [...]int{c.shared + c.history, c.prompt} {
-		if c.conversation != 0 && tokens > 0 {
-			hash := (c.conversation<<32 + uint64(tokens)) * 0x9e3779b97f4a7c15
-			req.Turns = append(req.Turns, regions.Turn{Hash: hash ^ hash>>31, Bytes: tokens * bytesPerToken})
-		}
+		req.Prefix = req.Blocks
 	}
 	return req
 }

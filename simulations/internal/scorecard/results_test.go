@@ -24,9 +24,11 @@ func plain(t *testing.T, engine Engine, tells Disclosure, slots ...int) Workload
 	return w
 }
 
-func begin(w Workload) *run {
+func begin(w Workload) *run { return beginWith(w, Untuned) }
+
+func beginWith(w Workload, policy Policy) *run {
 	r := newRun(w)
-	r.addProxies(Untuned)
+	r.addProxies(policy)
 	r.pass(time.Second)
 	return r
 }
@@ -44,13 +46,15 @@ func (r *run) finish() map[string]figures {
 }
 
 func TestShortChatsRunBesideALongContext(t *testing.T) {
-	for _, percent := range []int{55, 80} {
-		r := begin(plain(t, Continuous, TellsGauges, 25))
-		r.send(1, call{prompt: 1000 * percent, tokens: 5000, streamed: true})
-		r.pass(20 * time.Second)
-		r.send(8, call{prompt: 200, tokens: 100, streamed: true, chat: true})
-		if first := r.finish()[chatClass].meanFirst(); first > 400*ms {
-			t.Errorf("with %d%% of the cache taken, chats start after %v", percent, first)
+	for _, policy := range []Policy{Untuned, TrueSlots} {
+		for _, percent := range []int{55, 80} {
+			r := beginWith(plain(t, Continuous, TellsGauges, 25), policy)
+			r.send(1, call{prompt: 1000 * percent, tokens: 5000, streamed: true})
+			r.pass(20 * time.Second)
+			r.send(8, call{prompt: 200, tokens: 100, streamed: true, chat: true})
+			if first := r.finish()[chatClass].meanFirst(); first > 400*ms {
+				t.Errorf("%s: with %d%% of the cache taken, chats start after %v", policy, percent, first)
+			}
 		}
 	}
 }
@@ -149,13 +153,15 @@ func TestLongReasoningIsRarelyCopied(t *testing.T) {
 func TestModelsTakeTurnsOnOneServer(t *testing.T) {
 	w := plain(t, OnDemand, TellsKind, 1)
 	w.Models, w.ModelLoad = 3, 2*time.Second
-	r := begin(w)
-	r.send(100, call{model: 0, prompt: 10, tokens: 50})
-	r.send(100, call{model: 1, prompt: 10, tokens: 50})
-	r.pass(time.Minute)
-	r.send(1, call{model: 2, prompt: 10, tokens: 50, chat: true})
-	if got := r.finish(); got[chatClass].mean() > 30*time.Second || got[allOfJob].failures > 0 || r.clock.Now() > 5*time.Minute {
-		t.Errorf("200 s of work took %v, and a third model's chat %v", r.clock.Now(), got[chatClass].mean())
+	for _, policy := range []Policy{Untuned, TrueSlots} {
+		r := beginWith(w, policy)
+		r.send(100, call{model: 0, prompt: 10, tokens: 50})
+		r.send(100, call{model: 1, prompt: 10, tokens: 50})
+		r.pass(time.Minute)
+		r.send(1, call{model: 2, prompt: 10, tokens: 50, chat: true})
+		if got := r.finish(); got[chatClass].mean() > 30*time.Second || got[allOfJob].failures > 0 || r.clock.Now() > 5*time.Minute {
+			t.Errorf("%s: 200 s of work took %v, and a third model's chat %v", policy, r.clock.Now(), got[chatClass].mean())
+		}
 	}
 }
 

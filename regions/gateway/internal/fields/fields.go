@@ -23,6 +23,10 @@ type Request struct {
 	Samples, Candidates int
 	Background          bool
 	Adapters            []string
+	// CachePartition is a hash of the fields by which engines keep cached prompts apart, or 0 without any.
+	CachePartition uint64
+	// BypassesCache means that the request tells llama.cpp to read its whole prompt.
+	BypassesCache bool
 	// Forbidden names a field that the client may not send, and that cannot be left out.
 	Forbidden string
 	// Incomplete reports that a request to Triton may have fields that could not be read.

@@ -81,6 +81,9 @@ func (in *object) member(m peek.Member) (err error) {
 		return nil
 	}
 	in.kept = true
+	if m.First != 'n' && partitionsCache(m.Name, kind) {
+		in.addPartition(m.Name, value)
+	}
 	switch {
 	case m.First == 'n': // null
 	case in.depth == maxNesting, len(in.texts) == maxTexts:
@@ -89,6 +92,8 @@ func (in *object) member(m peek.Member) (err error) {
 		return (&object{Request: in.Request, body: in.body, span: value, depth: in.depth + 1}).scan(&peek.Object{Triton: true})
 	case kind == Options && m.First == '{':
 		return (&object{Request: in.Request, body: in.body, span: value, depth: in.depth + 1, own: ollamaOptions}).scan(&peek.Object{Triton: true})
+	case m.Name == "cache_prompt":
+		in.BypassesCache = m.First == 'f'
 	case kind == Context, kind == Prompt, kind == Extra:
 		in.texts = append(in.texts, text{value, kind})
 	case kind == UnnamedAdapter && value.end-value.start > maxScalar:
