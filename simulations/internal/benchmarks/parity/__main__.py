@@ -55,7 +55,7 @@ def start_agent(site: Site, row: Row, name: str, binary: Path) -> Target:
         {"name": host} | {api: f"{host}:{port}" for api, port in pod.ports.items()}
         for pod, host in zip(row.pods, site.pods, strict=True)
     ]
-    settings = dict(row.new_settings) if name == CANDIDATE else {}
+    settings = dict(row.settings)
     if row.profile:
         settings["profile"] = row.profile
     agent = {
@@ -166,7 +166,8 @@ def main() -> None:
             results[name] = measure(name, proxies, binaries)
             print_progress(name, results[name])
             if CANDIDATE in proxies and not ROWS[name].proxy_bound:
-                problems += [f"FAIL: {name}, {shortfall}" for shortfall in shortfalls(results[name])]
+                missed = shortfalls(results[name], ROWS[name].min_cold_ratio)
+                problems += [f"FAIL: {name}, {shortfall}" for shortfall in missed]
     finally:
         print(table(results, list(binaries)), flush=True)
     if with_goals:

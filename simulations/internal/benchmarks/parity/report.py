@@ -13,7 +13,8 @@ RUN_SECONDS = 40
 # A response counts toward throughput evenly over its last seconds. Otherwise a batch that ends just before or after the
 # edge of a window would move the result by several percent.
 SPREAD_SECONDS = 5
-WINDOWS = {f"First {COLD_SECONDS} s": (0, COLD_SECONDS), "Steady": (COLD_SECONDS, RUN_SECONDS)}
+COLD_WINDOW = f"First {COLD_SECONDS} s"
+WINDOWS = {COLD_WINDOW: (0, COLD_SECONDS), "Steady": (COLD_SECONDS, RUN_SECONDS)}
 
 
 class Request(NamedTuple):
@@ -56,14 +57,15 @@ def summarize(requests: Sequence[Request], start: float, end: float) -> Figures:
     return Figures(served / (end - start), failures, percentile(latencies, 0.5), percentile(latencies, 0.99))
 
 
-def shortfalls(runs: Runs) -> Iterator[str]:
+def shortfalls(runs: Runs, min_cold_ratio: float = MIN_RATIO) -> Iterator[str]:
     """Yields each way in which this build is worse than NGINX."""
     for window, edges in WINDOWS.items():
         reference, candidate = summarize(runs[REFERENCE], *edges), summarize(runs[CANDIDATE], *edges)
+        min_ratio = min_cold_ratio if window == COLD_WINDOW else MIN_RATIO
         if not reference.throughput:
             yield f"{window.lower()}: NGINX served nothing, so the row is broken"
-        elif (share := candidate.throughput / reference.throughput) < MIN_RATIO:
-            yield f"{window.lower()}: throughput is {share:.3f} of NGINX's, below {MIN_RATIO}"
+        elif (share := candidate.throughput / reference.throughput) < min_ratio:
+            yield f"{window.lower()}: throughput is {share:.3f} of NGINX's, below {min_ratio:.2f}"
         if candidate.failures > reference.failures:
             yield f"{window.lower()}: {candidate.failures} requests failed, against {reference.failures} with NGINX"
 

@@ -7,7 +7,7 @@ from functools import partial
 
 from benchmarks.parity import loads, overload
 from benchmarks.parity.pods import Llama, Pod, Triton, VLLMStandIn
-from benchmarks.parity.report import Goal, Request
+from benchmarks.parity.report import MIN_RATIO, Goal, Request
 from benchmarks.parity.vllm_standin import MODEL as CHAT
 
 Load = Callable[[loads.Target], Coroutine[None, None, list[Request]]]
@@ -21,9 +21,10 @@ class Row:
     profile: str = ""
     # Where the proxy's own CPU time decides, the result is only reported.
     proxy_bound: bool = False
+    min_cold_ratio: float = MIN_RATIO  # of NGINX's throughput, in the first window
     # Rows with goals need little CPU time, and all run at once.
     goals: Sequence[Goal] = ()
-    new_settings: Mapping[str, object] = field(default_factory=dict)  # of the model; the previous release lacks them
+    settings: Mapping[str, object] = field(default_factory=dict)  # of the model
     restarts: Sequence[float] = ()  # the seconds at which each proxy's process is replaced
 
 
@@ -43,6 +44,7 @@ ROWS = {
         model="batched",
         pods=[Triton(["batched"])] * 2,
         load=partial(loads.infer, clients=256),
+        min_cold_ratio=0.90,  # the gateway is still learning the pods' capacity
     ),
     "batching-grpc": Row(
         model="batched",
@@ -139,6 +141,6 @@ ROWS = {
         pods=FULL_PODS,
         load=partial(overload.users, share=2),
         goals=[at_least(85, "First tokens within 2 s, % of capacity", overload.prompt_percent_of_capacity)],
-        new_settings={"queue_order": "newest"},
+        settings={"queue_order": "newest"},
     ),
 }

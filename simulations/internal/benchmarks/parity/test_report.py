@@ -13,6 +13,7 @@ from benchmarks.parity.report import (
     summarize,
     table,
 )
+from benchmarks.parity.rows import ROWS
 
 
 def batches(seconds: float, delay: float = 0) -> list[Request]:
@@ -20,8 +21,8 @@ def batches(seconds: float, delay: float = 0) -> list[Request]:
     return [Request(delay + n * seconds, delay + (n + 1) * seconds) for n in range(count)] * 64
 
 
-def verdict(candidate: list[Request]) -> list[str]:
-    return list(shortfalls({REFERENCE: batches(4), CANDIDATE: candidate}))
+def verdict(candidate: list[Request], row: str = "generate") -> list[str]:
+    return list(shortfalls({REFERENCE: batches(4), CANDIDATE: candidate}, ROWS[row].min_cold_ratio))
 
 
 class TestReport(unittest.TestCase):
@@ -36,6 +37,17 @@ class TestReport(unittest.TestCase):
 
     def test_slow_start(self) -> None:
         self.assertEqual(verdict(batches(4, delay=2)), ["first 20 s: throughput is 0.900 of NGINX's, below 0.95"])
+
+    def test_only_batching_may_start_slowly(self) -> None:
+        passing = [row for row in ROWS if not verdict(batches(4, delay=1.2), row)]
+        self.assertEqual(passing, ["batching"])
+
+    def test_thresholds_of_batching(self) -> None:
+        self.assertEqual(verdict(batches(4, delay=1.8), "batching"), [])
+        late = verdict(batches(4, delay=2.2), "batching")
+        self.assertEqual(late, ["first 20 s: throughput is 0.890 of NGINX's, below 0.90"])
+        slow = verdict(batches(4.25), "batching")
+        self.assertEqual(slow, ["steady: throughput is 0.941 of NGINX's, below 0.95"])
 
     def test_failure_at_the_end(self) -> None:
         requests = [*batches(4), Request(0, RUN_SECONDS, "no response")]
