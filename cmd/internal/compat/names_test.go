@@ -23,10 +23,11 @@ func TestNames(t *testing.T) {
 
 func TestBinary(t *testing.T) {
 	bin := build(t)
+	daemons := startCluster(t, bin)
 	commands := observeOnce(func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
 	for _, r := range releases() {
 		r.baseline(t, "commands", commands)
-		r.baseline(t, "routes", func(t *testing.T, f *facts) { requestRoutes(t, f, bin, r.input()+"/requests.txt") })
+		r.baseline(t, "routes", func(t *testing.T, f *facts) { daemons.requestRoutes(t, f, r.input()+"/requests.txt") })
 	}
 }
 

@@ -151,8 +151,7 @@ func (c *cluster) request(server, method, path, body string) string {
 }
 
 // requestRoutes sends each request in a file and records the result.
-func requestRoutes(t *testing.T, f *facts, bin, requests string) {
-	c := startCluster(t, bin)
+func (c *cluster) requestRoutes(t *testing.T, f *facts, requests string) {
 	conn := must(grpc.NewClient(net.JoinHostPort(c.host, "16003"), grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials())))
 	defer conn.Close()
 	for line := range strings.Lines(string(readFile(requests))) {
