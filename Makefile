@@ -347,8 +347,8 @@ bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HA
 bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; ARGS=--help
 	$(WITH_HARNESS) python3 -m benchmarks.idle_fleet $(ARGS)
 
-# The commit of the previous release, 0.5.0. PREVIOUS names a binary to use instead.
-PREVIOUS_COMMIT := d98a3350
+# The commit of the previous release, 0.6.0. PREVIOUS names a binary to use instead.
+PREVIOUS_COMMIT := fc170710
 PREVIOUS ?=
 
 SCORECARD := go test -count=1 -timeout 30m -v ./simulations/internal/scorecard

@@ -181,6 +181,7 @@ func run(t *testing.T, program string, args ...string) string {
 func build(t *testing.T) string {
 	t.Helper()
 	if prebuilt := os.Getenv("RHUMB_TEST_BINARY"); prebuilt != "" {
+		must(os.Stat(prebuilt)) // makes the binary an input of Go's test cache
 		return prebuilt
 	}
 	bin := filepath.Join(t.TempDir(), "rhumb")

@@ -166,7 +166,14 @@ func sampleControl() *wire.Control {
 	c.Known[0].Region, c.Known[0].Model = 1, 2
 	c.Short[0].Region, c.Short[0].Model = 1, 2
 	c.Basis.Figures[0].Region, c.Basis.Figures[0].Model = 1, 2
-	for _, x := range []*wire.Times{c.Asked.Cells[0], c.Asked.Mix[0], c.Basis.Asked.Cells[0], c.Basis.Asked.Mix[0]} {
+	var counts []*wire.Times
+	for _, asked := range []*wire.Asked{c.Asked, c.Basis.Asked} {
+		counts = slices.Concat(counts, asked.Cells, asked.Mix)
+		if since060, ok := any(asked).(interface{ GetUses() []*wire.Times }); ok {
+			counts = append(counts, since060.GetUses()...)
+		}
+	}
+	for _, x := range counts {
 		x.Model, x.Cell = 2, 1
 	}
 	return c
