@@ -49,7 +49,7 @@ var lifecycleSituations = []string{
 func TestKeyLifecycle(t *testing.T) {
 	prepareLifecycles(t)
 	seeds := defaultLifecycleSeeds
-	if virtualtime.Raced { // the detector makes a seed five times as slow
+	if testing.Short() || virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = seeds[:1]
 	}
 	if *lifecycleSeeds > 0 {

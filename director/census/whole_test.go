@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/seedtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
@@ -209,7 +210,7 @@ func TestIncrementalSumMatchesFull(t *testing.T) {
 		region regions.ID
 	}{{"eu/a", "eu"}, {"eu/b", "eu"}, {"us/a", "us"}, {"ap/a", "ap"}}
 	steps := []time.Duration{0, 5 * time.Second, 5 * time.Second, time.Minute, time.Hour, 25 * time.Hour, -time.Second}
-	for seed := range uint64(40) {
+	for seed := range seedtest.Count(40) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		c, all, now, by := New(), whole{agents: map[string]*teller{}, since: map[pair]time.Time{}}, noon, home
 		for step := range 60 {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/seedtest"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
@@ -90,7 +91,7 @@ func (f healthyFleet) mayStartTwice() bool {
 // also checks that bursts take at most 1.1 times as long as under plain least connections.
 func TestHealthyEnginesLoseNoRequest(t *testing.T) {
 	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
-	seeds := *harmlessSeeds
+	seeds := seedtest.Count(*harmlessSeeds)
 	if virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = max(seeds/3, 1)
 	}

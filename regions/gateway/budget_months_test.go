@@ -19,6 +19,7 @@ import (
 	gossipwire "github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/seedtest"
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
@@ -32,7 +33,7 @@ import (
 // a budget that is about to run out.
 func TestBudgetsOverTwoMonths(t *testing.T) {
 	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
-	for seed := range uint64(2) {
+	for seed := range seedtest.Count(2) {
 		dir := t.TempDir()
 		virtualtime.Test(t, func(t *testing.T) {
 			t.Log("seed", seed)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/seedtest"
 )
 
 // TestClientsThatCacheDNSForever has a quarter of the clients cache their first answer forever.
@@ -11,7 +13,7 @@ import (
 // within two control loop delays.
 func TestClientsThatCacheDNSForever(t *testing.T) {
 	t.Parallel()
-	for seed := range 3 {
+	for seed := range seedtest.Count(3) {
 		r, err := Watch(context.Background(), parse(t, fmt.Sprintf(`
 seed: %d
 for: 4m
