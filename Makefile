@@ -215,10 +215,31 @@ export RAPID_SEED ?= 1
 # The compiler and the linker are quicker with larger heaps. Tests keep the default.
 TOOLEXEC := -toolexec='env GOGC=400 $(if $(shell command -v nice),nice)'
 
-# -count=1: a cached "ok" is no proof that this machine passes. make lint runs vet.
+# Outside CI, make test runs fewer seeds and reuses passed results. Go's test cache does not notice RAPID_SEED.
+CI ?=
+TEST_MODE = $(if $(CI),-count=1,-short $(if $(filter-out 1,$(RAPID_SEED)),-count=1))
+
+# RESULTS is the absolute path of a new folder, in which make race and make test record their results for .ci/run.
+# If make race has run first, make test leaves out the tests that it has covered.
+RESULTS ?=
+TESTLOG := .tools/bin/testlog
+RECORD_RESULTS = $(if $(RESULTS),-json | $(TESTLOG) record "$(RESULTS)/$@")
+RACE_LOG = $(if $(RESULTS),$(wildcard $(RESULTS)/race))
+SKIP_RACED = $(if $(RACE_LOG),-exec '"$(CURDIR)/$(TESTLOG)" exec "$(RACE_LOG)"')
+
+$(TESTLOG): $(wildcard cmd/internal/testlog/*.go)
+	go build -o $@ ./cmd/internal/testlog
+
+# make lint runs vet.
 .PHONY: test
-test: build ## run all tests; JOBS=2 runs fewer packages at once
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) -count=1 -vet=off -p $(JOBS) $(EVERYTHING)
+test: build $(if $(RESULTS),$(TESTLOG)) ## run all tests; CI=true runs every seed and ignores cached results, JOBS=2 runs fewer packages at once
+	packages=$$(go list -find $(EVERYTHING) $(if $(RACE_LOG),| xargs $(TESTLOG) remaining "$(RACE_LOG)")); \
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) $(TEST_MODE) $(SKIP_RACED) -vet=off -p $(JOBS) $$packages $(RECORD_RESULTS)
+
+.PHONY: test-geoip
+test-geoip: ## read MaxMind's own test databases, good and corrupt; MAXMIND=folder
+	$(if $(MAXMIND),,$(error set MAXMIND to the test-data folder of github.com/maxmind/MaxMind-DB))
+	go test -count=1 -v -run TestMaxMindsTestDatabases ./director/geo -args -maxmind "$(abspath $(MAXMIND))"
 
 # Installs a pinned CPU build of Triton, and Debian's python3 if it is missing.
 TRITON := .tools/triton
@@ -377,9 +398,12 @@ CHART_TEST = RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -vet=off .
 helm:
 	source .ci/tools/install.sh && install_program helm kubernetes-helm=4.2.0
 
-.PHONY: test-chart
-test-chart: build helm ## check the Helm chart, the Compose file, the generated Terraform, and that the plain manifests are current
+.PHONY: chart-tools
+chart-tools: helm
 	source .ci/tools/install.sh && install_program tofu opentofu=1.11.5 && install_program docker-compose docker-compose=5.5.1
+
+.PHONY: test-chart
+test-chart: build chart-tools ## check the Helm chart, the Compose file, the generated Terraform, and that the plain manifests are current
 	$(CHART_TEST) -tofu $(CURDIR)/.tools/engines/tofu/bin/tofu -compose $(CURDIR)/.tools/engines/docker-compose/bin/docker-compose
 
 .PHONY: manifests
@@ -441,10 +465,10 @@ RACE_TIMEOUT := 10m
 
 # By default, every test binary built with -race sleeps for a second before it exits.
 .PHONY: race
-race: build ## run the concurrent tests under the race detector
+race: build $(if $(RESULTS),$(TESTLOG)) ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off -p $(JOBS) \
-		-timeout $(RACE_TIMEOUT) ./simulations/world $$($(RACE_PACKAGES))
+		-timeout $(RACE_TIMEOUT) ./simulations/world $$($(RACE_PACKAGES)) $(RECORD_RESULTS)
 
 .PHONY: race-all
 race-all: ## like race, with the slow tests that it skips; run it before a release
@@ -474,7 +498,7 @@ lint: ## check format, modules, vet and style
 
 .PHONY: lint-scripts
 lint-scripts: ## lint and type-check the Python, TypeScript, JavaScript and shell code
-	.ci/lint cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD) \
+	.ci/lint .ci/run cmd/internal/compat/regenerate simulations/internal/kube/setup deploy/release/{build,check,manual,notices,debian/{postinst,prerm,postrm}} $(DASHBOARD) \
 		--check-sourced simulations/internal/guest/{build-disk,run,setup}
 	$(DASHBOARD) lint
 

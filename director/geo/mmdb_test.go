@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -343,20 +344,18 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) { openCorrupt(t, data) })
 }
 
-// testData is the variable that names a directory with MaxMind's own test databases, below geoip/maxmind-test.
-const testData = "RHUMB_TEST_DATA"
+var maxMindDir = flag.String("maxmind", "", "`folder` with MaxMind's own test databases")
 
 func TestMaxMindsTestDatabases(t *testing.T) {
-	root := filepath.Join(os.Getenv(testData), "geoip", "maxmind-test")
-	if _, err := os.Stat(root); err != nil || os.Getenv(testData) == "" {
-		t.Skipf("%s does not name a folder with geoip/maxmind-test", testData)
+	if *maxMindDir == "" {
+		t.Skip("run make test-geoip")
 	}
 	for name, ok := range map[string]bool{
 		"GeoIP2-City-Test.mmdb": true, "GeoLite2-City-Test.mmdb": true, "GeoLite2-Country-Test.mmdb": true,
 		"GeoLite2-ASN-Test.mmdb": false, "GeoIP2-City-Test-Broken-Double-Format.mmdb": false,
 		"GeoIP2-City-Test-Invalid-Node-Count.mmdb": false,
 	} {
-		m, err := Load(filepath.Join(root, name))
+		m, err := Load(filepath.Join(*maxMindDir, name))
 		if ok != (err == nil) || errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: %v", name, err)
 		}

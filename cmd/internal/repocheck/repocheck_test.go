@@ -50,6 +50,20 @@ func loadPackages(t *testing.T) []Package {
 	return packages
 }
 
+// watchFolders opens the folder of each file, so that Go's test cache notices a new file. It cannot see what git reads.
+func watchFolders(t *testing.T, files map[string][]byte) {
+	t.Helper()
+	watched := map[string]bool{}
+	for name := range files {
+		for dir := filepath.Dir(name); !watched[dir]; dir = filepath.Dir(dir) {
+			watched[dir] = true
+			if _, err := os.ReadDir(filepath.Join(root, dir)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
 func loadFiles(t *testing.T) map[string][]byte {
 	t.Helper()
 	names, err := ListFiles(t.Context(), root)
@@ -70,6 +84,7 @@ func loadFiles(t *testing.T) map[string][]byte {
 	if len(files) < 20 {
 		t.Fatalf("git lists only %d files", len(files))
 	}
+	watchFolders(t, files)
 	return files
 }
 
