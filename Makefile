@@ -332,9 +332,11 @@ test-usage: build ## compare bills with the token counts of llama-server and vLL
 	$(call python,vllm) -m suites.usage.billing
 
 .PHONY: bench-routing
-bench-routing: build ## compare cache hits and TTFT with sglang-router, vllm-router and HAProxy; ARGS=--help
+bench-routing: build ## race SMG, vllm-router, Dynamo and NGINX on simulated engines; ARGS="--traces folder" PREVIOUS=binary
 	.ci/tools/setup routing
-	$(call python,routers) -m benchmarks.routing $(ARGS)
+	go build -o bin/ ./simulations/internal/racepods ./simulations/internal/racereplay
+	$(call python,dynamo) -m unittest --quiet benchmarks.routing.test_verdict
+	$(call python,dynamo) -m benchmarks.routing $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
 
 .PHONY: bench-gateway
 bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy, Caddy and sglang-router; ARGS=--help

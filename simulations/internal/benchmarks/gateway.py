@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from benchmarks.arguments import positive
 from benchmarks.proxies import OPENAI_PORT, PROXIES, Proxy, Site, deployed_proxies, program, wait_for_port
-from benchmarks.routing import positive
 from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
 from harness.fleet import GRPC_PORT, HTTP_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
 

@@ -12,8 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks.routers import METRICS_PORT
 from harness.fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, TOOLS, Failure, Fleet, http_url
+from harness.routers import METRICS_PORT
 
 MODEL = "llama"
 OPENAI_PORT = 9000

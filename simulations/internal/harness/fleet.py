@@ -189,7 +189,9 @@ class Fleet:
         self.wait_for(http_url(host, POD_PORT) + "/v2/health/ready")
         return {"name": name, "http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "models": models}
 
-    def start_member(self, role: str, name: str, host: str, identity: str, **sections: Any) -> None:
+    def start_member(
+        self, role: str, name: str, host: str, identity: str, *, binary: Path | None = None, **sections: Any
+    ) -> None:
         seeds = [f"{director}:{GOSSIP_PORT}" for director in self.directors if director != host]
         config = {
             "log": {"level": self.log_level},
@@ -198,7 +200,7 @@ class Fleet:
             "fleet": {"ca_file": "fleet.pem", "cert_file": f"{identity}.pem", "key_file": f"{identity}.key"},
         }
         (self.folder / f"{name}.yaml").write_text(json.dumps(config | sections, indent=2))
-        self.start(name, self.rhumb, role, "--config", f"{name}.yaml")
+        self.start(name, binary or self.rhumb, role, "--config", f"{name}.yaml")
 
     def start_directors(self, count: int, rules: dict[str, Any] | None = None, **redirect: Any) -> None:
         hosts = {f"ns{n}": self.host(0, n) for n in range(1, count + 1)}

@@ -1,0 +1,1 @@
+"""The race against other LLM routers: make bench-routing."""

@@ -1,0 +1,73 @@
+"""Runs one load through all routers at once."""
+
+import argparse
+import json
+import time
+
+from benchmarks.routing import lanes, loads, machine, model
+from benchmarks.routing.prompts import Call
+from benchmarks.routing.results import Request, Run, p99, summarize
+from harness.fleet import ROOT, Failure, Fleet
+from harness.routers import Site, count_missing_tokens
+
+DRAIN_SECONDS = 40  # of the engine's time, after which a request is unfinished
+SETTLE_SECONDS = 2  # for gossip
+REQUESTS_FILE = "requests.log"  # named so that it is kept with the logs
+
+
+def start_replay(fleet: Fleet, sites: list[Site], calls: list[Call], options: argparse.Namespace) -> None:
+    speed = options.speed
+    plan = {
+        "lanes": [site.urls for site in sites],
+        "seed": options.seed,
+        "length": options.seconds / speed,
+        "drain": DRAIN_SECONDS / speed,
+        "calls": [
+            {"at": call.at / speed, "after": call.after, "pause": call.pause / speed, "body": call.body()}
+            for call in calls
+        ],
+    }
+    (fleet.folder / "plan.json").write_text(json.dumps(plan))
+    fleet.start("replay", ROOT / "bin/racereplay", "plan.json", REQUESTS_FILE)
+
+
+def finish_replay(fleet: Fleet) -> list[list[Request]]:
+    if status := fleet.processes["replay"].wait():
+        raise Failure(f"the replay exited with status {status}")
+    del fleet.processes["replay"]
+    fleet.check_running()
+    return list(json.loads((fleet.folder / REQUESTS_FILE).read_text()))
+
+
+def count_fallbacks(sites: list[Site]) -> int:
+    return sum(count_missing_tokens(site) for site in sites if site.name == "vllm-router")
+
+
+def sending_seconds(calls: list[Call], seconds: float) -> float:
+    """Returns how long requests are sent. A sample with fixed times may end early."""
+    follows_answers = any(call.pause for call in calls)
+    return seconds if follows_answers else min(seconds, calls[-1].at)
+
+
+def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
+    calls = loads.build(load, options.traces, options.pods, options.seconds, options.seed)
+    model.write(fleet.folder, options.speed)
+    sites = lanes.start(fleet, options.routers, options.pods, options.previous)
+    time.sleep(SETTLE_SECONDS)
+    fallbacks_before = count_fallbacks(sites)
+    start_replay(fleet, sites, calls, options)
+    usage = machine.watch(fleet, sending_seconds(calls, options.seconds) / options.speed)
+    requests = dict(zip(options.routers, finish_replay(fleet), strict=True))
+    return Run(
+        load=load,
+        seed=options.seed,
+        pods=options.pods,
+        seconds=options.seconds,
+        speed=options.speed,
+        routers={name: summarize(name, own, options.seconds, options.speed) for name, own in requests.items()},
+        load_average=usage.load_average,
+        cpu_busy=usage.cpu_busy,
+        cores=usage.cores,
+        late_p99=options.speed * p99([request["late"] for own in requests.values() for request in own]),
+        missing_tokens=count_fallbacks(sites) - fallbacks_before,
+    )

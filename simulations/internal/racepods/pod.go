@@ -1,0 +1,96 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"sync/atomic"
+)
+
+const (
+	modelList = `{"object":"list","data":[{"id":%q,"object":"model","owned_by":"vllm","root":%[1]q,"max_model_len":%d}]}`
+	// workerHeader selects the worker of a frontend that runs with --router-mode direct.
+	workerHeader = "X-Dynamo-Worker-Instance-Id"
+)
+
+type config struct {
+	Listen      string `json:"listen"`
+	Model       string `json:"model"`
+	FrontendURL string `json:"frontend_url"`
+	WorkerID    string `json:"worker_id"`
+	MetricsURL  string `json:"metrics_url"`
+	Blocks      int    `json:"blocks"`
+	BlockSize   int    `json:"block_size"`
+	Context     int    `json:"context"`
+}
+
+// A pod gives one worker an address and vLLM's routes. It schedules and caches nothing itself.
+type pod struct {
+	config
+	client    *http.Client
+	generated atomic.Int64
+	gauges    gaugeCache
+}
+
+func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	var err error
+	switch r.URL.Path {
+	case "/health":
+	case "/version":
+		fmt.Fprint(w, `{"version":"0.35.0"}`)
+	case "/v1/models":
+		fmt.Fprintf(w, modelList, p.Model, p.Context)
+	case "/metrics":
+		err = p.serveMetrics(w, r)
+	case "/tokenize":
+		p.tokenize(w, r, "tokens")
+	case "/v1/chat/completions/render":
+		p.tokenize(w, r, "token_ids")
+	case "/v1/chat/completions", "/v1/completions":
+		err = p.generate(w, r)
+	default:
+		http.Error(w, `{"detail":"Not Found"}`, http.StatusNotFound)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+	}
+}
+
+// generate passes a request to the worker. It returns an error only before the response has begun.
+func (p *pod) generate(w http.ResponseWriter, r *http.Request) error {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, p.FrontendURL+r.URL.Path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set(workerHeader, p.WorkerID)
+	response, err := p.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
+	w.WriteHeader(response.StatusCode)
+	p.relay(w, response.Body)
+	return nil
+}
+
+// relay copies a stream without delay, and counts its tokens.
+func (p *pod) relay(w http.ResponseWriter, stream io.Reader) {
+	controller := http.NewResponseController(w)
+	buffer := make([]byte, 4096)
+	for controller.Flush() == nil {
+		n, err := stream.Read(buffer)
+		p.generated.Add(int64(bytes.Count(buffer[:n], []byte(`"content"`))))
+		_, _ = w.Write(buffer[:n]) // the next flush reports a failure
+		if err != nil {
+			return
+		}
+	}
+}
