@@ -1,4 +1,4 @@
-"""Tests Rhumb with real vLLM: the differential suite, benchmark tools, and faults under load."""
+"""Tests Rhumb with real vLLM: the differential suite, benchmark tools, faults under load, and cache hits."""
 
 import argparse
 from collections.abc import Callable
@@ -10,10 +10,12 @@ from harness.steps import Steps
 from suites.vllm import launcher
 from suites.vllm.benchmarks import BENCHMARKS
 from suites.vllm.differential import OPENAI_CLIENTS, differential
+from suites.vllm.documents import documents
 from suites.vllm.faults import FAULTS
 from suites.vllm.region import Region
 
 DIFFERENTIAL = "differential"
+DOCUMENTS = "documents"
 PACED_STEPS: dict[str, Callable[[Region], str | None]] = {
     step.__name__.replace("_", "-"): step for step in (*BENCHMARKS, *FAULTS)
 }
@@ -24,7 +26,7 @@ def run_paced(region: Region, name: str) -> str:
 
 
 def main() -> None:
-    names = [DIFFERENTIAL, *PACED_STEPS]
+    names = [DIFFERENTIAL, *PACED_STEPS, DOCUMENTS]
     parser = argparse.ArgumentParser(prog="make test-vllm", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")
@@ -43,6 +45,9 @@ def main() -> None:
             region = Region(fleet)
             for name in paced:
                 steps.run(name, partial(run_paced, region, name))
+    if DOCUMENTS in selected:
+        with open_fleet(args.rhumb, "vllm-documents") as fleet:
+            steps.run(DOCUMENTS, partial(documents, fleet))
     steps.finish()
 
 

@@ -1,7 +1,7 @@
 """Executes the steps that vLLM's scheduler plans.
 
-If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes that long. Otherwise
-PLAINCPU_DELAY_SECONDS is added to each step.
+If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes that long, plus
+PLAINCPU_TOKEN_SECONDS for each of its tokens. Otherwise PLAINCPU_DELAY_SECONDS is added to each step.
 """
 
 import os
@@ -31,6 +31,7 @@ class Worker(WorkerBase):
         self.sequences: dict[str, Sequence] = {}
         self.adapters: set[int] = set()
         self.step_seconds = float(os.environ.get("PLAINCPU_STEP_SECONDS", 0))
+        self.token_seconds = float(os.environ.get("PLAINCPU_TOKEN_SECONDS", 0))
         self.delay_seconds = float(os.environ.get("PLAINCPU_DELAY_SECONDS", 0))
         tokenizer = Tokenizer.from_file(f"{self.model_config.model}/tokenizer.json")
         self.cycle: list[int] = tokenizer.encode(f" {PACED_WORDS}").ids
@@ -80,7 +81,7 @@ class Worker(WorkerBase):
         if not self.batch:
             return ModelRunnerOutput(req_ids=[])
         if self.step_seconds:
-            time.sleep(self.step_seconds)
+            time.sleep(self.step_seconds + self.token_seconds * step.total_num_scheduled_tokens)
             return None
         time.sleep(self.delay_seconds)
         # One sequence at a time is slower than a batch, but the results do not depend on concurrent requests.
