@@ -102,6 +102,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 	for i, m := range s.Models {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
 		m.LowInFlight, m.LowQueued = 0, 0
+		m.CacheQueries, m.CacheHits = 0, 0
 		if m.SlotsSource == regions.SlotsLearned {
 			m.Slots, m.Proven, m.Unproven = 0, 0, false // estimated slots move with the load
 		}

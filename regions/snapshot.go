@@ -149,6 +149,8 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Arrivals += b.Arrivals
 	a.Completions += b.Completions
 	a.Failures += b.Failures
+	a.CacheQueries += b.CacheQueries
+	a.CacheHits += b.CacheHits
 	a.KV, a.HasKV = max(a.KV, b.KV), a.HasKV || b.HasKV
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)

@@ -146,6 +146,10 @@ type ModelStatus struct {
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.
 	KV    Permille `json:",omitempty"`
 	HasKV bool     `json:",omitempty"`
+	// CacheHits of CacheQueries recent prompt tokens were in a prefix cache. Both are 0 if that is unknown. Only their ratio
+	// has meaning for a region, because agents that scrape the same pods report the same tokens.
+	CacheQueries uint64 `json:",omitempty"`
+	CacheHits    uint64 `json:",omitempty"`
 	// Failing is the share of new requests that the agent sends to other regions because its pods fail or
 	// stall them. It is [Whole] while they do, and falls to zero as the region recovers. It is one less than
 	// Whole while the pods are only silent, and may be busy.

@@ -46,6 +46,9 @@ nothing has arrived for two seconds.
 REQUESTS includes the QUEUED ones. TTFT is the recent time to first token, and
 SHARE is the region's part of the model's recent requests.
 
+CACHED is the prefix cache hit rate of the last five minutes' prompt tokens. The
+column appears once an engine reports it.
+
 Figures from a status that is not current are shown as "-".
 
 Below the table are the members' versions, the pods that are left out, and what
@@ -161,7 +164,7 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 type regionList []adminapi.Region
 
 // MarshalJSON writes the fields that are documented for -o json, which are a subset of the admin API's
-// fields. All but addresses, failing, slowdown_ms, follows and proven_slots are written even if they are empty.
+// fields. All but addresses, failing, slowdown_ms, follows, proven_slots and cache_hit_rate are written even if they are empty.
 func (all regionList) MarshalJSON() ([]byte, error) {
 	type model struct {
 		Name     string   `json:"name"`
@@ -175,6 +178,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		Slowdown float64  `json:"slowdown_ms,omitempty"`
 		Follows  string   `json:"follows,omitempty"`
 		Proven   *float64 `json:"proven_slots,omitempty"`
+		HitRate  *float64 `json:"cache_hit_rate,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -189,7 +193,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven, m.CacheHitRate}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))
@@ -202,27 +206,29 @@ func (all regionList) String() string {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tQUEUED\tTTFT\tSHARE\tREASON")
+	cached := optionalColumn(slices.ContainsFunc(all, hasCacheHitRate))
+	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tQUEUED\tTTFT\tSHARE\t"+cached.cell("CACHED")+"REASON")
 	for _, r := range all {
 		ago := time.Duration(r.StatusAge * float64(time.Millisecond)).Round(100 * time.Millisecond)
 		head := fmt.Sprintf("%s\t%s\t%s\t%s", r.ID, shownState(&r), r.Heard, ago)
 		if len(r.Models) == 0 {
-			fmt.Fprintf(w, "%s\t\t\t\t\t\t\t\t%s\n", head, r.Reason)
+			fmt.Fprintf(w, "%s\t\t\t\t\t\t\t\t%s%s\n", head, cached.cell(""), r.Reason)
 		}
 		for i, m := range r.Models {
 			if i > 0 {
 				head, r.Reason = "\t\t\t", ""
 			}
 			if r.Heard == "not" {
-				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s\n", head, m.Name, r.Reason)
+				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s%s\n", head, m.Name, cached.cell("-"), r.Reason)
 				continue
 			}
 			ttft := "-"
 			if m.TTFT > 0 {
 				ttft = fmt.Sprintf("%.0fms", m.TTFT)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s\n",
-				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share, shownReason(&r, &m))
+			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s%s\n",
+				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share,
+				cached.cell(formatCacheHitRate(&m)), shownReason(&r, &m))
 		}
 	}
 	_ = w.Flush() // a strings.Builder cannot fail

@@ -61,6 +61,9 @@ type Model struct {
 	KV     *float64  `json:"kv_cache,omitempty"` // mean KV cache utilization, 0 to 1; absent if no pod reports it
 	States PodCounts `json:"pods"`
 	Spills []Spill   `json:"spillover,omitempty"`
+	// CacheHitRate is the fraction of the last five minutes' prompt tokens that were in a prefix cache. It is absent if
+	// no pod has reported it.
+	CacheHitRate *float64 `json:"cache_hit_rate,omitempty"`
 	// Follows is set for a LoRA adapter or an idle model whose figures are those of another model, which it names.
 	Follows string `json:"follows,omitempty"`
 }

@@ -117,6 +117,9 @@ func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model 
 	if m.Unproven {
 		out.Proven = new(slots(m.Proven))
 	}
+	if m.CacheQueries > 0 {
+		out.CacheHitRate = new(min(1, float64(m.CacheHits)/float64(m.CacheQueries)))
+	}
 	if m.HasKV {
 		out.KV = new(fraction(m.KV))
 	}

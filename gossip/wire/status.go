@@ -232,6 +232,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		PodsDraining: uint32(s.Pods.Draining), PodsGone: uint32(s.Pods.Gone),
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
 		Proven: uint64(s.Proven), Unproven: s.Unproven,
+		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -247,6 +248,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		InFlight: m.GetInFlight(), Queued: m.GetQueued(),
 		LowInFlight: min(m.GetLowInFlight(), m.GetInFlight()), LowQueued: min(m.GetLowQueued(), m.GetQueued()), Reserves: m.GetReserves(),
 		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
+		CacheQueries: m.GetCacheQueries(), CacheHits: min(m.GetCacheHits(), m.GetCacheQueries()),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

@@ -784,12 +784,14 @@ type Model struct {
 	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
 	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
 	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
-	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`               // position of an alias's model in Status.models, from 1
-	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"` // the part of in_flight that has low priority
-	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`         // the part of queued that has low priority
-	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                            // the agent has recently had requests of higher priority
-	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                // the part of learned slots that the pods are known to run at once
-	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                            // some pods have never been full
+	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                // position of an alias's model in Status.models, from 1
+	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`  // the part of in_flight that has low priority
+	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`          // the part of queued that has low priority
+	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                             // the agent has recently had requests of higher priority
+	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                 // the part of learned slots that the pods are known to run at once
+	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                             // some pods have never been full
+	CacheQueries  uint64                 `protobuf:"varint,31,opt,name=cache_queries,json=cacheQueries,proto3" json:"cache_queries,omitempty"` // recent prompt tokens; 0 if the hit rate is unknown
+	CacheHits     uint64                 `protobuf:"varint,32,opt,name=cache_hits,json=cacheHits,proto3" json:"cache_hits,omitempty"`          // the part of cache_queries that was in a prefix cache
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1032,6 +1034,20 @@ func (x *Model) GetUnproven() bool {
 		return x.Unproven
 	}
 	return false
+}
+
+func (x *Model) GetCacheQueries() uint64 {
+	if x != nil {
+		return x.CacheQueries
+	}
+	return 0
+}
+
+func (x *Model) GetCacheHits() uint64 {
+	if x != nil {
+		return x.CacheHits
+	}
+	return 0
 }
 
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
@@ -2293,7 +2309,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xdc\x06\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa0\a\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2329,7 +2345,10 @@ const file_wire_proto_rawDesc = "" +
 	"low_queued\x18\x1b \x01(\rR\tlowQueued\x12\x1a\n" +
 	"\breserves\x18\x1c \x01(\bR\breserves\x12\x16\n" +
 	"\x06proven\x18\x1d \x01(\x04R\x06proven\x12\x1a\n" +
-	"\bunproven\x18\x1e \x01(\bR\bunprovenB\x05\n" +
+	"\bunproven\x18\x1e \x01(\bR\bunproven\x12#\n" +
+	"\rcache_queries\x18\x1f \x01(\x04R\fcacheQueries\x12\x1d\n" +
+	"\n" +
+	"cache_hits\x18  \x01(\x04R\tcacheHitsB\x05\n" +
 	"\x03_kv\"\xb8\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

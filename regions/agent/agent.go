@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/internal/provider"
@@ -106,6 +107,7 @@ type Agent struct {
 	facts atomic.Pointer[scale.Facts] // inputs of the autoscaling metric; nil until first collected
 
 	inventory     *inventory.Inventory
+	cacheHits     hitrate.Meter
 	catalog       atomic.Pointer[catalog] // replaced under podsMu
 	names         fleetNames
 	newSources    chan []discovery.Source // passes new sources from Reload to discover; capacity 1

@@ -109,6 +109,7 @@ func (a *Agent) assembleProbes() {
 		dial = link.Dialer().DialContext
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
+	a.inventory.OnCacheUse = a.countScrapedHits
 
 	scrapes := signals.DefaultOptions()
 	scrapes.Slots = pool.DefaultOptions().DefaultSlots
@@ -222,6 +223,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	a.clients = clients.New(o.Now())
 	gw.Arrived = a.recordArrival
 	a.records.connect(&gw)
+	a.watchResponseHits(&gw)
 	a.gateway = gateway.New(gw)
 	handler := a.records.track(a.gateway)
 	if o.Intercept != nil {

@@ -147,7 +147,8 @@ var engines = []Engine{
 		Metrics: Metrics{
 			Path: "/metrics", Running: "sglang:num_running_reqs", Waiting: "sglang:num_queue_reqs", KVCache: "sglang:token_usage",
 			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority", Generated: "sglang:realtime_tokens_total",
-			Open: "sglang:http_requests_active",
+			Open:         "sglang:http_requests_active",
+			CacheQueries: "sglang:prompt_tokens_total", CacheHits: "sglang:cached_tokens_total",
 		},
 		AdapterSelector: ":",
 		Chat:            Generation{Continues: Always, Unlimited: true},
@@ -237,6 +238,7 @@ var vllm = Engine{
 	Metrics: Metrics{
 		Path: "/metrics", Running: "vllm:num_requests_running", Waiting: "vllm:num_requests_waiting", KVCache: "vllm:kv_cache_usage_perc",
 		Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"}, Generated: "vllm:generation_tokens_total",
+		CacheQueries: "vllm:prefix_cache_queries_total", CacheHits: "vllm:prefix_cache_hits_total",
 	},
 	Chat:       Generation{Continues: Always, Unlimited: true},
 	Completion: Generation{Continues: Always},

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
 )
 
 // Metrics locates an engine's gauges. A name is empty if there is no such gauge or label.
@@ -20,6 +21,9 @@ type Metrics struct {
 	KVCache string `json:"kv_cache,omitempty"`
 	// Generated is a counter that rises with every token while a request runs, and not only when it ends.
 	Generated string `json:"generated,omitempty"`
+	// CacheQueries counts the prompt tokens that were looked up in the prefix cache, and CacheHits those that were found.
+	CacheQueries string `json:"-"`
+	CacheHits    string `json:"-"`
 	// Open counts the HTTP requests in progress, by their label "method". It is for an engine that updates Running only
 	// between steps, and so omits a prompt that it is reading.
 	Open string `json:"-"`
@@ -59,6 +63,8 @@ type Page struct {
 	Asleep bool
 	// Generated is the sum of the counters of generated tokens, or 0 if there are none.
 	Generated int64
+	// Cache is the sum of the prefix cache's counters.
+	Cache hitrate.Tokens
 	// Open is the number of requests for generation that the server holds, or 0 if it does not say.
 	Open int
 	// Slots, Pool, Workers, Held and WorkerNames are from a router's gauges; see [Metrics].
@@ -88,8 +94,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	caches := map[regions.ModelName]float64{}
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
-		if name == m.Generated {
-			page.Generated += int64(value)
+		if page.addCounter(&m, name, value) {
 			continue
 		}
 		if name == m.Open {
@@ -127,6 +132,21 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	return page, nil
 }
 
+// addCounter records a sample if it is of a counter, and reports whether it is.
+func (p *Page) addCounter(m *Metrics, name string, value float64) bool {
+	switch name {
+	case m.Generated:
+		p.Generated += int64(value)
+	case m.CacheQueries:
+		p.Cache.Prompt += uint64(value)
+	case m.CacheHits:
+		p.Cache.Cached += uint64(value)
+	default:
+		return false
+	}
+	return true
+}
+
 // addPoolGauge records a sample that describes a router's workers. It reports whether the sample says nothing of a model.
 func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of regions.ModelName) bool {
 	switch string(s.Metric[model.MetricNameLabel]) {
@@ -151,7 +171,7 @@ func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of regions.ModelName) b
 // samples returns the samples of the engine's gauges.
 func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
-	names := [...]string{m.Running, m.Waiting, m.KVCache, m.Sleep, m.Generated, m.Open, m.Slots, m.Workers, m.Held, m.PerWorker}
+	names := [...]string{m.Running, m.Waiting, m.KVCache, m.Sleep, m.Generated, m.Open, m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
 			if slices.Contains(names[:], string(line[:end])) {
@@ -171,9 +191,12 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 func (m Metrics) byReplica(samples model.Vector) map[model.Fingerprint]*model.Sample {
 	replicas := map[model.Fingerprint]*model.Sample{}
 	for _, s := range samples {
-		counter := string(s.Metric[model.MetricNameLabel]) == m.Generated
+		name := string(s.Metric[model.MetricNameLabel])
+		ofCache := name == m.CacheQueries || name == m.CacheHits
+		counter := ofCache || name == m.Generated
 		valid := s.Value >= 0 && (s.Value <= maxGauge || counter && s.Value <= maxCounter) // false for NaN
-		if !valid || s.Metric[model.LabelName(m.Breakdown)] != "" {
+		repeatsTotal := !ofCache && s.Metric[model.LabelName(m.Breakdown)] != ""           // the cache's counters have no total
+		if !valid || repeatsTotal {
 			continue
 		}
 		for _, label := range m.Shards {

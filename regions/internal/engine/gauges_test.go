@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
 )
 
 var gaugePages = []struct {
@@ -37,6 +38,26 @@ sglang:num_queue_reqs{model_name="m",priority="1"} 5
 	{NIM, "", map[regions.ModelName]Gauges{}},
 	{NIM, "num_requests_running 3\nnum_requests_waiting -1\ngpu_cache_usage_perc NaN\n", map[regions.ModelName]Gauges{"": {3, -1, -1}}},
 	{NIM, "num_requests_running{a 1\n", nil},
+}
+
+func TestParseCacheCounters(t *testing.T) {
+	for name, page := range map[string]string{
+		VLLM: `vllm:prefix_cache_queries_total{engine="0",model_name="m"} 3e+09
+vllm:prefix_cache_queries_total{engine="1",model_name="m"} 1e+09
+vllm:prefix_cache_hits_total{engine="0",model_name="m"} 3e+06
+vllm:prefix_cache_hits_created{engine="0",model_name="m"} 1.8e+09
+`,
+		SGLang: `sglang:prompt_tokens_total{model_name="m",priority="0"} 3e+09
+sglang:prompt_tokens_total{model_name="m",priority="1"} 1e+09
+sglang:cached_tokens_total{cache_source="device",model_name="m",priority="0"} 2e+06
+sglang:cached_tokens_total{cache_source="host",model_name="m",priority="0"} 1e+06
+`,
+	} {
+		got, err := Named(name).Metrics.Parse([]byte(page))
+		if want := (hitrate.Tokens{Prompt: 4e9, Cached: 3e6}); err != nil || got.Cache != want {
+			t.Errorf("%s: got %v, %v; want %v", name, got.Cache, err, want)
+		}
+	}
 }
 
 func TestParseGauges(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/adaptive"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -42,6 +43,9 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Inventory inspects a set of pods. It is safe for concurrent use.
 type Inventory struct {
+	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
+	OnCacheUse func(regions.ModelName, hitrate.Tokens)
+
 	dial     DialFunc
 	requests func(regions.PodID) int
 	timeouts Timeouts
@@ -82,6 +86,8 @@ type state struct {
 	asleep bool // according to its last metrics
 	kept   *keptConns
 	survey survey
+
+	cacheCounters *hitrate.Tokens // from its last metrics; nil before the first
 
 	distance     adaptive.Distance
 	indexDue     time.Time         // see indexRest

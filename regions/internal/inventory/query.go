@@ -48,6 +48,7 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
 	if len(models) == 1 && e.Metrics.ModelLabel == "" { // a server may list one model under several names
+		v.reportCacheUse(at, s.server.Models, gauges.Cache)
 		only := slices.Collect(maps.Values(models))[0]
 		clear(models)
 		for _, m := range s.server.Models {

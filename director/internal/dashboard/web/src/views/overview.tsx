@@ -81,7 +81,10 @@ function podsInRotation({ pods_taking: taking, pods }: Model): string {
 export const modelColumn = (overview: Overview): Column<Pool> =>
   ["Model", ({ model }) => <><strong>{model.name}</strong><Aliases overview={overview} model={model.name} /></>, "first"];
 
-export const poolColumns: Column<Pool>[] = [
+const cacheHitsColumn: Column<Pool> =
+  ["Cache hits", ifFresh((model) => (model.cache_hit_rate === undefined ? missing : percent(model.cache_hit_rate))), "number wide"];
+
+export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
   ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
   ["Load", ({ region, model }) => isStale(region)
     ? <NoStatus region={region} />
@@ -89,6 +92,7 @@ export const poolColumns: Column<Pool>[] = [
   ["Pods", ifFresh(podsInRotation), "number wide"],
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
   ["TTFT", ifFresh((model) => (model.ttft_ms ? duration(model.ttft_ms) : missing)), "number wide"],
+  ...(pools.some(({ model }) => model.cache_hit_rate !== undefined) ? [cacheHitsColumn] : []),
   ["Errors/s", ifFresh((model) => decimal(model.errors_per_second)), "number wide"],
   ["Share", ifFresh((model) => percent(model.traffic_share)), "number wide"],
   ["Rerouting", ({ region, traffic }) => <Rerouting region={region} models={traffic ? [traffic] : []} />, "detours wide below"],
@@ -117,7 +121,7 @@ function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffi
       </>
     }>
       <Table label={`Regions with ${traffic.model}`} rows={pools} id={(pool) => pool.region.id} limit={6}
-        columns={[["Region", (pool) => <RegionLink id={pool.region.id} />, "first"], ...poolColumns]} />
+        columns={[["Region", (pool) => <RegionLink id={pool.region.id} />, "first"], ...poolColumns(pools)]} />
     </Card>
   );
 }

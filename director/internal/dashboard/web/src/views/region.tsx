@@ -89,7 +89,7 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
       <ActiveOverrides overrides={overview.overrides.filter((override) => override.region === region.id)} />
       <Card title="Models">
         <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
-          columns={[modelColumn(overview), ...poolColumns]} />
+          columns={[modelColumn(overview), ...poolColumns(pools)]} />
       </Card>
       <Pods region={region.id} />
       {activity.data && activity.data.causes.length > 0 && <Causes activity={activity.data} byRegion={false} />}

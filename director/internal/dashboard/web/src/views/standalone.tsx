@@ -21,7 +21,7 @@ export function StandaloneView({ overview, params }: ViewProps) {
       {model && (
         <Card title="Models">
           <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}
-            columns={[modelColumn(overview), ...poolColumns.filter(([title]) => !fleetColumns.includes(title))]} />
+            columns={[modelColumn(overview), ...poolColumns(pools).filter(([title]) => !fleetColumns.includes(title))]} />
         </Card>
       )}
       <Pods region={region.id} />

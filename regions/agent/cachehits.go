@@ -1,0 +1,30 @@
+package agent
+
+import (
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+func (a *Agent) countScrapedHits(model regions.ModelName, growth hitrate.Tokens) {
+	a.cacheHits.AddScraped(a.opts.Now(), model, growth)
+}
+
+// watchResponseHits makes a gateway with the given options also pass its records to countResponseHits.
+func (a *Agent) watchResponseHits(o *gateway.Options) {
+	store := o.Record
+	o.Record = func(r *usage.Record) {
+		a.countResponseHits(r)
+		store(r)
+	}
+}
+
+// countResponseHits counts a request's prompt if a local pod has served it and reported its size.
+func (a *Agent) countResponseHits(r *usage.Record) {
+	isLocal := r.Pod != "" && r.SpilledTo == "" && r.Provider == ""
+	if isLocal && !r.Estimated {
+		tokens := hitrate.Tokens{Prompt: uint64(r.Input), Cached: uint64(r.Cached)}
+		a.cacheHits.AddResponse(r.Time, regions.ModelName(r.Model), regions.PodID(r.Pod), tokens)
+	}
+}
