@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
-// optionalColumn is a column of a table, and true if it is shown.
+// optionalColumn reports whether a column of a table is shown.
 type optionalColumn bool
 
 // cell returns text with its separator, or nothing if the column is hidden.

@@ -28,7 +28,10 @@ MEASURED_QUESTIONS = 200
 WORDS = ("red", "blue", "green", "black", "white", "brown", "yellow", "orange")  # one token each
 
 # A block has 64 tokens, so a pod caches about half of the documents.
-FLAGS = ("--hf-overrides", '{"num_hidden_layers": 1}', "--max-model-len", "2048", "--num-gpu-blocks-override", "170")
+FLAGS = (
+    *("--hf-overrides", '{"num_hidden_layers": 1}', "--max-model-len", "2048", "--num-gpu-blocks-override", "170"),
+    "--enable-scale-out",  # for the route from which vllm-router gets a chat's tokens
+)
 ENVIRONMENT = {"PLAINCPU_STEP_SECONDS": "0.05", "PLAINCPU_TOKEN_SECONDS": "0.0003", "VLLM_SERVER_DEV_MODE": "1"}
 
 
