@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.fleet import ADMIN_PORT, GOSSIP_PORT, HTTP_PORT, TOOLS, Fleet, http_url
-from harness.observe import sum_metric
+from harness.observe import sum_metric, wait_until
 
 METRICS_PORT = 29000
 
@@ -58,6 +58,11 @@ def start_rhumb(site: Site, binary: Path) -> None:
             http_url(host, ADMIN_PORT) + "/api/v1/pods",
             lambda page: [pod["state"] for pod in page] == ["ready"] * len(site.pods),
         )
+    wait_until(lambda: min(map(count_members, site.hosts)) == len(site.hosts), f"{site.name}'s agents had joined", 20)
+
+
+def count_members(host: str) -> float:
+    return sum_metric(http_url(host, ADMIN_PORT), r'rhumb_gossip_members\{.*state="alive"')
 
 
 def start_cache_aware(site: Site, package: str) -> None:
