@@ -27,7 +27,7 @@ const (
 	// rereadWeight is the cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
 	// The copy also evicts other prompts. With a low weight, a busy region tips into a state in which requests move because
 	// of the waits that other moved requests cause.
-	rereadWeight = 8
+	rereadWeight = 16
 
 	// On a pod that has a whole such prompt to read first, reading again costs 1 + behindWeight times as much. While all pods
 	// are behind, as after a cold start, a move only adds to their work.
@@ -36,7 +36,7 @@ const (
 	// New bytes cost 1 + churnWeight times as much on a pod that was sent the mean of recent bytes as on one that was sent
 	// none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
 	// may have had all requests.
-	churnWeight = 2
+	churnWeight = 3
 	maxChurn    = 2
 
 	// A new conversation that shares at most shortHead bytes, such as a system prompt, may begin on a pod below unusedChurn at
@@ -52,8 +52,8 @@ const (
 	crowdingWeight = 3
 
 	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
-	// about as long as an unused pod would need to read the text.
-	ownDelayWeight = rereadWeight * (1 + laterRequests)
+	// about twice as long as an idle pod would need to read the text.
+	ownDelayWeight = rereadWeight * (1 + laterRequests) / 2
 
 	// backlogShare of a pod's prompts is still unread on average, since a prompt counts until its first token.
 	backlogShare = 0.5
@@ -63,7 +63,7 @@ const (
 	maxAhead = 6
 
 	// forgoneShare is the part of the requests' losses that pays for reading a text again. The rest may be chance.
-	forgoneShare = 0.5
+	forgoneShare = 0.2
 
 	// minRereadShare of the cost of reading again always counts, so that a cache decides between otherwise equal pods.
 	minRereadShare = 0.001
@@ -142,7 +142,7 @@ func (p *placement) costs(c *Candidate) (ifCached, reread float64) {
 		return ifCached, 0
 	}
 	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
-	return ifCached, delayed * rereadWeight * float64(missing) * (1 + churn) * (1 + behindWeight*behind)
+	return ifCached, delayed * rereadWeight * float64(missing) * (1 + behindWeight*behind)
 }
 
 // churn returns the bytes that a pod was recently sent, relative to the candidates' mean.

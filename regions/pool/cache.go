@@ -51,6 +51,28 @@ func (l *Lease) mayMiss() bool {
 	return l.uncached > 2*max(1, fresh)
 }
 
+// exclusiveBytesLocked returns how much of what the chosen candidate has cached is not known to be on all the others too.
+func (p *Pool) exclusiveBytesLocked(chosen int) int {
+	cached := p.candidates[chosen].Cached
+	if cached == 0 || len(p.candidates) == 1 {
+		return cached
+	}
+	common := cached
+	for i := range p.candidates {
+		common = min(common, p.candidates[i].Cached)
+	}
+	return cached - common
+}
+
+// paceDespiteMiss returns the part of a stream's relative time to first token that an eviction of its text cannot explain.
+// Ejecting a pod for its misses would move all its conversations, and overflow the next pod's cache.
+func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
+	if pace <= regions.Whole || l.exclusive == 0 {
+		return pace
+	}
+	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.uncached)/int64(l.uncached+l.exclusive)))
+}
+
 // learnRetention corrects the cache estimates from the token counts of a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 	if l.forecast != nil {

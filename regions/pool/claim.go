@@ -94,6 +94,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	l := p.occupyLocked(now, p.backends[i], req, p.candidates[i].Cached)
 	l.reuses = reuses
+	l.exclusive = p.exclusiveBytesLocked(i)
 	return l, Claimed
 }
 

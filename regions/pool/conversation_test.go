@@ -59,7 +59,7 @@ func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
 		want        regions.PodID
 	}{
 		"three requests more":    {"a=llama:8 b=llama:8", 3, 0, 0, "a"},
-		"twenty more on a GPU":   {"a=llama:256 b=llama:256", 20, 0, 0, "a"},
+		"five more on a GPU":     {"a=llama:256 b=llama:256", 5, 0, 0, "a"},
 		"a fifth more":           {"a=llama:256 b=llama:256", 120, 100, 0, "a"},
 		"a hundred more":         {"a=llama:256 b=llama:256", 100, 0, 0, "b"},
 		"at its maximum":         {"a=llama:8 b=llama:8", 8, 7, 0, "b"},

@@ -44,6 +44,7 @@ type Lease struct {
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
 	work      int  // uncached plus the uncached bytes of earlier streams awaiting a first token
+	exclusive int  // cached bytes that other pods lack
 	sampled   bool // its wait for the first token is in the model's speed; guarded by the pool's lock
 	streaming bool // counted in backend.streaming; guarded by the pool's lock
 
@@ -107,7 +108,8 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 		return
 	}
 	l.sampleSpeed(now, ttft)
-	l.recordFirstByte(now, ttft, o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft)))
+	pace := o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft))
+	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
 }
 
 // recordFirstByte records the absolute and relative latency of a response's

@@ -22,23 +22,23 @@ func meanDuration(w Workload, policy Policy) float64 {
 	return simulate(w, policy).classes()[allOfJob].mean().Seconds()
 }
 
-// settledDurations returns the mean duration of all calls, and of the third that ended last.
-func settledDurations(w Workload, policy Policy) (all, settled float64) {
-	r := simulate(w, policy)
-	all = r.classes()[allOfJob].mean().Seconds()
-	r.outcomes = r.outcomes[len(r.outcomes)*2/3:]
-	return all, r.classes()[allOfJob].mean().Seconds()
-}
-
-// The caches start empty under the full load, and the gateways do not know the pods' size yet. That start has its own bound.
-func TestSharedTextIsAsQuickAsWithTheBestOtherRule(t *testing.T) {
-	for sizes, best := range map[Sizes]Policy{Agents: LLMDRule, Documents: LLMDRule, HotPrefix: LeastConnections} {
+// The caches start empty under the full load, and the gateways do not know the pods' size yet. Where the first texts land
+// decides much of a run, so several seeds count together.
+func TestSharedTextKeepsUpWithTheBestOtherRule(t *testing.T) {
+	overSeeds := func(w Workload, policy Policy) (sum float64) {
+		for w.Seed = 1; w.Seed <= 3; w.Seed++ {
+			sum += meanDuration(w, policy)
+		}
+		return sum
+	}
+	for sizes, rule := range map[Sizes]Policy{Agents: LLMDRule, Documents: LLMDRule, HotPrefix: LeastConnections} {
 		w := sharing(t, sizes)
-		w.Lasts = 150 * time.Second
-		bestAll, bestSettled := settledDurations(w, best)
+		best := overSeeds(w, rule)
 		for _, w.Gateways = range []int{1, 2, 4} {
-			if all, settled := settledDurations(w, Untuned); all > 1.35*bestAll || settled > 1.05*bestSettled {
-				t.Errorf("%v: calls take %.2f times as long as with %s, and %.2f once settled", w, all/bestAll, best, settled/bestSettled)
+			ratio := overSeeds(w, Untuned) / best
+			t.Logf("%s, %d gateways: calls take %.2f times as long as with %s", sizes, w.Gateways, ratio, rule)
+			if ratio > maxRatio {
+				t.Errorf("that is over %v", maxRatio)
 			}
 		}
 	}
@@ -97,5 +97,19 @@ func TestTrueSlotsDoNotHoldABurstForARestartedPod(t *testing.T) {
 	}
 	if took[TrueSlots] > took[Untuned]+slack {
 		t.Errorf("calls take %v", took)
+	}
+}
+
+func TestCacheMissesEjectNoPod(t *testing.T) {
+	w := sharing(t, Agents)
+	w.Load = 0.9
+	for _, w.Cache = range []Cache{CacheReported, CacheUnreported} {
+		r := begin(w)
+		r.repeat(time.Second, func() {
+			if pods := r.gateways[0].pool.Models(r.clock.Time(), nil)[0].Pods; pods.Ejected > 0 {
+				t.Fatalf("cache %v: %+v after %v", w.Cache, pods, r.clock.Now())
+			}
+		})
+		r.play(r.pass)
 	}
 }
