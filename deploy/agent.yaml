@@ -145,10 +145,10 @@ agent:
   # Body fields and headers that clients may send although they steer an engine.
   # allow_controls: [id_slot]        (for example)
 
-  # Load balancing algorithm: least-connections, cache-aware, round-robin, weighted, ip-hash,
-  # uri-hash, peak-ewma, lanes or hash. Use cache-aware for long documents that clients share. With
+  # Load balancing algorithm: cache-aware, least-connections, round-robin, weighted, ip-hash,
+  # uri-hash, peak-ewma, lanes or hash. Only cache-aware counts what a pod has cached. With
   # hash, each model's affinity setting selects the hash key. A model can override the algorithm.
-  # balance: least-connections
+  # balance: cache-aware
 
   # Find a pod's slots from Triton's configuration or from measurements, if none are reported or
   # configured. With false, such a pod gets at most 8 requests at a time.

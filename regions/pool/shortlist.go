@@ -112,9 +112,9 @@ func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != ni
 func (p *Pool) matchLocked(now time.Time, s *backend, req *regions.Request) kvcache.Match {
 	maxAge := now.Sub(s.cache.emptied)
 	if len(s.model.backends) <= scanLimit {
-		return p.options.Prefixes.Find(now, string(s.pod.id), req).Within(maxAge)
+		return kvcache.Within(maxAge, p.options.Prefixes.Find(now, string(s.pod.id), req))
 	}
-	return p.options.Prefixes.FindHinted(now, string(s.pod.id), req, &p.hints).Within(maxAge)
+	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(s.pod.id), req, &p.hints))
 }
 
 // recordHintsLocked records where a prompt went. It begins well before the pool needs the hints, so that

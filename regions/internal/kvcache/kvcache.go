@@ -26,8 +26,8 @@ type Match struct {
 	Continues bool
 }
 
-// Within returns the part of the match that may have been sent within maxAge.
-func (m Match) Within(maxAge time.Duration) Match {
+// Within returns the part of a match that may have been sent within maxAge.
+func Within(maxAge time.Duration, m Match) Match {
 	switch { // an age may be up to a second too high
 	case m.Whole.Age-time.Second <= maxAge:
 		return m
