@@ -52,9 +52,10 @@ func TestConversationsKeepTheirPodAcrossAgents(t *testing.T) {
 	var histories []string
 	var homes []regions.PodID
 	for i := range 3 {
-		history := fmt.Sprintf(`[{"role":"user","content":%q}`, strings.Repeat(fmt.Sprint("question ", i), 300))
+		question := strings.Repeat(fmt.Sprint("question ", i), 300)
+		history := fmt.Sprintf(`[{"role":"user","content":%q}`, question)
 		var h prefix.Hasher
-		_, _ = h.Write([]byte(history))
+		_, _ = h.Write([]byte(`role","user","content","` + question + `","`)) // as the gateway hashes it
 		var home regions.PodID
 		// A report may be lost, so repeat the turn until the second agent has learned of it.
 		regionstest.Eventually(t, testTimeout, func() bool {

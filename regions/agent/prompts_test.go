@@ -80,9 +80,9 @@ func (s *site) wantAnswer(prompt, want string) {
 func TestConversationsKeepTheirPodsByDefault(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		s := m.startOnContexts(&contextPod{name: "a", context: 1e6}, &contextPod{name: "b", context: 1e6}, &contextPod{name: "c", context: 1e6})
-		system, homes := strings.Repeat("Follow the rules. ", 2000), map[string]bool{}
+		system, homes := strings.Repeat("Follow the rules. ", 200), map[string]bool{}
 		for _, question := range []string{"one", "two", "three"} {
-			texts := []string{system, question}
+			texts := []string{system, strings.Repeat(question+" ", 200)}
 			home := s.answerTo(texts...)
 			homes[home] = true
 			for range 3 {

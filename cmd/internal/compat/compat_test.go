@@ -108,6 +108,7 @@ var changedDefaults = map[string]string{
 	"agent.zone.ttl = 20s":                             "agent.zone.ttl = 5s",
 	"agent.agent.limits.queue_wait = 30s":              "agent.agent.limits.queue_wait = 0s",
 	"agent.agent.limits.connections_per_client = 2000": "agent.agent.limits.connections_per_client = 12000",
+	`agent.agent.balance = "least-connections"`:        `agent.agent.balance = "cache-aware"`,
 }
 
 // baseline runs a subtest that requires observe to produce every line of the release's name.txt.
