@@ -71,10 +71,10 @@ const (
 
 // Select implements [Selector].
 func (CacheAware) Select(now time.Time, req regions.Request, among []Candidate) int {
-	p := newPlacement(&req, among)
-	if len(req.Prefix) == 0 || p.longest == 0 {
+	if len(req.Prefix) == 0 || !anyCached(among) {
 		return LeastConnections{}.Select(now, req, among)
 	}
+	p := newPlacement(&req, among)
 	best := cheapest(among, func(c *Candidate) float64 {
 		ifCached, reread := p.costs(c)
 		return ifCached + max(reread-c.Record.credit(), minRereadShare*reread)
@@ -89,28 +89,38 @@ func (CacheAware) Select(now time.Time, req regions.Request, among []Candidate) 
 	return best
 }
 
+func anyCached(among []Candidate) bool {
+	for i := range among {
+		if among[i].Cached > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // placement holds what the candidates for one request have in common.
 type placement struct {
-	promptBytes  int
-	streams      bool
-	longest      int                // the most bytes that a candidate has cached
-	continues    bool               // those bytes are the previous turn of a conversation
-	holderIsIdle bool               // that candidate has no request
-	largest      regions.MilliSlots // the highest weight
-	meanRecent   float64            // of recentPerSlot
+	promptBytes int
+	streams     bool
+	longest     int                // the most bytes that a candidate has cached
+	holder      *Candidate         // the least loaded of those that have so many
+	largest     regions.MilliSlots // the highest weight
+	meanLoad    float64
+	meanRecent  float64 // of recentPerSlot
 }
 
 func newPlacement(req *regions.Request, among []Candidate) placement {
-	p := placement{promptBytes: req.PromptBytes, streams: req.Streams}
+	p := placement{promptBytes: req.PromptBytes, streams: req.Streams, holder: &among[0]}
 	for i := range among {
 		c := &among[i]
-		if c.Cached > p.longest {
+		isLessLoadedHolder := c.Cached == p.longest && load(c) < load(p.holder)
+		if c.Cached > p.longest || isLessLoadedHolder {
 			p.longest = c.Cached
-			p.continues = c.Continues
-			p.holderIsIdle = c.InFlight == 0
+			p.holder = c
 		}
 		p.largest = max(p.largest, c.ModelSlots)
 		p.meanRecent += recentPerSlot(c)
+		p.meanLoad += load(c) / float64(len(among))
 	}
 	p.meanRecent /= float64(len(among))
 	return p
@@ -127,8 +137,8 @@ func (p *placement) costs(c *Candidate) (ifCached, reread float64) {
 	service := float64(c.ServiceBytes)
 
 	work := float64(max(1, p.promptBytes-p.longest))
-	if staysUndisturbed := p.continues && p.holderIsIdle && 2*p.longest > p.promptBytes; !staysUndisturbed {
-		work *= 1 + churnWeight*churn
+	if staysUndisturbed := p.holder.Continues && p.holder.InFlight == 0 && 2*p.longest > p.promptBytes; !staysUndisturbed {
+		work *= 1 + churnWeight*max(churn, p.excessLoad(c))
 	}
 	work += crowdingWeight * service * float64(regions.Slots(1)) / float64(p.largest)
 	ownDelay := slowness*(1+roundsAhead(c))*service - service
@@ -138,7 +148,8 @@ func (p *placement) costs(c *Candidate) (ifCached, reread float64) {
 	ifCached = delayed*work + ownDelayWeight*ownDelay
 
 	missing := p.longest - c.Cached
-	if !p.continues && churn < unusedChurn && missing <= shortHead {
+	opensUnusedPod := !p.holder.Continues && churn < unusedChurn && missing <= shortHead
+	if opensUnusedPod {
 		return ifCached, 0
 	}
 	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
@@ -151,6 +162,15 @@ func (p *placement) churn(c *Candidate) float64 {
 		return 0
 	}
 	return min(recentPerSlot(c)/p.meanRecent, maxChurn)
+}
+
+// excessLoad returns a pod's load relative to the candidates' mean if it is higher by over a request, and otherwise 0. Such a pod
+// may have been sent few bytes only because it is slow.
+func (p *placement) excessLoad(c *Candidate) float64 {
+	if load(c) <= p.meanLoad+1/float64(c.ModelSlots) {
+		return 0
+	}
+	return min(load(c)/p.meanLoad, maxChurn)
 }
 
 // roundsAhead returns how many service times the request would wait for a slot inside the pod.

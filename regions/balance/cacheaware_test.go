@@ -37,7 +37,7 @@ func TestTextIsCopiedOnlyToAPodThatKeepsBeingPassedOver(t *testing.T) {
 				cold.Record.Claimed()
 			}
 		}
-		if copiedSoon := stayed > 100 && stayed < 300; copiedSoon == getsOtherRequests {
+		if copiedSoon := stayed > 30 && stayed < 100; copiedSoon == getsOtherRequests {
 			t.Errorf("other requests %t: %d requests stayed", getsOtherRequests, stayed)
 		}
 	}

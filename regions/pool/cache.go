@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"math"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -12,6 +13,7 @@ import (
 type cache struct {
 	retention kvcache.Retention
 	sent      kvcache.Fading // prompt bytes
+	hasHit    bool           // a response has reported cached tokens
 	emptied   time.Time      // when the engine last started or loaded another version
 	match     kvcache.Match  // scratch space for Claim
 }
@@ -51,6 +53,32 @@ func (l *Lease) mayMiss() bool {
 	return l.uncached > 2*max(1, fresh)
 }
 
+// A pod is crowded if it has over crowdedFactor times the requests per slot of another candidate, plus crowdedSlack requests.
+const (
+	crowdedFactor = 2
+	crowdedSlack  = 4
+)
+
+// doubtCrowdedCachesLocked ignores the cache of a crowded pod of which nothing else is known. Without first tokens, gauges or
+// reported hits, the pod may have a long queue and no cache at all.
+func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request) {
+	if len(req.Prefix) == 0 || req.Streams {
+		return
+	}
+	lowest := math.Inf(1)
+	for i := range p.candidates {
+		c := &p.candidates[i]
+		lowest = min(lowest, float64(c.InFlight)/float64(c.ModelSlots))
+	}
+	for i, s := range p.backends {
+		c := &p.candidates[i]
+		isOpaque := !s.cache.hasHit && now.Sub(s.gauged) >= gaugesFor
+		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
+			c.Cached = 0
+		}
+	}
+}
+
 // exclusiveBytesLocked returns how much of what the chosen candidate has cached is not known to be on all the others too.
 func (p *Pool) exclusiveBytesLocked(chosen int) int {
 	cached := p.candidates[chosen].Cached
@@ -76,6 +104,7 @@ func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
 // learnRetention corrects the cache estimates from the token counts of a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 	if l.forecast != nil {
+		l.backend.cache.hasHit = l.backend.cache.hasHit || out.CachedTokens > 0
 		l.backend.cache.retention.Learn(now, *l.forecast, out)
 		l.backend.model.retention.Learn(now, *l.forecast, out)
 	}

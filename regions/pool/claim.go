@@ -80,6 +80,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		return p.claimSlotlessLocked(), Claimed
 	}
 	p.addWarmPodsLocked(now, req)
+	p.doubtCrowdedCachesLocked(now, req)
 	p.preferLargeContextsLocked(m, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {

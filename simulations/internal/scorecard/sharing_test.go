@@ -113,3 +113,16 @@ func TestCacheMissesEjectNoPod(t *testing.T) {
 		r.play(r.pass)
 	}
 }
+
+func TestDocumentsLeaveASlowPodThatShowsNothing(t *testing.T) {
+	w := plain(t, Continuous, TellsConfig, 256, 256)
+	w.KVPerSlot = 400
+	w.Sizes = Documents
+	w.SharedTokens = 12_800
+	w.Cache = NoCache
+	w.Event = HalfSlow
+	w.Load = 0.65
+	if ratio := meanDuration(w, Untuned) / meanDuration(w, LeastConnections); ratio > slowestRatio {
+		t.Errorf("calls take %.2f times as long as with least connections", ratio)
+	}
+}
