@@ -12,10 +12,20 @@ import time
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from benchmarks.arguments import positive
-from benchmarks.proxies import OPENAI_PORT, PROXIES, Proxy, Site, deployed_proxies, program, wait_for_port
+from benchmarks.proxies import (
+    OPENAI_PORT,
+    PROXIES,
+    Proxy,
+    Site,
+    deployed_proxies,
+    program,
+    start_other_rhumb,
+    wait_for_port,
+)
 from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
 from harness.fleet import GRPC_PORT, HTTP_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
 
@@ -171,7 +181,7 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     add, shapes = parser.add_argument, [*plain_shapes(1, 1, 2), *deployed_shapes()]
     add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to run")
-    add("--previous", type=Path, help=f"another binary, which is measured as deployed under the name {PREVIOUS}")
+    add("--previous", type=Path, help=f"another binary, which is measured under the name {PREVIOUS}")
     add("--pod", type=Path, default=ROOT / "bin/instantpod", help="the binary of the mock pods")
     add("--proxies", nargs="+", choices=PROXIES, default=list(PROXIES), help="proxies to compare")
     add("--shapes", nargs="+", choices=shapes, default=shapes, help="kinds of request to send")
@@ -195,6 +205,8 @@ def select(options: argparse.Namespace) -> list[Comparison]:
     names = [*options.proxies, PREVIOUS]
     binaries = {"rhumb": options.rhumb} | ({PREVIOUS: options.previous} if options.previous else {})
     plain = {name: proxy for name, proxy in PROXIES.items() if not (options.tls and proxy.chat_only)}
+    if options.previous:
+        plain[PREVIOUS] = replace(PROXIES["rhumb"], start=partial(start_other_rhumb, options.previous))
     selected = []
     for whole in (
         Comparison("Forwarding only", plain, plain_shapes(options.streams, options.token_rate, options.prompt_kb)),

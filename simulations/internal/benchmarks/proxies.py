@@ -242,6 +242,16 @@ def start_rhumb(features: bool, site: Site) -> None:
     site.fleet.start_region("bench", "aws/eu-west-1", [site.host], pods, **settings)
 
 
+def start_other_rhumb(binary: Path, site: Site) -> None:
+    """Starts the agent of another build, without the features."""
+    own = site.fleet.rhumb
+    site.fleet.rhumb = binary.resolve()
+    try:
+        start_rhumb(False, site)
+    finally:
+        site.fleet.rhumb = own
+
+
 def start_rhumb_serve(binary: Path, site: Site) -> None:
     """Starts rhumb serve with TLS and a new key. It writes usage records by default."""
     fleet = site.fleet
