@@ -13,7 +13,7 @@ const (
 	// maxHeld bounds the requests that return [Hold] in one scan. The next one takes the free slot.
 	maxHeld = 32
 
-	// minHoldTime is the least time until its deadline with which a request may hold. It spans many polls.
+	// minHoldTime is the least spare time with which a request may hold. It spans many polls.
 	minHoldTime = time.Second
 )
 
@@ -31,12 +31,12 @@ func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o
 		wait = l.backlogFor(req.Class).expectedWait(now, ahead)
 	}
 	hasMemory := o.Memory == 0 || memory <= o.Memory/2
-	return hasMemory && length <= o.Bound/2 && o.WaitLimit(*req)-wait >= minHoldTime
+	return hasMemory && length <= o.Bound/2 && o.WaitLimit(*req)/2-wait >= minHoldTime
 }
 
 // mayHold returns [Line.MayHold] for a queued request.
 func (s *scan) mayHold(now time.Time, t *Ticket) bool {
-	left := t.due.Sub(now)
+	left := t.due.Sub(t.enqueued)/2 - now.Sub(t.enqueued) // the free slot may be taken, so half the wait is kept for another
 	if t.timeout > 0 {
 		left = min(left, t.timeout/2-now.Sub(t.enqueued)) // the client must also wait for the response
 	}

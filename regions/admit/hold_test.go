@@ -21,12 +21,12 @@ func TestHoldingGetsNoRequestRejected(t *testing.T) {
 		change   func(*admit.Options, *regions.Request)
 		holdsFor time.Duration
 	}{
-		"until shortly before its deadline": {func(_ *admit.Options, r *regions.Request) { r.MaxWait = 5 * time.Second }, 4500 * time.Millisecond},
-		"for half of its client's timeout":  {func(_ *admit.Options, r *regions.Request) { r.Timeout = 6 * time.Second }, 2500 * time.Millisecond},
-		"not with a short wait":             {func(_ *admit.Options, r *regions.Request) { r.MaxWait = time.Millisecond }, 0},
-		"not without a queue":               {func(o *admit.Options, _ *regions.Request) { o.Bound = 0 }, 0},
-		"not without memory":                {func(o *admit.Options, r *regions.Request) { r.BodyMemory = o.Memory }, 0},
-		"not from another region":           {func(_ *admit.Options, r *regions.Request) { r.From = "eu" }, 0},
+		"for half of its own wait":         {func(_ *admit.Options, r *regions.Request) { r.MaxWait = 5 * time.Second }, 2 * time.Second},
+		"for half of its client's timeout": {func(_ *admit.Options, r *regions.Request) { r.Timeout = 6 * time.Second }, 2500 * time.Millisecond},
+		"not with a short wait":            {func(_ *admit.Options, r *regions.Request) { r.MaxWait = time.Millisecond }, 0},
+		"not without a queue":              {func(o *admit.Options, _ *regions.Request) { o.Bound = 0 }, 0},
+		"not without memory":               {func(o *admit.Options, r *regions.Request) { r.BodyMemory = o.Memory }, 0},
+		"not from another region":          {func(_ *admit.Options, r *regions.Request) { r.From = "eu" }, 0},
 	} {
 		o := admit.DefaultOptions()
 		req := regions.Request{Model: "llama", Prefix: []uint64{1}}

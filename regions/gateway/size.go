@@ -16,13 +16,16 @@ import (
 // hashes the text in the order in which engines cache it.
 func (v *requestState) measureText(body *client.Body) {
 	var text meter.Text
-	var hasher prompthash.Hasher
+	var hasher *prompthash.Hasher
 	if v.needsHashes {
-		text.To = &hasher
+		hasher = new(prompthash.Hasher)
+		text.To = hasher
 	}
 	v.fields.WriteText(&text, body, fields.Context)
 	v.fields.WriteText(&text, body, fields.Prompt)
-	v.keepHashes(hasher.Blocks())
+	if hasher != nil {
+		v.keepHashes(hasher.Blocks())
+	}
 	text.To = nil // what follows would keep a conversation's next turn from matching
 	v.fields.WriteText(&text, body, fields.Extra)
 	if v.route.name == routeExtra && text.Size == 0 { // any field may hold the prompt

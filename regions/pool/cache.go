@@ -2,6 +2,7 @@ package pool
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -13,7 +14,6 @@ import (
 type cache struct {
 	retention kvcache.Retention
 	sent      kvcache.Fading // prompt bytes
-	hasHit    bool           // a response has reported cached tokens
 	emptied   time.Time      // when the engine last started or loaded another version
 	match     kvcache.Match  // scratch space for Claim
 }
@@ -60,8 +60,9 @@ const (
 )
 
 // doubtCrowdedCachesLocked ignores the cache of a crowded pod of which nothing else is known. Without first tokens, gauges or
-// reported hits, the pod may have a long queue and no cache at all.
-func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request) {
+// reported hits, the pod may have a long queue and no cache at all. The candidates from withRoom on are full, so such a pod
+// among them is removed.
+func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
 	}
@@ -70,11 +71,15 @@ func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request) {
 		c := &p.candidates[i]
 		lowest = min(lowest, float64(c.InFlight)/float64(c.ModelSlots))
 	}
-	for i, s := range p.backends {
+	for i, s := range slices.Backward(p.backends) {
 		c := &p.candidates[i]
-		isOpaque := !s.cache.hasHit && now.Sub(s.gauged) >= gaugesFor
+		isOpaque := !s.cache.retention.HasHit() && now.Sub(s.gauged) >= gaugesFor
 		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
 			c.Cached = 0
+			if i >= withRoom {
+				p.candidates = slices.Delete(p.candidates, i, i+1)
+				p.backends = slices.Delete(p.backends, i, i+1)
+			}
 		}
 	}
 }
@@ -104,7 +109,6 @@ func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
 // learnRetention corrects the cache estimates from the token counts of a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 	if l.forecast != nil {
-		l.backend.cache.hasHit = l.backend.cache.hasHit || out.CachedTokens > 0
 		l.backend.cache.retention.Learn(now, *l.forecast, out)
 		l.backend.model.retention.Learn(now, *l.forecast, out)
 	}

@@ -79,8 +79,9 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if req.Aside {
 		return p.claimSlotlessLocked(), Claimed
 	}
+	withRoom := len(p.candidates)
 	p.addWarmPodsLocked(now, req)
-	p.doubtCrowdedCachesLocked(now, req)
+	p.doubtCrowdedCachesLocked(now, req, withRoom)
 	p.preferLargeContextsLocked(m, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {

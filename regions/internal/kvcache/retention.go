@@ -54,6 +54,9 @@ func (r *Retention) kept(now time.Time, age time.Duration) float64 {
 	return 1 - l.missed.Value(now)/(1+l.total.Value(now))
 }
 
+// HasHit reports whether a response has had cached tokens.
+func (r *Retention) HasHit() bool { return r.reports }
+
 // Expect returns how many of the matched bytes the cache is expected to have.
 func (r *Retention) Expect(now time.Time, m Match) int {
 	if !r.reports || m.Whole.Bytes == 0 {
