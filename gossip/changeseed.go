@@ -20,3 +20,19 @@ func (o *Options) SeedChanges(b *ChangeBatch, now time.Time) error {
 	}
 	return file.Save(set.Add(entries))
 }
+
+// ReadChanges returns the prevailing change of each record in members' files; see [Options.ChangesFile]. It checks no signature.
+func ReadChanges(files ...string) (changes []Change, err error) {
+	set := new(changeset.Set)
+	for _, file := range files {
+		entries, err := changeset.ReadEntries(file)
+		if err != nil {
+			return nil, err
+		}
+		set = set.Add(entries)
+	}
+	for current := range set.Since(new(changeset.Set)) {
+		changes = append(changes, current[0].Change)
+	}
+	return changes, nil
+}

@@ -19,7 +19,8 @@ type initFlags struct {
 	change                scaffold.Change
 	dir                   string
 	routed, usage, invite bool
-	fromServe             bool
+	fromServe, prometheus bool
+	certLifetime          time.Duration
 	invitations           inviteFlags
 }
 
@@ -68,8 +69,13 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
 	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
 	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file; a new fleet has this unless you give --usage=false")
+	flags.BoolVar(&f.prometheus, "prometheus", false, "machines serve their metrics with TLS and a token, and prometheus/ gets the scrape settings and alerts")
+	flags.DurationVar(&f.certLifetime, "cert-expires", 0, "`lifetime` of members' and operators' certificates from now on, such as 365d (default: until the fleet's CA expires)")
 	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
 	flags.BoolVar(&f.fromServe, "from-serve", false, "start a new fleet with the API keys and routes of this machine's gateway (default: true for --deploy join)")
+	flags.BoolVar(&f.invitations.recovers, "recover", false, "on a joined machine, replace a lost directory: make a new CA, and keep the fleet's API keys, routes and prices")
+	cmd.MarkFlagsMutuallyExclusive("recover", "from-serve")
+	cmd.MarkFlagsMutuallyExclusive("recover", "deploy")
 	f.invitations.add(flags)
 	return cmd
 }
@@ -82,11 +88,26 @@ func (f *initFlags) complete(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("usage") {
 		f.change.Usage = &f.usage
 	}
+	if cmd.Flags().Changed("prometheus") {
+		f.change.Prometheus = &f.prometheus
+	}
+	if cmd.Flags().Changed("advertise") {
+		f.change.Advertise = &f.invitations.advertise
+	}
+	if cmd.Flags().Changed("cert-expires") {
+		if f.certLifetime%day != 0 {
+			return fmt.Errorf("--cert-expires %v: write whole days, such as 365d", f.certLifetime)
+		}
+		if err := checkLifetime("--cert-expires", orUntilCAExpires(f.certLifetime)); err != nil {
+			return err
+		}
+		f.change.CertDays = new(uint16(f.certLifetime / day))
+	}
 	switch {
-	case !f.invite && slices.ContainsFunc([]string{"listen", "advertise", "expires"}, cmd.Flags().Changed):
-		return errors.New("--listen, --advertise and --expires need --invite")
+	case !f.invite && slices.ContainsFunc([]string{"listen", "expires"}, cmd.Flags().Changed):
+		return errors.New("--listen and --expires need --invite")
 	case !f.invite:
-		return nil
+		return f.invitations.check()
 	case f.change.Deploy != "" && f.change.Deploy != scaffold.DeployJoin:
 		return fmt.Errorf("--invite cannot be combined with --deploy %s; remove one", f.change.Deploy)
 	}
@@ -98,7 +119,11 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err := f.complete(cmd); err != nil {
 		return badInput{err}
 	}
-	grown, err := f.adoptGateway(cmd)
+	adopt := f.adoptGateway
+	if f.invitations.recovers {
+		adopt = f.adoptMember
+	}
+	note, err := adopt(cmd)
 	if err != nil {
 		return badInput{err}
 	}
@@ -106,8 +131,11 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
-	cmd.PrintErr(grown)
-	if err := home.SaveInitContext(f.dir, result.Spec.Deploy); err != nil {
+	cmd.PrintErr(note)
+	if f.invitations.recovers && result.Spec.ACME == "" {
+		result.Warnings = append(result.Warnings, "the private CA is new too; before any machine joins, let clients also trust "+filepath.Join(f.dir, scaffold.CAFile))
+	}
+	if err := f.saveContext(result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
 	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
@@ -123,6 +151,25 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	return f.invitations.run(cmd, f.dir, nil)
+}
+
+func (f *initFlags) saveContext(deploy string) error {
+	if f.invitations.recovers {
+		return home.SaveRecoveredContext(f.dir)
+	}
+	return home.SaveInitContext(f.dir, deploy)
+}
+
+// adoptMember is like adoptGateway for the fleet that this machine has joined.
+func (f *initFlags) adoptMember(*cobra.Command) (note string, err error) {
+	if dir := scaffold.Dir(f.dir); dir.HasFleet() || !home.IsAbsent(string(dir.Keys())) {
+		return "", fmt.Errorf("--recover: %s already has a fleet; to continue a recovery, run rhumb invite, or else choose a new directory with --dir", f.dir)
+	}
+	member, err := backup.Recover(&f.change)
+	if err != nil {
+		return "", fmt.Errorf("--recover: %w", err)
+	}
+	return "The fleet has a new CA, and the API keys, routes and prices of " + member + ". Its machines join with --recover.\n", nil
 }
 
 // adoptGateway adds the keys and routes of this machine's gateway to a new fleet, and returns a note for the user.

@@ -42,6 +42,9 @@ func (r initResult) String() string {
 		return strings.TrimSuffix(b.String(), "\n")
 	}
 	fmt.Fprintf(&b, "\nAdd the records in %s to the parent zone. Once the fleet runs, save it with rhumb backup.\n", r.path("dns"))
+	if r.Spec.Prometheus {
+		fmt.Fprintf(&b, "Give Prometheus the directory %s, and let it reach the machines' ports 9088 and 9089.\n", r.path(scaffold.PrometheusDir))
+	}
 	switch r.Spec.Deploy {
 	case scaffold.DeployJoin:
 		r.joinSteps(&b)
@@ -67,7 +70,9 @@ func (r initResult) unusedPaths() []string {
 }
 
 func (r initResult) joinSteps(b *strings.Builder) {
-	fmt.Fprintf(b, "The first API key is in %s.\n", r.path(scaffold.TokenFile))
+	if !home.IsAbsent(filepath.Join(r.Dir, scaffold.TokenFile)) {
+		fmt.Fprintf(b, "The first API key is in %s.\n", r.path(scaffold.TokenFile))
+	}
 	if r.inviting {
 		b.WriteString("\n")
 		return

@@ -26,6 +26,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
+const invitationPort = "7948"
+
 // maxInvitation is the longest time for which an invitation can be valid.
 const maxInvitation = 24 * time.Hour
 
@@ -33,11 +35,12 @@ const maxInvitation = 24 * time.Hour
 type inviteFlags struct {
 	listen, advertise string
 	valid             time.Duration
+	recovers          bool // set by rhumb init --recover
 }
 
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.listen, "listen", ":7948", "`address` on which to wait for the invited machines")
-	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: an address of this machine)")
+	flags.StringVar(&f.listen, "listen", ":"+invitationPort, "`address` on which to wait for the invited machines")
+	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: as given to rhumb init, or else an address of this machine)")
 	flags.DurationVar(&f.valid, "expires", 30*time.Minute, "`lifetime` of the invitations, at most 24h")
 	keepFormer(flags, "valid", "expires", "")
 }
@@ -54,8 +57,8 @@ fleet's keys. This machine is needed only until the command ends.
 
 An invitation works once, only for its own name and addresses, and not after
 rhumb retire. Invite a machine again to renew its certificates, or to give it new
-settings and API keys. The operator's certificate in keys/ is renewed too, if it has
-less than half a year left.`,
+settings and API keys. The operator's certificate in keys/ is renewed too, if a new
+one would last over twice as long.`,
 		Example: "  rhumb invite\n  rhumb invite eu-west --advertise 192.0.2.10 --expires 5m",
 		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, home.FleetDir(dir), names) },
 	}
@@ -67,6 +70,12 @@ less than half a year left.`,
 func (f *inviteFlags) check() error {
 	if f.valid <= 0 || f.valid > maxInvitation {
 		return fmt.Errorf("--expires %v: write a time of at most 24h, such as 30m", f.valid)
+	}
+	if f.advertise == "" {
+		return nil
+	}
+	if err := invite.CheckAddress(withPort(f.advertise, invitationPort)); err != nil {
+		return fmt.Errorf("--advertise: %w", err)
 	}
 	return nil
 }
@@ -84,7 +93,7 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 	local, _ := home.MemberDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
-		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir", dir, scaffold.StateFile)
+		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir; if that is lost, see docs/recovery.md", dir, scaffold.StateFile)
 	}
 	if err = cmp.Or(f.check(), err); err != nil {
 		return badInput{err}
@@ -93,17 +102,16 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 	if err != nil {
 		return badInput{err}
 	}
-	if err := renewOperator(cmd, filepath.Join(dir, scaffold.KeysDir), time.Now()); err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate was not renewed: %v\n", err)
-	}
+	renewOperatorOrWarn(cmd, filepath.Join(dir, scaffold.KeysDir))
 	all := mapSlice(inviter.Spec.Machines(), scaffold.Machine.Name)
 	if len(machines) == 0 {
 		return show(cmd, invitations{Joined: all})
 	}
 	inviter.Aliases = aliasLabels(changes)
+	inviter.SignChanges = func() (*gossip.ChangeBatch, error) { return signSeed(dir, changes) }
 	noPeerHasChanges := allLost || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0
 	if noPeerHasChanges && len(changes) > 0 {
-		if inviter.Seed, err = signSeed(dir, changes); err != nil {
+		if inviter.Seed, err = inviter.SignChanges(); err != nil {
 			return badInput{err}
 		}
 	}
@@ -116,7 +124,7 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 	if err != nil {
 		return badInput{fmt.Errorf("--advertise: %w", err)}
 	}
-	out := invitations{Address: address, Expires: time.Now().Add(f.valid), valid: f.valid}
+	out := invitations{Address: address, Expires: time.Now().Add(f.valid), valid: f.valid, recovers: f.recovers}
 	server := invite.NewServer(invite.Options{
 		CA: inviter.CA(), Address: address, Names: mapSlice(machines, scaffold.Machine.Name), Expires: out.Expires, Now: time.Now,
 		Admit: func(name string, request []byte) ([]byte, error) { return inviter.Admit(name, request, time.Now()) },
@@ -151,10 +159,11 @@ func aliasLabels(changes []gossip.Change) (labels []string) {
 
 // address returns the HOST:PORT for the invitations, given the listener's address.
 func (f *inviteFlags) address(cmd *cobra.Command, bound netip.AddrPort, spec *scaffold.Spec) (string, error) {
-	if _, _, err := net.SplitHostPort(f.advertise); err == nil {
-		return f.advertise, invite.CheckAddress(f.advertise)
+	if !cmd.Flags().Changed("advertise") && spec.Advertise != "" {
+		f.advertise = spec.Advertise
+		cmd.PrintErrf("using --advertise %s of rhumb init; give the flag again if this machine has another address\n", f.advertise)
 	}
-	host := strings.Trim(f.advertise, "[]")
+	host := f.advertise
 	if host == "" {
 		own := bound.Addr().Unmap()
 		if own.IsUnspecified() {
@@ -168,8 +177,16 @@ func (f *inviteFlags) address(cmd *cobra.Command, bound netip.AddrPort, spec *sc
 		}
 		host = own.String()
 	}
-	address := net.JoinHostPort(host, strconv.Itoa(int(bound.Port())))
+	address := withPort(host, strconv.Itoa(int(bound.Port())))
 	return address, invite.CheckAddress(address)
+}
+
+// withPort adds a port to an address that has none.
+func withPort(address, port string) string {
+	if _, _, err := net.SplitHostPort(address); err == nil {
+		return address
+	}
+	return net.JoinHostPort(strings.Trim(address, "[]"), port)
 }
 
 // ownAddress returns this machine's address in the fleet, or else the one from which it would reach the first director.
@@ -206,7 +223,8 @@ type invitations struct {
 	Machines []invited `json:"machines,omitempty"`
 	Joined   []string  `json:"joined,omitempty"`
 
-	valid time.Duration
+	valid    time.Duration
+	recovers bool
 }
 
 type invited struct {
@@ -222,9 +240,15 @@ func (all invitations) String() string {
 		return "Every machine has joined. To renew certificates or deliver changes, run rhumb invite " + strings.Join(all.Joined, " ")
 	}
 	var b strings.Builder
-	b.WriteString("Run each command on its machine. Add --backend URL for each of a region's inference servers.\n\n")
+	flags := ""
+	if all.recovers {
+		flags = " --recover"
+		b.WriteString("On one machine at a time, stop rhumb run, run its command, and start rhumb run again.\n\n")
+	} else {
+		b.WriteString("Run each command on its machine. Add --backend URL for each of a region's inference servers.\n\n")
+	}
 	for _, m := range all.Machines {
-		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s\n", m.Host, m.Roles, shellWord(m.Invitation))
+		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s%s\n", m.Host, m.Roles, shellWord(m.Invitation), flags)
 	}
 	valid := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(all.valid.String())
 	fmt.Fprintf(&b, "\nEach works once. Waiting at %s for up to %s.", all.Address, valid)

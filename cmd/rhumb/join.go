@@ -2,6 +2,8 @@ package main
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -9,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +26,7 @@ import (
 
 func newJoin() *cobra.Command {
 	var backends []string
+	var recovers bool
 	cmd := &cobra.Command{
 		Use:   "join INVITATION",
 		Short: "Join a fleet with an invitation",
@@ -36,13 +40,14 @@ is written to FILE.new and the command exits with 1. The files are in member/
 under $RHUMB_HOME, by default ~/.local/state/rhumb.`,
 		Example: "  rhumb join eu-west@192.0.2.10:7948/CODE --backend http://localhost:8000",
 		Args:    cobra.ExactArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return runJoin(cmd, args[0], backends) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return runJoin(cmd, args[0], backends, recovers) },
 	}
 	cmd.Flags().StringArrayVar(&backends, "backend", nil, "`URL` of one of the region's inference servers; can be repeated")
+	cmd.Flags().BoolVar(&recovers, "recover", false, "move this machine, with its usage, to the new CA of rhumb init --recover")
 	return cmd
 }
 
-func runJoin(cmd *cobra.Command, text string, backends []string) error {
+func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) error {
 	if text == "-" {
 		text, _ = bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 4<<10)).ReadString('\n') // Parse rejects a partial line
 	}
@@ -62,14 +67,24 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 	if agent := before["agent"]; agent != nil {
 		labels = mapSlice(agent.Zone.Names, func(n config.ServiceName) string { return n.Name })
 	}
-	machine, result, err := scaffold.Join{
+	join := scaffold.Join{
 		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: backends, Labels: labels, DNSAddresses: nameServerAddresses(),
 		Redeem: func(request []byte) ([]byte, error) { return invitation.Redeem(cmd.Context(), request) },
-	}.Run()
+	}
+	if recovers {
+		if isAnyListening(cmd.Context(), before) {
+			return errors.New("--recover: this machine's daemons are running; stop rhumb run first, and use the same invitation again")
+		}
+		join.Recover = func(seed *gossip.ChangeBatch) error { return backup.CheckSeed(dir, seed) }
+	}
+	machine, result, err := join.Run()
+	if err == nil && recovers {
+		err = backup.SetAsideSigned(dir, time.Now())
+	}
 	if err != nil {
 		return err
 	}
-	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Unused: result.Unused}
+	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Unused: result.Unused, stopped: recovers}
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
@@ -84,6 +99,15 @@ func runJoin(cmd *cobra.Command, text string, backends []string) error {
 		return err
 	}
 	return conflictError(mapSlice(result.Conflicts, func(name string) string { return filepath.Join(dir, name) }))
+}
+
+func isAnyListening(ctx context.Context, daemons map[string]*config.Config) bool {
+	for _, cfg := range daemons {
+		if isListening(ctx, cfg.Admin.Listen) {
+			return true
+		}
+	}
+	return false
 }
 
 // loadMember returns the valid configurations in a joined machine's directory, by daemon.
@@ -122,6 +146,8 @@ type joined struct {
 	Edited   []string `json:"edited,omitempty"`
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+
+	stopped bool // the daemons are known not to run
 }
 
 // inspect checks the machine's new files, compares them with the earlier configurations, and points the admin commands
@@ -170,11 +196,11 @@ func (j joined) String() string {
 		text += "List the region's inference servers in " + scaffold.PodsFile + " there.\n"
 	}
 	switch {
+	case j.stopped || !j.Again:
+		return text + "Start it: rhumb run"
 	case len(j.Restart) > 0:
 		return text + "Restart rhumb run. Until then it applies none of the changes, because of " + strings.Join(j.Restart, ", ") + "."
-	case j.Again:
-		return text + "If rhumb run is running, it loads the changes within four seconds."
 	default:
-		return text + "Start it: rhumb run"
+		return text + "If rhumb run is running, it loads the changes within four seconds."
 	}
 }

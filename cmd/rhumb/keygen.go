@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,9 +12,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -25,22 +24,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-const day = 24 * time.Hour
-
-// addLifetime adds the flags for the lifetime of a certificate.
-func addLifetime(flags *pflag.FlagSet, life *time.Duration, usual time.Duration) {
-	flags.DurationVar(life, "expires", usual, "`lifetime` of the certificate; none outlasts the fleet's CA")
-	flags.Lookup("expires").DefValue = fmt.Sprintf("%dd", usual/day)
-	keepFormer(flags, "days", "expires", "d")
-}
-
-func checkLifetime(life time.Duration) error {
-	if life < day || life > 36500*day {
-		return fmt.Errorf("--expires %v: must be 1 to 36500 days", life)
-	}
-	return nil
-}
-
 func newKeygen() *cobra.Command {
 	return newGroup("keygen", "Generate fleet certificates, gossip keys, DNSSEC keys and API keys",
 		keygenFleet(), keygenMember(fleet.RoleRegion), keygenMember(fleet.RoleDirector), keygenMember(fleet.RoleOperator),
@@ -48,12 +31,12 @@ func newKeygen() *cobra.Command {
 }
 
 // memberRequest builds a certificate request from the flags.
-func memberRequest(role fleet.Role, name string, endpoints []string, slots int, life time.Duration) (fleet.Request, error) {
+func memberRequest(role fleet.Role, name string, endpoints []string, slots int) (fleet.Request, error) {
 	if role == fleet.RoleRegion && len(endpoints) == 0 {
 		return fleet.Request{}, errors.New("a region certificate must allow at least one endpoint; add --endpoint https://HOST")
 	}
 	grant, err := parseGrant(endpoints, slots)
-	return fleet.Request{Role: role, Name: name, Grant: grant, Lifetime: life}, cmp.Or(err, checkLifetime(life))
+	return fleet.Request{Role: role, Name: name, Grant: grant}, err
 }
 
 // keyFiles describes a generated certificate and key.
@@ -102,7 +85,7 @@ has it can impersonate any region. The file fleet.stage records that the fleet
 has not run yet.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkLifetime(life); err != nil {
+			if err := checkLifetime("--expires", life); err != nil {
 				return badInput{err}
 			}
 			authority, err := fleet.NewAuthority(name, time.Now(), life)
@@ -121,7 +104,9 @@ has not run yet.`,
 	}
 	cmd.Flags().StringVar(&name, "name", "rhumb", "display `name` of the fleet")
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
-	addLifetime(cmd.Flags(), &life, 3650*day)
+	cmd.Flags().DurationVar(&life, "expires", scaffold.CALifetime, "`lifetime` of the CA, which none of its certificates outlasts")
+	cmd.Flag("expires").DefValue = fmt.Sprintf("%dd", scaffold.CALifetime/day)
+	keepFormer(cmd.Flags(), "days", "expires", "d")
 	return cmd
 }
 
@@ -147,7 +132,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 		Short: fmt.Sprintf("Generate a key and a fleet-signed certificate for one %s", role),
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			request, err := memberRequest(role, args[0], endpoints, slots, life)
+			request, err := memberRequest(role, args[0], endpoints, slots)
 			if err != nil {
 				return badInput{err}
 			}
@@ -155,6 +140,9 @@ func keygenMember(role fleet.Role) *cobra.Command {
 			authority, err := ca.load(cmd)
 			if err != nil {
 				return badInput{fmt.Errorf("%w (create the CA with rhumb keygen fleet)", err)}
+			}
+			if request.Lifetime, err = chooseLifetime(cmd, life, ca.cert); err != nil {
+				return badInput{err}
 			}
 			id, err := authority.Issue(request, time.Now())
 			if err != nil {
@@ -169,7 +157,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 	}
 	ca.add(cmd.Flags())
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
-	addLifetime(cmd.Flags(), &life, memberLifetime)
+	addLifetime(cmd.Flags(), &life)
 	if role == fleet.RoleRegion {
 		cmd.Long = `Generate a key and a fleet-signed certificate for one region. The certificate
 limits the addresses that directors serve for the region:

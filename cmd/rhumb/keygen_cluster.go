@@ -21,7 +21,7 @@ func keygenCluster() *cobra.Command {
 		Use: "cluster", Short: "Generate the Secret of a Helm release for one cluster", Args: cobra.NoArgs,
 		Long: `Write the files of the chart's secrets.cluster to a new directory. The chart runs
 this command in a Job, so you need it only to provide that Secret yourself. The
-certificates last ten years.`,
+certificates last 100 years.`,
 		Example: "  rhumb keygen cluster --endpoint http://rhumb-agent.inference.svc.cluster.local:8000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.secret != "" {

@@ -25,12 +25,13 @@ import (
 
 const certificatesPath = "/api/v1/certificates"
 
-// memberLifetime is the default lifetime of a member's certificate.
-const memberLifetime = 365 * day
-
 type renewFlags struct {
 	dir, caKey, apply string
 	life, wait        time.Duration
+
+	// A renewal of all members skips these.
+	refused []string // revoked, or not of this fleet
+	keyless []string // members whose key is kept elsewhere
 }
 
 func newRenew() *cobra.Command {
@@ -47,14 +48,15 @@ hold fleet.pem and the members' files.
 
 Daemons load the new files without a restart. --apply runs your command that
 delivers them, and --wait then checks with a director that every member has
-switched.`,
+switched. Without names, the command exits with 1 if it leaves out a member, such
+as a joined machine, which rhumb invite renews.`,
 		Example: "  rhumb renew --apply ./update-secrets --wait 5m",
 	}
 	daemon := addAdminFlags(cmd)
 	cmd.RunE = withClient(daemon, f.run)
 	cmd.Flags().StringVar(&f.dir, "dir", "", fleetDirHelp)
 	cmd.Flags().StringVar(&f.caKey, "fleet-key", "", "the fleet's key `file` (default: fleet.key beside fleet.pem)")
-	addLifetime(cmd.Flags(), &f.life, memberLifetime)
+	addLifetime(cmd.Flags(), &f.life)
 	cmd.Flags().StringVar(&f.apply, "apply", "", "shell `command` that copies the new files to the members")
 	cmd.Flags().DurationVar(&f.wait, "wait", 0, "maximum `time` to wait until every member uses its new certificate; 0 does not check")
 	return cmd
@@ -83,14 +85,18 @@ func (all renewals) String() string {
 	})
 }
 
-func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) error {
+func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []string) (err error) {
 	f.dir = home.CertificatesDir(f.dir, home.FleetDir(f.dir))
+	if f.life, err = chooseLifetime(cmd, f.life, scaffold.Keys(f.dir).FleetCert()); err != nil {
+		return badInput{err}
+	}
 	all, err := f.issue(cmd, names, time.Now())
 	if err != nil {
 		return badInput{err}
 	}
+	var live []operator.Certificate
 	lagging := func() ([]string, error) {
-		var live []operator.Certificate
+		live = nil
 		err := c.Get(cmd.Context(), certificatesPath, &live)
 		return all.lagging(live), err
 	}
@@ -110,25 +116,25 @@ func (f *renewFlags) run(cmd *cobra.Command, c *adminclient.Client, names []stri
 	if err := runApply(cmd, f.apply); err != nil {
 		return fmt.Errorf("%w; the new files are in %s but may not have been delivered", err, f.dir)
 	}
-	if f.wait <= 0 {
-		return nil
+	if f.wait > 0 {
+		err = awaitMembers(cmd, f.wait, "loaded their new certificate", lagging)
 	}
-	return awaitMembers(cmd, f.wait, "loaded their new certificate", lagging)
+	if len(names) == 0 {
+		err = errors.Join(err, f.checkNoneMissed(all, live))
+	}
+	return err
 }
 
 // issue returns a new certificate for each of the named members, or for all in the directory. It writes
 // nothing, so that a bad file or name leaves the directory unchanged.
 func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (renewals, error) {
-	if err := checkLifetime(f.life); err != nil {
-		return nil, err
-	}
 	authority, roots, err := f.loadCA()
 	if err != nil {
 		return nil, err
 	}
 	named := len(names) > 0
 	if !named {
-		if names, err = memberNames(f.dir); err != nil {
+		if names, err = f.findMembers(roots); err != nil {
 			return nil, err
 		}
 	}
@@ -141,9 +147,10 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 		if r.oldPEM, err = userfile.ReadPEM(r.Cert); err != nil {
 			return nil, err
 		}
-		r.identity, r.previous, err = authority.Renew(r.oldPEM, roots, f.life, now)
+		r.identity, r.previous, err = authority.Renew(r.oldPEM, roots, orUntilCAExpires(f.life), now)
 		if errors.Is(err, fleet.ErrRefused) && !named { // a revoked member, or a TLS certificate in the same directory
 			fmt.Fprintf(cmd.ErrOrStderr(), "skipping %s: %v\n", r.Cert, err)
+			f.refused = append(f.refused, name)
 			continue
 		}
 		if err != nil {
@@ -152,13 +159,10 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 		r.Role, r.Name, r.Expires = r.previous.Role, r.previous.Name, r.identity.Cert.NotAfter
 		all = append(all, r)
 	}
-	if joined := scaffold.Joined(f.dir); len(joined) > 0 && !named {
-		fmt.Fprintf(cmd.ErrOrStderr(), "skipping %s, which hold their own keys: renew them with rhumb invite NAME...\n", strings.Join(joined, ", "))
-	}
-	if len(all) == 0 {
+	if len(all) == 0 && len(scaffold.Joined(f.dir)) == 0 {
 		return nil, fmt.Errorf("--dir %s has no pair of files NAME.pem and NAME.key that belongs to a member of this fleet", f.dir)
 	}
-	if authority.NotAfter().Before(now.Add(f.life)) {
+	if authority.NotAfter().Before(now.Add(cmp.Or(f.life, 365*day))) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the certificates expire with the fleet's CA on %s; see docs/certificates.md to replace it\n", authority.NotAfter().Format(time.DateOnly))
 	}
 	return all, nil
@@ -192,14 +196,20 @@ func (f *renewFlags) loadCA() (*fleet.Authority, *fleet.Roots, error) {
 	return authority, roots, nil
 }
 
-// memberNames returns each NAME for which dir has both NAME.pem and NAME.key, except the CA's.
-func memberNames(dir string) ([]string, error) {
-	entries, err := os.ReadDir(dir)
-	var names []string
+// findMembers returns each NAME for which the directory has both NAME.pem and NAME.key, except the CA's. It sets f.keyless.
+func (f *renewFlags) findMembers(roots *fleet.Roots) (names []string, err error) {
+	entries, err := os.ReadDir(f.dir)
 	for _, e := range entries {
 		name, isCert := strings.CutSuffix(e.Name(), ".pem")
-		if _, missing := os.Stat(filepath.Join(dir, name+".key")); isCert && missing == nil && name != "fleet" {
+		if !isCert || name == "fleet" {
+			continue
+		}
+		if _, err := os.Stat(filepath.Join(f.dir, name+".key")); err == nil {
 			names = append(names, name)
+		} else if x, err := readCertificate(filepath.Join(f.dir, e.Name())); err == nil {
+			if c, err := roots.Verify(x.Raw, x.NotAfter); err == nil && c.Role != fleet.RoleOperator {
+				f.keyless = append(f.keyless, c.Name)
+			}
 		}
 	}
 	return names, err

@@ -49,19 +49,39 @@ func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
 	if now.After(cert.NotAfter) {
 		verb = "expired"
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate %s at %s, and changes and overrides need it; run rhumb renew %s --dir %s\n",
-		verb, cert.NotAfter.UTC().Format(time.RFC3339), shellWord(filepath.Base(name)), shellWord(string(scaffold.KeysOf(name))))
+	keys := scaffold.KeysOf(name)
+	remedy := fmt.Sprintf("run rhumb renew %s --dir %s", shellWord(filepath.Base(name)), shellWord(string(keys)))
+	if home.IsAbsent(keys.FleetKey()) {
+		remedy = fmt.Sprintf("run rhumb keygen operator %s where the fleet's key is, and bring the new files here", shellWord(filepath.Base(name)))
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate %s at %s, and changes and overrides need it; %s\n",
+		verb, cert.NotAfter.UTC().Format(time.RFC3339), remedy)
 }
 
-// renewOperator renews the operator's certificate of rhumb init if less than half a year is left, so that a yearly
-// invitation of the machines keeps it valid. It skips one whose key is kept elsewhere.
+func renewOperatorOrWarn(cmd *cobra.Command, keys string) {
+	if err := renewOperator(cmd, keys, time.Now()); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate was not renewed: %v\n", err)
+	}
+}
+
+// renewOperator renews the operator's certificate of rhumb init if a new one would last over twice as long, so that
+// renewing the machines keeps it valid too. It skips one whose key is kept elsewhere.
 func renewOperator(cmd *cobra.Command, keys string, now time.Time) error {
-	const name, halfYear = "operator", memberLifetime / 2
+	const name = "operator"
 	cert, err := readCertificate(filepath.Join(keys, name+".pem"))
-	if err != nil || home.IsAbsent(filepath.Join(keys, name+".key")) || cert.NotAfter.Sub(now) > halfYear {
+	if err != nil || home.IsAbsent(filepath.Join(keys, name+".key")) {
 		return nil //nolint:nilerr // the operator may have taken the files away
 	}
-	all, err := (&renewFlags{dir: keys, life: memberLifetime}).issue(cmd, []string{name}, now)
+	caFile := scaffold.Keys(keys).FleetCert()
+	ca, caErr := readCertificate(caFile)
+	life, err := scaffold.DirOf(caFile).CertLifetime()
+	if err := errors.Join(caErr, err); err != nil {
+		return err
+	}
+	if cert.NotAfter.Sub(now) > min(orUntilCAExpires(life), ca.NotAfter.Sub(now))/2 {
+		return nil
+	}
+	all, err := (&renewFlags{dir: keys, life: life}).issue(cmd, []string{name}, now)
 	if err != nil {
 		return err
 	}

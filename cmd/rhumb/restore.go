@@ -93,7 +93,7 @@ func (f *restoreFlags) restoreDir(cmd *cobra.Command, r *backup.Restore) (spec s
 		spec, err = scaffold.Load(f.dir)
 	}
 	if err == nil {
-		err = renewOperator(cmd, string(keys), time.Now())
+		renewOperatorOrWarn(cmd, string(keys))
 	}
 	if err == nil && !hasDir {
 		err = home.SaveInitContext(f.dir, spec.Deploy)

@@ -187,6 +187,7 @@ func (c *checker) admin(a *Admin) {
 		c.fail("admin.read_token_file", "has no effect without admin.token_file, because the admin API then requires no token", "set admin.token_file as well")
 	}
 	c.tls("admin.tls", &a.TLS)
+	c.metricsPort(a)
 	host, _, err := net.SplitHostPort(a.Listen)
 	ip, ipErr := netip.ParseAddr(host)
 	loopback := err == nil && ipErr == nil && ip.IsLoopback()

@@ -99,6 +99,9 @@ type Admin struct {
 	ReadTokenFile string `mapstructure:"read_token_file" reload:"live"`
 	// Enables HTTPS.
 	TLS TLS `mapstructure:"tls" reload:"live"`
+	// In a fleet, a second address that serves only `/metrics`. It uses the certificate of the gateway or redirector, and
+	// requires the token of `read_token_file`.
+	MetricsListen string `mapstructure:"metrics_listen" reload:"live"`
 }
 
 // Gossip configures fleet membership.

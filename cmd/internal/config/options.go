@@ -75,11 +75,16 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 // one, in the state directory. There, the CA file's path keeps the members of different fleets apart. It returns "" if
 // there is no state directory either.
 func (c *Config) changesFile(stateFile, member string) string {
+	dir, _ := statedir.Path() // without one, only a state file gives a place
+	return c.ChangesFile(dir, stateFile, member)
+}
+
+// ChangesFile returns the file of a member's changes to keys and routes if its state directory is dir, or "" if it has none.
+func (c *Config) ChangesFile(dir, stateFile, member string) string {
 	if stateFile != "" {
 		return stateFile + ".changes"
 	}
-	dir, err := statedir.Path()
-	if err != nil {
+	if dir == "" {
 		return ""
 	}
 	ca, _ := filepath.Abs(c.Fleet.CAFile) // the file has just been read
@@ -119,11 +124,11 @@ func serverTLS(path string, t TLS) (*tls.Config, error) {
 	return c, nil
 }
 
-// Load reads the certificate and key for a server. It requires TLS 1.2, since RFC 8996 deprecates earlier versions.
+// Load reads the certificate and key for a server.
 func (t TLS) Load() (*tls.Config, error) {
-	pair, err := readKeyPair(t.CertFile, t.KeyFile)
+	series, err := t.Series()
 	if err != nil {
 		return nil, err
 	}
-	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}, nil
+	return series.Server(time.Now), nil
 }

@@ -1,13 +1,13 @@
 package config
 
 import (
-	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/internal/certseries"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -46,17 +46,17 @@ func ReadPepper(file string) ([]byte, error) {
 	return key, nil
 }
 
-// readKeyPair reads a TLS certificate and its private key.
-func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := userfile.ReadPEM(certFile)
+// Series reads the private key, and the certificate or series of certificates.
+func (t TLS) Series() (certseries.Series, error) {
+	cert, err := userfile.ReadPEM(t.CertFile)
 	if err != nil {
-		return tls.Certificate{}, err
+		return nil, err
 	}
-	key, err := userfile.ReadPEM(keyFile)
+	key, err := userfile.ReadPEM(t.KeyFile)
 	if err != nil {
-		return tls.Certificate{}, err
+		return nil, err
 	}
-	return tls.X509KeyPair(cert, key)
+	return certseries.Parse(cert, key)
 }
 
 // readIfSet reads the file of an optional setting.

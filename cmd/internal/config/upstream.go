@@ -91,11 +91,11 @@ func (u Upstream) options() (o agent.Upstream, err error) {
 		return o, fmt.Errorf("agent.upstream.tls.ca_file: %w", err)
 	}
 	if u.TLS.CertFile != "" {
-		pair, err := readKeyPair(u.TLS.CertFile, u.TLS.KeyFile)
+		series, err := TLS{u.TLS.CertFile, u.TLS.KeyFile}.Series()
 		if err != nil {
 			return o, fmt.Errorf("agent.upstream.tls.cert_file: %w", err)
 		}
-		o.TLS.Certificates = []tls.Certificate{pair}
+		o.TLS.Certificates = series[:1]
 	}
 	return o, nil
 }

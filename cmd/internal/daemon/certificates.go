@@ -4,42 +4,72 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// agentCertificates returns the certificates that an agent with options o uses.
-func agentCertificates(o agent.Options) []expiry.Certificate {
-	all := appendTLS(fleetCertificates(&o.Gossip), "admin", "admin.tls", o.Admin.TLS)
-	return appendTLS(all, "gateway", "agent.tls", o.TLS)
+// credentials are the certificates that a daemon uses.
+type credentials struct {
+	gossip *gossip.Options
+	admin  listenerTLS
+	public listenerTLS // of the gateway or the redirector
 }
 
-// directorCertificates returns the certificates that a director with options o uses.
-func directorCertificates(o node.Options) []expiry.Certificate {
-	all := appendTLS(fleetCertificates(&o.Gossip), "admin", "admin.tls", o.Admin.TLS)
-	return appendTLS(all, "redirect", "director.redirect.tls", o.RedirectTLS)
+// listenerTLS describes the TLS of a listener.
+type listenerTLS struct {
+	name, section string
+	files         config.TLS
+	config        *tls.Config // nil without TLS
 }
 
-// fleetCertificates returns a member's certificate and the fleet's CA. A standalone agent has neither.
-func fleetCertificates(o *gossip.Options) []expiry.Certificate {
-	if o.Identity == nil {
+func agentCredentials(cfg *config.Config, o agent.Options) credentials {
+	return credentials{
+		gossip: &o.Gossip,
+		admin:  listenerTLS{"admin", "admin.tls", cfg.Admin.TLS, o.Admin.TLS},
+		public: listenerTLS{"gateway", "agent.tls", cfg.Agent.TLS, o.TLS},
+	}
+}
+
+func directorCredentials(cfg *config.Config, o node.Options) credentials {
+	return credentials{
+		gossip: &o.Gossip,
+		admin:  listenerTLS{"admin", "admin.tls", cfg.Admin.TLS, o.Admin.TLS},
+		public: listenerTLS{"redirect", "director.redirect.tls", cfg.Director.Redirect.TLS, o.RedirectTLS},
+	}
+}
+
+// expiring returns the certificates that only an operator can renew.
+func (c credentials) expiring(cfg *config.Config) (all []expiry.Certificate) {
+	installation := renewal.Beside(cfg.Fleet.CAFile)
+	if id := c.gossip.Identity; id != nil { // a standalone agent has none
+		own := &x509.Certificate{NotBefore: id.Cert.NotBefore, NotAfter: id.Cert.NotAfter}
+		ca := c.gossip.Roots.LastToExpire()
+		all = []expiry.Certificate{
+			{Name: "member", Setting: "fleet.cert_file", Remedy: installation.Member(c.gossip.Name, own.NotAfter, ca.NotAfter), Certificate: own},
+			{Name: "ca", Setting: "fleet.ca_file", Remedy: installation.CA(), Certificate: ca},
+		}
+	}
+	for _, l := range []listenerTLS{c.admin, c.public} {
+		if last := l.lastCertificate(); last != nil {
+			remedy := installation.Listener(c.gossip.Name, last.Subject.CommonName)
+			all = append(all, expiry.Certificate{Name: l.name, Setting: l.section + ".cert_file", Remedy: remedy, Certificate: last})
+		}
+	}
+	return all
+}
+
+// lastCertificate returns the listener's certificate, or the last of its series. It returns nil if no file supplies one.
+func (l listenerTLS) lastCertificate() *x509.Certificate {
+	if l.config != nil && len(l.config.Certificates) > 0 {
+		return l.config.Certificates[0].Leaf
+	}
+	series, err := l.files.Series()
+	if err != nil { // there is no file, or it is being replaced and a reload follows
 		return nil
 	}
-	own := &x509.Certificate{NotBefore: o.Identity.Cert.NotBefore, NotAfter: o.Identity.Cert.NotAfter}
-	return []expiry.Certificate{
-		{Name: "member", Setting: "fleet.cert_file", Remedy: "run rhumb renew and deliver the new files, or rhumb invite if this machine joined; no restart is needed", Certificate: own},
-		{Name: "ca", Setting: "fleet.ca_file", Remedy: "replace the fleet's CA as docs/certificates.md describes", Certificate: o.Roots.LastToExpire()},
-	}
-}
-
-// appendTLS appends the server certificate of a listener, unless TLS is off there.
-func appendTLS(all []expiry.Certificate, name, section string, c *tls.Config) []expiry.Certificate {
-	if c == nil || len(c.Certificates) == 0 || c.Certificates[0].Leaf == nil {
-		return all
-	}
-	return append(all, expiry.Certificate{
-		Name: name, Setting: section + ".cert_file", Remedy: "replace the certificate and key files; no restart is needed", Certificate: c.Certificates[0].Leaf,
-	})
+	return series.Last()
 }

@@ -40,6 +40,7 @@ type daemonEnv struct {
 	registry *prometheus.Registry
 	build    telemetry.Build
 	expiry   expiry.Monitor
+	metrics  metricsPort
 	acme     *autotls.Manager // nil without an automatic certificate
 
 	file    string                      // of the configuration
@@ -52,10 +53,10 @@ var AdaptOptions = func(any) {}
 
 // role describes how to run one kind of daemon.
 type role[O any] struct {
-	name         string
-	options      func(*config.Config, *daemonEnv) (O, error)
-	start        func(O, *daemonEnv) (daemon[O], error)
-	certificates func(O) []expiry.Certificate
+	name        string
+	options     func(*config.Config, *daemonEnv) (O, error)
+	start       func(O, *daemonEnv) (daemon[O], error)
+	credentials func(*config.Config, O) credentials
 	// watched, if set, returns the files that options reads although the configuration does not name them.
 	watched func(cfg *config.Config, file string) []string
 	// stored, if set, returns the keys and routes among those.
@@ -86,7 +87,10 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	o, err := r.options(cfg, k)
 	if err == nil {
 		AdaptOptions(&o)
-		d, err = r.start(o, k)
+		err = k.useCredentials(cfg, r.credentials(cfg, o), func() (err error) {
+			d, err = r.start(o, k)
+			return err
+		})
 	}
 	if err != nil && file != "" {
 		err = fmt.Errorf("%s: %w", file, err)
@@ -96,10 +100,10 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	}
 	r.mountPending(d.Admin(), w, k.log, file, cmp.Or(k.gateway.Command, r.name))
 	w.FilesAlways = k.gateway.Command != ""
-	k.expiry.Set(r.certificates(o))
 	k.registry.MustRegister(&k.expiry)
 	return func(ctx context.Context) error {
 		defer signal.Stop(hangup)
+		defer k.metrics.close()
 		g, ctx := errgroup.WithContext(ctx)
 		ctx, stop := context.WithCancel(ctx)
 		g.Go(func() error {
@@ -111,6 +115,15 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 		g.Go(func() error { return k.runACME(ctx, d) })
 		return g.Wait()
 	}, nil
+}
+
+// useCredentials updates the metrics port and the expiry warnings if apply, which starts or reloads the daemon, succeeds.
+func (k *daemonEnv) useCredentials(cfg *config.Config, c credentials, apply func() error) error {
+	if err := k.metrics.update(cfg.Admin, c.public.config, apply); err != nil {
+		return err
+	}
+	k.expiry.Set(c.expiring(cfg))
+	return nil
 }
 
 // load reads the configuration and sets up logging and metrics.
@@ -125,6 +138,7 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 		return nil, nil, fmt.Errorf("%s has no section %q; use it with rhumb %s", file, r.name, cfg.Roles()[0])
 	}
 	k := &daemonEnv{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
+	k.metrics.env = k
 	k.registry = telemetry.NewRegistry(k.build)
 	level, err := telemetry.ParseLevel(cfg.Log.Level)
 	if err != nil {
@@ -177,11 +191,10 @@ func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *d
 			return err
 		}
 		AdaptOptions(&o)
-		if err := d.Reload(o); err != nil {
+		if err := k.useCredentials(updated, r.credentials(updated, o), func() error { return d.Reload(o) }); err != nil {
 			return err
 		}
 		k.level.Set(level)
-		k.expiry.Set(r.certificates(o))
 		return nil
 	}
 	if d, ok := d.(interface{ Review() error }); ok {

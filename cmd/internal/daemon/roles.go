@@ -33,9 +33,9 @@ func agentRole(requireKeys bool) role[agent.Options] {
 			}
 			return o, err
 		},
-		start:        newAgentDaemon,
-		certificates: agentCertificates,
-		watched:      func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
+		start:       newAgentDaemon,
+		credentials: agentCredentials,
+		watched:     func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
 		stored: func(cfg *config.Config, file string) home.Gateway {
 			return home.Gateway{Routes: describeAgent(cfg, file).Routes}
 		},
@@ -62,8 +62,8 @@ func directorRole() role[node.Options] {
 			o.Logger, o.Registry = k.log, k.registry
 			return o, k.secureRedirector(cfg, &o)
 		},
-		start:        func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) { return node.New(o) },
-		certificates: directorCertificates,
+		start:       func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) { return node.New(o) },
+		credentials: directorCredentials,
 	}
 }
 

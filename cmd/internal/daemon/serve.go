@@ -93,7 +93,7 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	if err := s.claim(ctx); err != nil {
 		return nil, err
 	}
-	r := role[agent.Options]{name: "agent", start: s.start, certificates: agentCertificates, textLogger: o.TextLogger}
+	r := role[agent.Options]{name: "agent", start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
 	r.options = func(cfg *config.Config, k *daemonEnv) (agent.Options, error) { return s.options(ctx, cfg, k) }
 	r.watched = func(*config.Config, string) []string {
 		return []string{o.State.Keys, o.State.Pepper, o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}

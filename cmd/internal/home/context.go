@@ -138,3 +138,15 @@ func SaveInitContext(dir, deploy string) error {
 	}
 	return c.Save()
 }
+
+// SaveRecoveredContext is like [SaveInitContext] for the directory that replaces a lost one. Its operator signs from now on.
+func SaveRecoveredContext(dir string) error {
+	c, err := LoadContext()
+	if err != nil || c.Source != "join" {
+		return SaveInitContext(dir, scaffold.DeployJoin)
+	}
+	keys := scaffold.Dir(dir).Keys()
+	c.Operator = keys.Operator()
+	c.Fleet = keys.FleetCert()
+	return c.Save()
+}

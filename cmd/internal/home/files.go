@@ -108,9 +108,9 @@ func memberFiles(dir string) []File {
 			{FleetTotals, "member/director.state.usage", state + totals.DirectorSuffix, nil},
 		},
 		patterns(Disposable, "", state, state+".changes", state+peaks.Suffix, a.CountsFile()+".capacity"),
-		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json"),
+		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json", UnrecoveredName, "*"+FormerSuffix+"*"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
-		patterns(Setup, dir, scaffold.AdminTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),
+		patterns(Setup, dir, scaffold.AdminTokenFile, scaffold.ReadTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),
 	)
 }
 

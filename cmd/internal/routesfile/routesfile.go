@@ -31,7 +31,7 @@ func Load(path string) (all []gossip.Change, err error) {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the routes, teams and prices in %s: %w; restore or delete the file", path, err)
+		return nil, fmt.Errorf("read the routes, teams and prices in %s: %w; correct the file, or move it away and run rhumb restore", path, err)
 	}
 	return all, nil
 }

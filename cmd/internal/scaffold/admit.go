@@ -34,6 +34,8 @@ type application struct {
 	Labels []string `json:"labels,omitempty"`
 	// Boot identifies the running system; see bootID.
 	Boot string `json:"boot,omitempty"`
+	// Recovers is set by a machine that leaves an earlier CA, and so needs the changes signed anew.
+	Recovers bool `json:"recovers,omitempty"`
 }
 
 // welcome is the response to an application. It holds no private key. The machine renders its own configuration from
@@ -49,6 +51,7 @@ type welcome struct {
 	TLSCA        string `json:"tls_ca,omitempty"`
 	Pepper       string `json:"pepper,omitempty"`
 	APIKeys      string `json:"api_keys,omitempty"`
+	ReadToken    string `json:"read_token,omitempty"`
 	// AdminToken is given only to the inviter's own machine, so that the operator can call its daemons from any account.
 	AdminToken string              `json:"admin_token,omitempty"`
 	Seed       *gossip.ChangeBatch `json:"seed,omitempty"`
@@ -62,6 +65,8 @@ type Inviter struct {
 	Aliases []string
 	// Seed, if set, holds the changes to keys and routes with which a machine without any starts.
 	Seed *gossip.ChangeBatch
+	// SignChanges returns the seed for a machine that is being recovered.
+	SignChanges func() (*gossip.ChangeBatch, error)
 
 	dir       string
 	stage     fleetstage.Stage
@@ -80,7 +85,7 @@ func NewInviter(dir, localMember string) (*Inviter, error) {
 	if spec.Deploy != DeployJoin {
 		return nil, fmt.Errorf("the fleet in %s is not deployed by invitation; to change that, run rhumb init --deploy join", dir)
 	}
-	keys := &keyStore{dir: filepath.Join(dir, KeysDir)}
+	keys := &keyStore{dir: filepath.Join(dir, KeysDir), lifetime: spec.certLifetime()}
 	i := &Inviter{Spec: spec, dir: dir, stage: spec.stage(Joined(keys.dir)), keys: keys, gossipKey: keys.path(gossipKey)}
 	if i.authority, err = fleet.LoadAuthority(keys.path(fleetCert), keys.path(fleetKey)); err != nil {
 		return nil, fmt.Errorf("%w; put the fleet's key at %s while you invite", err, keys.path(fleetKey))
@@ -145,6 +150,10 @@ func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, err
 	}
 	i.keys.now = now
 	w, err := i.sharedFiles(m)
+	if err == nil && a.Recovers {
+		w.Stage = fleetstage.Established
+		w.Seed, err = i.SignChanges()
+	}
 	if err == nil && i.Spec.ACME == "" {
 		w.TLSCert, err = i.certifyListener(m, &a)
 	}
@@ -213,6 +222,9 @@ func (i *Inviter) sharedFiles(m Machine) (*welcome, error) {
 	if i.keys.has(tlsCA + ".crt") {
 		files[i.keys.path(tlsCA+".crt")] = &w.TLSCA
 	}
+	if i.Spec.Prometheus {
+		files[i.keys.path(ReadTokenFile)] = &w.ReadToken
+	}
 	if m.Region != nil {
 		files[i.keys.path("pepper")], files[i.keys.path("keys.yaml")] = &w.Pepper, &w.APIKeys
 	}
@@ -228,7 +240,7 @@ func (i *Inviter) sharedFiles(m Machine) (*welcome, error) {
 
 // certify returns a member's PEM certificate and appends it to issued.
 func (i *Inviter) certify(r fleet.Request, csr []byte, issued *[]*fleet.Cert) (string, error) {
-	r.Lifetime = min(memberLifetime, i.authority.NotAfter().Sub(i.keys.now))
+	r.Lifetime = i.keys.lifetimeUnder(i.authority)
 	cert, err := i.authority.Certify(r, csr, i.keys.now)
 	if err != nil {
 		return "", err
@@ -263,9 +275,7 @@ func (i *Inviter) certifyListener(m Machine, a *application) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("load the private CA for TLS: %w", err)
 	}
-	t := i.keys.template(gatewaySubject, gatewayLifetime)
-	t.DNSNames = i.Spec.listenerNames(m, append(a.Labels, i.Aliases...))
-	cert, err := sign(t, request.PublicKey, ca)
+	cert, err := i.keys.signSeries(i.Spec.listenerNames(m, append(a.Labels, i.Aliases...)), request.PublicKey, ca)
 	return string(cert), err
 }
 

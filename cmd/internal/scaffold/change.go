@@ -17,6 +17,9 @@ import (
 type Change struct {
 	Zone, Namespace, Image string
 	Routed, Usage          *bool
+	Prometheus             *bool
+	CertDays               *uint16
+	Advertise              *string
 	Deploy                 string
 	// ACME is a directory URL, or "off".
 	ACME, ACMEEmail string
@@ -27,6 +30,8 @@ type Change struct {
 	Remove []string
 	// Keys holds files with which the keys directory of a new fleet starts, by name.
 	Keys map[string][]byte
+
+	recovered *Spec // see RecoverFrom
 }
 
 // apply changes the description and validates the result.
@@ -36,12 +41,11 @@ func (s *Spec) apply(c Change) error {
 		return fmt.Errorf("--zone %s: this directory holds the fleet of %s; use another directory with --out", c.Zone, s.Zone)
 	}
 	s.Zone, s.Namespace, s.Image = cmp.Or(zone, s.Zone), cmp.Or(c.Namespace, s.Namespace), cmp.Or(c.Image, s.Image)
-	if c.Routed != nil {
-		s.Routed = *c.Routed
-	}
-	if c.Usage != nil {
-		s.Usage = *c.Usage
-	}
+	setIfGiven(&s.Routed, c.Routed)
+	setIfGiven(&s.Usage, c.Usage)
+	setIfGiven(&s.Prometheus, c.Prometheus)
+	setIfGiven(&s.CertDays, c.CertDays)
+	setIfGiven(&s.Advertise, c.Advertise)
 	s.Deploy, s.ACME, s.ACMEEmail = cmp.Or(c.Deploy, s.Deploy), cmp.Or(c.ACME, s.ACME), cmp.Or(c.ACMEEmail, s.ACMEEmail)
 	if s.ACME == "off" {
 		s.ACME, s.ACMEEmail = "", ""
@@ -75,7 +79,16 @@ func (s *Spec) apply(c Change) error {
 	if !slices.EqualFunc(before, s.Directors, func(a, b Director) bool { return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses) }) {
 		s.Serial++
 	}
+	if s.Prometheus && s.Deploy == DeployHelm {
+		return errors.New("--prometheus is for machines; with Helm, set the chart's monitoring.podMonitor.enabled")
+	}
 	return s.validate()
+}
+
+func setIfGiven[T any](field, given *T) {
+	if given != nil {
+		*field = *given
+	}
 }
 
 // named is an entry in one of the lists of a Spec.

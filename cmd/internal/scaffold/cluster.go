@@ -11,9 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
-// clusterLifetime is nearly that of the CA, because nothing renews these certificates.
-const clusterLifetime = caLifetime - day
-
 // WriteClusterKeys writes the keys of a Helm release without a zone to a new directory. The files are named as in [Keys],
 // so that a fleet can start from them.
 func WriteClusterKeys(dir string, grant fleet.Grant, now time.Time) error {
@@ -25,9 +22,9 @@ func WriteClusterKeys(dir string, grant fleet.Grant, now time.Time) error {
 		return err
 	}
 	return errors.Join(
-		k.issue(fleet.Request{Role: fleet.RoleRegion, Name: config.StandaloneName, Grant: grant, Lifetime: clusterLifetime}),
-		k.issue(fleet.Request{Role: fleet.RoleDirector, Name: "ns1", Lifetime: clusterLifetime}),
-		k.issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator", Lifetime: clusterLifetime}),
+		k.issue(fleet.Request{Role: fleet.RoleRegion, Name: config.StandaloneName, Grant: grant}),
+		k.issue(fleet.Request{Role: fleet.RoleDirector, Name: "ns1"}),
+		k.issue(fleet.Request{Role: fleet.RoleOperator, Name: "operator"}),
 		k.create(gossipKey, newSecret()),
 		k.create("pepper", newSecret()),
 		k.create(apiKeysFile, []byte("keys: []\n")),

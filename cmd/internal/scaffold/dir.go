@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // Files in a [Keys] directory.
@@ -27,6 +28,15 @@ func DirOf(certificate string) Dir { return Dir(KeysOf(certificate).Path("..")) 
 func (d Dir) HasFleet() bool {
 	_, err := os.Lstat(d.Description())
 	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// CertLifetime returns the fleet's lifetime for certificates. Zero means until the CA expires.
+func (d Dir) CertLifetime() (time.Duration, error) {
+	if !d.HasFleet() {
+		return 0, nil
+	}
+	spec, err := Load(string(d))
+	return spec.certLifetime(), err
 }
 
 // Description returns the path of the fleet's description.

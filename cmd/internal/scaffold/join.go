@@ -19,12 +19,14 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 )
 
 // Files in a joined machine's directory that other commands read.
 const (
-	joinFile       = "join.json"
+	joinFile       = renewal.JoinFile
 	AdminTokenFile = "admin.token"
 	PodsFile       = "pods.yaml"
 	apiKeysFile    = "keys.yaml"
@@ -39,6 +41,8 @@ type joinState struct {
 	Name    string `json:"name"`
 	// Files has the same meaning as in [state].
 	Files map[string]string `json:"files"`
+	// Fleet is the description as of the join, for a recovery. Releases up to 0.6.0 saved none.
+	Fleet *Spec `json:"fleet,omitempty"`
 }
 
 // JoinedAs returns the name under which the machine with the given directory has joined, or "" if that cannot be read.
@@ -65,6 +69,8 @@ type Join struct {
 	Labels []string
 	// DNSAddresses are the local addresses for the name server. Empty means all.
 	DNSAddresses []netip.Addr
+	// Recover, if set, allows the invitation of another CA. It checks the new fleet's changes before any file is written.
+	Recover func(seed *gossip.ChangeBatch) error
 }
 
 // Run makes new keys, has them certified and writes the machine's files. On a machine that has joined before, it
@@ -74,7 +80,7 @@ func (j Join) Run() (Machine, *Result, error) {
 	if err != nil {
 		return Machine{}, nil, err
 	}
-	keys, request, err := newApplication(j.Labels...)
+	keys, request, err := j.newApplication()
 	if err != nil {
 		return Machine{}, nil, err
 	}
@@ -101,20 +107,31 @@ func (j Join) checkDir() (s joinState, err error) {
 	if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
 		return s, err
 	}
-	file := filepath.Join(j.Dir, joinFile)
-	data, err := readFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, nil
-	}
+	s, err = readJoinState(j.Dir)
+	store := &keyStore{dir: j.Dir}
+	isFirst := errors.Is(err, fs.ErrNotExist)
 	switch {
-	case err != nil:
+	case isFirst && !store.has(fleetCert) && j.Recover != nil:
+		return s, fmt.Errorf("%s has nothing to recover; run this as the member's user and with its $RHUMB_HOME, or omit --recover for a new machine", j.Dir)
+	case err != nil && !isFirst:
 		return s, err
-	case json.Unmarshal(data, &s) != nil || s.Version != joinVersion:
-		return s, fmt.Errorf("%s is damaged or from a newer rhumb; delete it to join anew", file)
-	case s.Name != j.Name && !(&keyStore{dir: j.Dir}).has(j.Name+".pem"): // a director names its machine once the region is retired
-		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or delete %s", s.Name, j.Name, j.Dir)
-	case !holdsCA(filepath.Join(j.Dir, fleetCert), j.Pins):
-		return s, fmt.Errorf("this machine has joined another fleet, or the invitation was altered; to leave that fleet, delete %s", j.Dir)
+	case !isFirst && s.Name != j.Name && !store.has(j.Name+".pem"): // a director names its machine once the region is retired
+		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or another $RHUMB_HOME", s.Name, j.Name)
+	case store.has(fleetCert) && j.Recover == nil && !holdsCA(store.path(fleetCert), j.Pins):
+		return s, errors.New("this machine has joined another fleet, or the invitation was altered; " +
+			"to keep its API keys and bill under a new CA, use --recover as docs/recovery.md describes; for an unrelated fleet, use another $RHUMB_HOME")
+	}
+	return s, nil
+}
+
+func readJoinState(dir string) (s joinState, err error) {
+	file := filepath.Join(dir, joinFile)
+	data, err := readFile(file)
+	if err != nil {
+		return s, err
+	}
+	if json.Unmarshal(data, &s) != nil || s.Version != joinVersion {
+		return s, fmt.Errorf("%s is damaged or from a newer rhumb; move only that file away to join anew", file)
 	}
 	return s, nil
 }
@@ -123,14 +140,14 @@ func (j Join) checkDir() (s joinState, err error) {
 type machineKeys struct{ region, director, tls []byte }
 
 // newApplication makes all keys that a machine may need, and the encoded application for them.
-func newApplication(labels ...string) (keys machineKeys, request []byte, err error) {
+func (j Join) newApplication() (keys machineKeys, request []byte, err error) {
 	_, region, regionErr := ed25519.GenerateKey(rand.Reader)
 	_, director, directorErr := ed25519.GenerateKey(rand.Reader)
 	listener, listenerErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err := errors.Join(regionErr, directorErr, listenerErr); err != nil {
 		return keys, nil, err
 	}
-	a := application{Labels: labels, Boot: bootID()}
+	a := application{Labels: j.Labels, Boot: bootID(), Recovers: j.Recover != nil}
 	for _, k := range []struct {
 		key      crypto.Signer
 		pem, csr *[]byte
@@ -159,11 +176,16 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	if !ok {
 		return Machine{}, nil, fmt.Errorf("the fleet's description has no machine %q; add it with rhumb init", j.Name)
 	}
+	if j.Recover != nil {
+		if err := j.checkRecovery(&w); err != nil {
+			return Machine{}, nil, err
+		}
+	}
 	store := &keyStore{dir: j.Dir}
 	r := &renderer{files: map[string][]byte{}}
 	result := &Result{Spec: w.Fleet, Seed: w.Seed}
 	secrets := w.secrets(m, keys)
-	if own, err := store.loadPair("tls"); err == nil && w.TLSCert != "" && own.cert.Subject.CommonName != gatewaySubject {
+	if own, err := store.loadPair("tls"); err == nil && w.TLSCert != "" && own.cert.Subject.CommonName != renewal.PrivateSubject {
 		delete(secrets, "tls.crt")
 		delete(secrets, "tls.key")
 		result.Edited = append(result.Edited, "tls.crt")
@@ -185,7 +207,9 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	if r.err != nil {
 		return m, nil, r.err
 	}
-	maps.DeleteFunc(initial, func(name string, _ []byte) bool { return previous.Name != "" && store.has(name) })
+	if staysInFleet := previous.Name != "" && j.Recover == nil; staysInFleet {
+		maps.DeleteFunc(initial, func(name string, _ []byte) bool { return store.has(name) })
+	}
 	maps.Copy(secrets, initial)
 	if w.Stage != fleetstage.Unknown {
 		secrets[fleetstage.Name] = w.Stage.Text()
@@ -199,7 +223,7 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	if err != nil {
 		return m, nil, err
 	}
-	data, _ := json.MarshalIndent(joinState{Version: joinVersion, Name: j.Name, Files: hashes}, "", "  ") // strings always marshal
+	data, _ := json.MarshalIndent(joinState{Version: joinVersion, Name: j.Name, Files: hashes, Fleet: &w.Fleet}, "", "  ") // it has just been decoded
 	return m, result, writeFile(store.path(joinFile), append(data, '\n'))
 }
 
@@ -236,6 +260,9 @@ func (w *welcome) secrets(m Machine, keys machineKeys) map[string][]byte {
 	}
 	if w.TLSCert != "" {
 		files["tls.crt"], files["tls.key"] = []byte(w.TLSCert), keys.tls
+	}
+	if w.ReadToken != "" {
+		files[ReadTokenFile] = []byte(w.ReadToken)
 	}
 	if w.TLSCA != "" {
 		files[tlsCA+".crt"] = []byte(w.TLSCA)

@@ -149,7 +149,7 @@ func TestARegionGetsOnlyItsOwnName(t *testing.T) {
 	c := threeMachines(DeployJoin)
 	c.Models = []string{"llama"}
 	d := newFleet(t, c)
-	keys, request, err := newApplication("chat", "route", "ns1", "*", "us.region")
+	keys, request, err := Join{Labels: []string{"chat", "route", "ns1", "*", "us.region"}}.newApplication()
 	d.must(err)
 	var a application
 	d.must(json.Unmarshal(request, &a))

@@ -2,7 +2,6 @@ package scaffold
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -25,21 +24,23 @@ const (
 	apiToken = "api.token" // the token of the first API key
 )
 
-// Lifetimes of fleet certificates. They equal the defaults of rhumb keygen.
-const (
-	day            = 24 * time.Hour
-	caLifetime     = 3650 * day
-	memberLifetime = 365 * day
-)
+const day = 24 * time.Hour
+
+// CALifetime is the lifetime of a new CA. By default the certificates that it issues last as long, because an expiry would
+// stop a fleet that nobody attends. A stolen key is revoked.
+const CALifetime = 36500 * day
 
 // secretSize is the size in bytes of the gossip key, the pepper, the admin token and the TSIG secret.
 const secretSize = 32
 
 // keyStore is the keys directory. It creates missing keys and never replaces one.
 type keyStore struct {
-	dir     string
-	now     time.Time
-	initial map[string][]byte // see Change.Keys
+	dir string
+	now time.Time
+	// lifetime is that of new certificates. Zero means until their CA expires.
+	lifetime time.Duration
+	initial  map[string][]byte // see Change.Keys
+	recovers bool              // initial has the keys of an earlier fleet, which needs no first API key
 
 	written  []string
 	warnings []string
@@ -101,6 +102,9 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 	if s.usesHelm() {
 		secrets = append(secrets, "acme.key")
 	}
+	if s.Prometheus {
+		secrets = append(secrets, ReadTokenFile)
+	}
 	for _, name := range secrets {
 		if k.has(name) {
 			continue
@@ -147,7 +151,7 @@ func (k *keyStore) ensureAuthority() error {
 	if k.has(fleetCert) {
 		return nil
 	}
-	authority, err := fleet.NewAuthority("rhumb", k.now, caLifetime)
+	authority, err := fleet.NewAuthority("rhumb", k.now, CALifetime)
 	if err != nil {
 		return err
 	}
@@ -214,7 +218,7 @@ func (k *keyStore) issue(r fleet.Request) error {
 	if err != nil {
 		return fmt.Errorf("issue a certificate for %s: %w; put the fleet's key at %s for this run", r.Name, err, k.path(fleetKey))
 	}
-	r.Lifetime = cmp.Or(r.Lifetime, memberLifetime)
+	r.Lifetime = k.lifetimeUnder(authority)
 	id, err := authority.Issue(r, k.now)
 	if err != nil {
 		return fmt.Errorf("issue a certificate for %s: %w", r.Name, err)
@@ -222,9 +226,15 @@ func (k *keyStore) issue(r fleet.Request) error {
 	return k.save(r.Name, id)
 }
 
+// lifetimeUnder returns the [fleet.Request.Lifetime] for a new certificate of a CA.
+func (k *keyStore) lifetimeUnder(authority *fleet.Authority) time.Duration {
+	return max(0, min(k.lifetime, authority.NotAfter().Sub(k.now)))
+}
+
 // ensureAPIKey creates the keys file with one unrestricted key, or adds that key to the file with which a fleet starts.
 func (k *keyStore) ensureAPIKey() error {
-	if k.has("keys.yaml") && k.initial["keys.yaml"] == nil {
+	isGrowing := k.initial["keys.yaml"] != nil && !k.recovers
+	if k.has("keys.yaml") && !isGrowing {
 		return nil
 	}
 	id := "default"

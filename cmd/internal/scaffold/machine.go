@@ -104,6 +104,11 @@ func (s *Spec) hasSharedMachine() bool {
 	return slices.ContainsFunc(s.Directors, func(d Director) bool { return s.sharesMachine(&d) })
 }
 
+// Members returns the names of the regions and directors.
+func (s *Spec) Members() []string {
+	return append(mapped(s.Regions, Region.name), mapped(s.Directors, Director.name)...)
+}
+
 // HasMember reports whether the fleet has a region or director of this name.
 func (s *Spec) HasMember(name string) bool {
 	return indexOf(s.Regions, name) >= 0 || indexOf(s.Directors, name) >= 0

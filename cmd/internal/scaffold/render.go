@@ -280,6 +280,9 @@ func render(s *Spec, keys *keyStore) (map[string][]byte, error) {
 	r.addLatencyRecords(s)
 	r.addAs(dnsDir+"/clouddns/main.tf", "clouddns.tf", zone)
 	hasCA := keys.has(tlsCA + ".crt")
+	if s.Prometheus {
+		r.addPrometheus(s, hasCA)
+	}
 	if s.usesHelm() {
 		for _, m := range s.releases() {
 			m.keys, m.HasCA = keys, hasCA
@@ -309,6 +312,9 @@ func (r *renderer) addDaemon(dir string, m member) {
 	r.files[path.Join(dir, m.GossipFile())] = r.files[path.Join(dir, gossipKey)]
 	if m.ACME == "" {
 		r.copyKeys(dir, "tls.crt", "tls.key")
+	}
+	if m.Prometheus {
+		r.copyKeys(dir, ReadTokenFile)
 	}
 	if m.HasCA {
 		r.copyKeys(path.Join(dir, "trust"), tlsCA+".crt")

@@ -113,20 +113,23 @@ type Result struct {
 	Seed *gossip.ChangeBatch `json:"-"`
 }
 
+func newSpec() Spec { return Spec{Namespace: "inference", Usage: true} }
+
 // Run applies a change to the fleet in dir, or creates the fleet if dir has none. It generates the
 // missing keys and renders all other files. If the description is invalid, it writes nothing.
 func Run(dir string, change Change, now time.Time) (*Result, error) {
 	s, err := loadState(dir)
 	isNew := errors.Is(err, fs.ErrNotExist)
 	if isNew {
-		s = state{Version: stateVersion, Spec: Spec{Namespace: "inference", Usage: true}}
+		s = state{Version: stateVersion, Spec: newSpec()}
+		setIfGiven(&s.Spec, change.recovered)
 	} else if err != nil {
 		return nil, err
 	}
 	if err := s.apply(change); err != nil {
 		return nil, err
 	}
-	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now, initial: change.Keys}
+	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now, lifetime: s.certLifetime(), initial: change.Keys, recovers: change.recovered != nil}
 	if _, err := s.checkConfigs(keys.dir, config.Source{SkipFiles: true}); err != nil {
 		return nil, err
 	}

@@ -27,6 +27,9 @@ func SecretsOf(s *Spec, role fleet.Role) []Secret {
 	if s != nil && s.usesHelm() {
 		all = append(all, Secret{"the key for ACME challenges", "delete " + KeysDir + "/acme.key, run rhumb init and deliver the files"})
 	}
+	if s != nil && s.Prometheus {
+		all = append(all, Secret{"the token of Prometheus", "delete " + KeysDir + "/" + ReadTokenFile + ", run rhumb init, and update the machines and Prometheus"})
+	}
 	if role == fleet.RoleRegion {
 		all = append(all, Secret{"the pepper, and its backends' and providers' keys", "replace the latter; the pepper reveals no API key"})
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -32,6 +33,12 @@ type Spec struct {
 	ACMEEmail string `json:"acme_email,omitempty"`
 	// Usage is set if agents write a usage file, which is the default for a new fleet.
 	Usage bool `json:"usage,omitempty"`
+	// CertDays is the lifetime of members' and operators' certificates. Zero means until the CA expires.
+	CertDays uint16 `json:"cert_days,omitempty"`
+	// Advertise is the default of rhumb invite --advertise.
+	Advertise string `json:"advertise,omitempty"`
+	// Prometheus is set if machines open a port for their metrics.
+	Prometheus bool `json:"prometheus,omitempty"`
 
 	Models    []Model    `json:"models"`
 	Regions   []Region   `json:"regions"`
@@ -44,6 +51,8 @@ const (
 	DeployJoin = "join" // machines join by invitation and make their own keys
 	DeployCopy = "copy" // a directory is copied to each machine
 )
+
+func (s *Spec) certLifetime() time.Duration { return time.Duration(s.CertDays) * day }
 
 func (s *Spec) usesHelm() bool { return s.Deploy == "" || s.Deploy == DeployHelm }
 

@@ -6,7 +6,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -18,6 +17,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
+	"github.com/rhumb-lb/rhumb/internal/certseries"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -25,22 +26,15 @@ import (
 // fleet's CA, because many clients do not support that one's ed25519 keys.
 const tlsCA = "tls-ca"
 
-// gatewaySubject is the common name of the certificates that the private CA issues.
-const gatewaySubject = "rhumb-gateway"
-
-const (
-	// gatewayLifetime is the longest lifetime that Apple's platforms accept, less a margin.
-	gatewayLifetime = 820 * day
-	// gatewayRenewal is the remaining lifetime below which a run renews the gateways' certificate. It
-	// exceeds memberLifetime, so the run that follows each renewal of the fleet's certificates leaves the
-	// gateways' certificate valid until after the next one.
-	gatewayRenewal = 400 * day
-)
+// gatewayRenewal is the remaining lifetime of its first certificate below which a run renews the gateways' series. Other
+// programs use only the first, so a yearly run must leave it valid until the next.
+const gatewayRenewal = 400 * day
 
 // signer is a certificate and its private key.
 type signer struct {
 	cert *x509.Certificate
 	key  crypto.Signer
+	ends time.Time // the expiry of cert, or of the series that it begins
 }
 
 // template returns the fields that all certificates share. They are backdated to tolerate clock skew.
@@ -74,10 +68,10 @@ func (k *keyStore) ensureAdminCert(s *Spec) error {
 }
 
 func (k *keyStore) createAdminCert(names ...string) error {
-	t := k.template("rhumb-admin", caLifetime)
+	t := k.template("rhumb-admin", CALifetime)
 	t.DNSNames = append([]string{"rhumb-admin", "localhost"}, names...)
 	t.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	return k.createPair("admin", t, nil)
+	return k.createSelfSigned("admin", t)
 }
 
 // hosts returns the names under which clients and other regions reach the gateways and the redirector.
@@ -115,14 +109,12 @@ func (s *Spec) listenerNames(m Machine, labels []string) (names []string) {
 // ensureGatewayCert creates or renews the certificate of the gateways and the redirector. A renewal keeps
 // the key. A certificate that the private CA did not issue is the user's own, and is only checked.
 func (k *keyStore) ensureGatewayCert(s *Spec) error {
-	t := k.template(gatewaySubject, gatewayLifetime)
-	t.DNSNames = s.hosts()
 	if !k.has("tls.crt") {
 		ca, err := k.ensureCA(s)
 		if err != nil {
 			return err
 		}
-		return k.createPair("tls", t, ca)
+		return k.createPair("tls", func(key crypto.Signer) ([]byte, error) { return k.signSeries(s.hosts(), key.Public(), ca) })
 	}
 	current, err := k.loadPair("tls")
 	if err != nil {
@@ -131,11 +123,12 @@ func (k *keyStore) ensureGatewayCert(s *Spec) error {
 	missing := slices.DeleteFunc(s.hosts(), func(name string) bool {
 		return current.cert.VerifyHostname(strings.Replace(name, "*", "any-name", 1)) == nil
 	})
-	if len(missing) == 0 && current.cert.NotAfter.Sub(k.now) > gatewayRenewal {
-		return nil
-	}
 	if ca, err := k.loadPair(tlsCA); err == nil && current.cert.CheckSignatureFrom(ca.cert) == nil {
-		cert, err := sign(t, current.key.Public(), ca)
+		endsEarly := k.lifetime == 0 && current.ends.Before(ca.cert.NotAfter)
+		if len(missing) == 0 && !endsEarly && current.cert.NotAfter.Sub(k.now) > gatewayRenewal {
+			return nil
+		}
+		cert, err := k.signSeries(s.hosts(), current.key.Public(), ca)
 		if err != nil {
 			return err
 		}
@@ -145,9 +138,9 @@ func (k *keyStore) ensureGatewayCert(s *Spec) error {
 	switch {
 	case len(missing) > 0:
 		k.warnings = append(k.warnings, fmt.Sprintf("%s is not valid for %s; replace it", k.path("tls.crt"), strings.Join(missing, ", ")))
-	case current.cert.Subject.CommonName == t.Subject.CommonName:
+	case current.cert.Subject.CommonName == renewal.PrivateSubject && current.ends.Sub(k.now) <= gatewayRenewal:
 		k.warnings = append(k.warnings, fmt.Sprintf("%s expires on %s; to renew it, put the CA's key at %s and run this command again",
-			k.path("tls.crt"), current.cert.NotAfter.Format(time.DateOnly), k.path(tlsCA+".key")))
+			k.path("tls.crt"), current.ends.Format(time.DateOnly), k.path(tlsCA+".key")))
 	}
 	return nil
 }
@@ -155,19 +148,25 @@ func (k *keyStore) ensureGatewayCert(s *Spec) error {
 // ensureCA returns the private CA, which it creates if necessary.
 func (k *keyStore) ensureCA(s *Spec) (*signer, error) {
 	if !k.has(tlsCA + ".crt") {
-		t := k.template("Rhumb private CA", caLifetime)
+		t := k.template("Rhumb private CA", CALifetime)
 		t.Subject.OrganizationalUnit = []string{s.Zone}
 		t.IsCA, t.MaxPathLenZero, t.KeyUsage = true, true, x509.KeyUsageCertSign
-		if err := k.createPair(tlsCA, t, nil); err != nil {
+		if err := k.createSelfSigned(tlsCA, t); err != nil {
 			return nil, err
 		}
 	}
 	return k.loadPair(tlsCA)
 }
 
-// createPair writes a new key to NAME.key and its certificate to NAME.crt. If ca is nil, the certificate is
-// self-signed.
-func (k *keyStore) createPair(name string, t *x509.Certificate, ca *signer) error {
+func (k *keyStore) createSelfSigned(name string, t *x509.Certificate) error {
+	return k.createPair(name, func(key crypto.Signer) ([]byte, error) {
+		der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
+		return encodeCert(der), err
+	})
+}
+
+// createPair writes a new key to NAME.key, and the result of certify to NAME.crt.
+func (k *keyStore) createPair(name string, certify func(key crypto.Signer) ([]byte, error)) error {
 	if k.has(name + ".key") {
 		return fmt.Errorf("%s is missing, but its key exists; restore the certificate, or move %s away to get a new pair", k.path(name+".crt"), k.path(name+".key"))
 	}
@@ -175,10 +174,7 @@ func (k *keyStore) createPair(name string, t *x509.Certificate, ca *signer) erro
 	if err != nil {
 		return err
 	}
-	if ca == nil {
-		ca = &signer{t, key}
-	}
-	cert, err := sign(t, key.Public(), ca)
+	cert, err := certify(key)
 	if err != nil {
 		return err
 	}
@@ -199,20 +195,37 @@ func (k *keyStore) loadPair(name string) (*signer, error) {
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(cert, key)
+	series, err := certseries.Parse(cert, key)
 	if err != nil {
 		return nil, fmt.Errorf("%s and %s: %w; use a certificate and its key in PEM format", k.path(name+".crt"), k.path(name+".key"), err)
 	}
-	return &signer{pair.Leaf, pair.PrivateKey.(crypto.Signer)}, nil // every key type that tls parses is a Signer
+	return &signer{series[0].Leaf, series[0].PrivateKey.(crypto.Signer), series.Last().NotAfter}, nil // every key type that tls parses is a Signer
 }
 
-// sign returns a PEM certificate for key.
-func sign(t *x509.Certificate, key crypto.PublicKey, ca *signer) ([]byte, error) {
-	der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, key, ca.key)
-	if err != nil {
-		return nil, err
+// signSeries returns a gateway's certificates. They last until the CA expires or, if members' certificates have a lifetime of
+// their own, at least as long as those.
+func (k *keyStore) signSeries(names []string, key crypto.PublicKey, ca *signer) ([]byte, error) {
+	end := ca.cert.NotAfter
+	if k.now.After(end) {
+		return nil, fmt.Errorf("the private CA expired on %s; move %s and any %s away, run rhumb init, and give clients the new CA",
+			end.Format(time.DateOnly), k.path(tlsCA+".*"), k.path("tls.*"))
 	}
-	return encodeCert(der), nil
+	t := k.template(renewal.PrivateSubject, certseries.Lifetime)
+	t.DNSNames = names
+	if wanted := t.NotBefore.Add(max(certseries.Lifetime, k.lifetime+day)); k.lifetime > 0 && wanted.Before(end) {
+		end = wanted
+	}
+	var series [][]byte
+	for _, period := range certseries.Plan(t.NotBefore, end) {
+		t.NotBefore = period.NotBefore
+		t.NotAfter = period.NotAfter
+		der, err := x509.CreateCertificate(rand.Reader, t, ca.cert, key, ca.key)
+		if err != nil {
+			return nil, err
+		}
+		series = append(series, der)
+	}
+	return certseries.Encode(series), nil
 }
 
 func encodeCert(der []byte) []byte {

@@ -13,6 +13,10 @@ metadata:
 type: {{ has $role (list "tls" "redirect") | ternary "kubernetes.io/tls" "Opaque" }}
 data:
   {{- range $file, $text := $secret.data }}
+  {{- if and (eq $role "tls") (or $.Values.expose.ingress.enabled $.Values.expose.gatewayAPI.enabled) }}
+  {{- /* A controller reads this Secret too, and may reject the later certificates of a series. */}}
+  {{- $text = splitList "-----BEGIN RHUMB LATER CERTIFICATE" $text | first }}
+  {{- end }}
   {{ quote $file }}: {{ b64enc $text | quote }}
   {{- end }}
 {{- end }}

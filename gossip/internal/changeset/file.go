@@ -89,6 +89,23 @@ func (f *File) Load() (set *Set, warning string, err error) {
 	return set, warning, nil
 }
 
+// ReadEntries returns the entries of a file from any fleet, without changing the file. Damage is an error.
+func ReadEntries(path string) ([]*Entry, error) {
+	in, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = in.Close() }()
+	header, entries, damaged, err := readFile(in)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", path, err)
+	case damaged > 0 || len(header) <= len(fileHeader):
+		return nil, fmt.Errorf("%s is damaged, and may lack revocations", path)
+	}
+	return entries, nil
+}
+
 func endsInNewline(in io.ReaderAt, size int64) bool {
 	var last [1]byte
 	_, err := in.ReadAt(last[:], size-1)
