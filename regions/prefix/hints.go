@@ -64,7 +64,8 @@ func (x *Index) Hints(now time.Time, req *regions.Request, exists func(kvcache.H
 	// read adds the hints for the first n blocks to out.
 	read := func(n int) {
 		base, useful := hintBase(req.Prefix[n-1], salt), false
-		for way, e := range x.entries[base%indexSize:][:hintWays] {
+		for way := range uint64(hintWays) {
+			e := x.entries.get(base + way)
 			switch holder := kvcache.Holder(e.tag ^ uint32(base>>32)); {
 			case holder&checkBits != kvcache.Holder(way) || e.left(seconds) > lifetime:
 			case slices.Contains(out.Holders, holder):

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// indexSize is the number of entries, which take 8 MiB in total. At 100 requests per second with
+	// indexSize is the number of entries, which take up to 8 MiB. At 100 requests per second with
 	// 15 new blocks each, an entry is overwritten after about ten minutes.
 	indexSize = 1 << 20
 
@@ -33,12 +33,12 @@ const (
 // Index records which prompt blocks were recently sent to which holders. A holder is a pod or a
 // region, and a block is a piece of a prompt (see [Hasher]). The index is a fixed-size hash table
 // in which a new entry overwrites an old one, so it needs no eviction and no cleanup when a pod
-// goes away. The table is allocated on first use.
+// goes away.
 //
 // The zero value is ready to use, and it is safe for concurrent use. A nil Index holds nothing.
 type Index struct {
 	mu        sync.Mutex // guards the fields below
-	entries   *[indexSize]entry
+	entries   *table
 	owned     [256]int32 // entries by owner; meaningless for noOwner
 	unshared  []uint64
 	preloaded uint32 // keeps the compiler from removing preloadLocked
@@ -112,7 +112,7 @@ func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths
 	}
 	for _, n := range lengths {
 		key := req.Prefix[n-1] ^ salt
-		if uint64(x.entries[key%indexSize].tag) != key>>32 {
+		if uint64(x.entries.get(key).tag) != key>>32 {
 			continue // a short loop lets the processor wait for many entries at once
 		}
 		age, ok := x.ageLocked(seconds, key)
@@ -154,7 +154,7 @@ func (x *Index) preloadLocked(blocks []uint64, salt uint64, stride int) {
 	}
 	var tags uint32
 	for i := stride - 1; i < len(blocks); i += stride {
-		tags ^= x.entries[(blocks[i]^salt)%indexSize].tag
+		tags ^= x.entries.get(blocks[i] ^ salt).tag
 	}
 	x.preloaded = tags
 }
@@ -195,16 +195,16 @@ func (x *Index) ageLocked(now uint32, key uint64) (time.Duration, bool) {
 	if x.entries == nil {
 		return 0, false
 	}
-	e := x.entries[key%indexSize]
+	e := x.entries.get(key)
 	left := e.left(now)
 	return max(0, lifetime-time.Second-left), uint64(e.tag) == key>>32 && left <= lifetime
 }
 
 func (x *Index) storeLocked(w write, key uint64) {
 	if x.entries == nil {
-		x.entries = new([indexSize]entry)
+		x.entries = new(table)
 	}
-	e := &x.entries[key%indexSize]
+	e := x.entries.writable(key)
 	if x.sparesLocked(w, *e) {
 		return
 	}

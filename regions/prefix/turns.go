@@ -41,7 +41,7 @@ func (x *Index) FindTurn(now time.Time, req *regions.Request, exists func(kvcach
 	}
 	for _, turn := range slices.Backward(req.Turns[:len(req.Turns)-1]) {
 		key := turn.Hash ^ salt
-		holder := kvcache.Holder(x.entries[key%indexSize].tag ^ uint32(key>>32))
+		holder := kvcache.Holder(x.entries.get(key).tag ^ uint32(key>>32))
 		if age, ok := x.ageLocked(seconds, key^uint64(holder)<<32); ok && exists(holder) {
 			return holder, kvcache.Match{Whole: kvcache.Sent{Bytes: turn.Bytes, Age: age}, Continues: true}
 		}
