@@ -17,6 +17,7 @@ admin:
   # listen: 127.0.0.1:8088
   # token_file: admin.token        (for example)
   # read_token_file: read.token    (for example)
+  # metrics_listen: ":9089"        (for example)
   # tls:                           (for example)
   #   cert_file: admin.pem
   #   key_file: admin.key

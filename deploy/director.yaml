@@ -19,6 +19,7 @@ admin:
   # listen: 127.0.0.1:8088
   # token_file: admin.token        (for example)
   # read_token_file: read.token    (for example)
+  # metrics_listen: ":9088"        (for example)
   # tls:                           (for example)
   #   cert_file: admin.pem
   #   key_file: admin.key

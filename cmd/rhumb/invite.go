@@ -26,7 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
-const invitationPort = "7948"
+const invitationPort = 7948
 
 // maxInvitation is the longest time for which an invitation can be valid.
 const maxInvitation = 24 * time.Hour
@@ -39,7 +39,7 @@ type inviteFlags struct {
 }
 
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&f.listen, "listen", ":"+invitationPort, "`address` on which to wait for the invited machines")
+	flags.StringVar(&f.listen, "listen", withPort("", invitationPort), "`address` on which to wait for the invited machines")
 	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: as given to rhumb init, or else an address of this machine)")
 	flags.DurationVar(&f.valid, "expires", 30*time.Minute, "`lifetime` of the invitations, at most 24h")
 	keepFormer(flags, "valid", "expires", "")
@@ -177,16 +177,16 @@ func (f *inviteFlags) address(cmd *cobra.Command, bound netip.AddrPort, spec *sc
 		}
 		host = own.String()
 	}
-	address := withPort(host, strconv.Itoa(int(bound.Port())))
+	address := withPort(host, bound.Port())
 	return address, invite.CheckAddress(address)
 }
 
 // withPort adds a port to an address that has none.
-func withPort(address, port string) string {
+func withPort(address string, port uint16) string {
 	if _, _, err := net.SplitHostPort(address); err == nil {
 		return address
 	}
-	return net.JoinHostPort(strings.Trim(address, "[]"), port)
+	return net.JoinHostPort(strings.Trim(address, "[]"), strconv.Itoa(int(port)))
 }
 
 // ownAddress returns this machine's address in the fleet, or else the one from which it would reach the first director.

@@ -125,7 +125,7 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	joinThrough(t, []string{"init", "--invite", "--region", "us,location=aws/us-east-1,address=192.0.2.20"}, "--backend", "http://"+pod.Addr())
 	t.Setenv(home.Variable, "home")
 	mustRun(t, "the gossip key: run rhumb gossip key rotate\n  a TLS certificate", "retire", "region", "us")
-	if _, _, stderr := rhumb(t, "renew", "--dir", "fleet/keys"); !strings.Contains(stderr, "skipping eu, ns1, which") {
+	if _, _, stderr := rhumb(t, "renew", "--dir", "fleet/keys"); !strings.Contains(stderr, "not renewed: eu, ns1, which") {
 		t.Errorf("renew still knows the retired region: %s", stderr)
 	}
 }

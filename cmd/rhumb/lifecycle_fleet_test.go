@@ -8,7 +8,7 @@ import (
 
 // This file has the steps of a lifecycle that add, stop, separate and lose machines.
 
-// maxYears keeps a lifecycle within the lifetime of its CA.
+// maxYears bounds the renewals in a lifecycle.
 const maxYears = 8
 
 // startMembers starts the members that are stopped.
@@ -40,7 +40,7 @@ func (l *lifecycle) grow() {
 }
 
 func (l *lifecycle) found(founders []*testMachine) {
-	line := "init --invite --zone inference.test"
+	line := "init --invite --cert-expires 365d --zone inference.test"
 	for _, m := range founders {
 		line += m.initFlags()
 	}

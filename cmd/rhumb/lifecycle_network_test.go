@@ -21,11 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-const (
-	invitationPort = 7948
-	// machineDistance is the one-way delay of gossip between machines. Other connections are delayed only at their start.
-	machineDistance = 40 * time.Millisecond
-)
+// machineDistance is the one-way delay of gossip between machines. Other connections are delayed only at their start.
+const machineDistance = 40 * time.Millisecond
 
 // virtualNetwork connects the machines of a lifecycle in memory. Each has one address and its own loopback interface.
 type virtualNetwork struct {

@@ -21,7 +21,8 @@ func TestOperatorIsWarnedAndRenewed(t *testing.T) {
 		t.Chdir(t.TempDir())
 		t.Setenv(home.Variable, "home")
 		fleet := scaffold.Change{
-			Zone: "z.test", Deploy: scaffold.DeployJoin, Regions: []string{"eu,location=aws/eu-west-1,address=127.0.0.1"}, Directors: []string{"ns1,region=eu"},
+			CertDays: new(uint16(365)),
+			Zone:     "z.test", Deploy: scaffold.DeployJoin, Regions: []string{"eu,location=aws/eu-west-1,address=127.0.0.1"}, Directors: []string{"ns1,region=eu"},
 		}
 		if _, err := scaffold.Run(home.DefaultFleetDir, fleet, time.Now().Add(-time.Duration(c.days)*configtest.Day)); err != nil {
 			t.Fatal(err)

@@ -250,7 +250,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          do: "Run rhumb renew for a member certificate. Renew a TLS certificate with its issuer."
+          do: "Run rhumb invite NAME for a joined machine, or rhumb renew for another member. The daemon's log has the remedy for each certificate."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateexpiring
       - alert: RhumbCertificateExpiryImminent
         expr: |
@@ -259,5 +259,5 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired or is about to"
-          do: "Run rhumb renew for a member certificate. Renew a TLS certificate with its issuer."
+          do: "Run rhumb invite NAME for a joined machine, or rhumb renew for another member. The daemon's log has the remedy for each certificate."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbcertificateexpiryimminent

@@ -319,7 +319,7 @@ func TestJoiningAgainKeepsOwnCertificateAndKeys(t *testing.T) {
 	d.join(d.invitation("eu", eu))
 	eu.remove("tls.crt", "tls.key")
 	store := &keyStore{dir: eu.path, now: start}
-	d.must(store.createPair("tls", store.template("own", day), nil))
+	d.must(store.createSelfSigned("tls", store.template("own", day)))
 	eu.write(apiKeysFile, "keys: []\n")
 	before := eu.files()
 	result := d.join(d.invitation("eu", eu))

@@ -236,7 +236,7 @@ func TestGatewayCertificate(t *testing.T) {
 		d.now = d.now.Add(350 * day)
 		d.remove("keys/us-east.pem", "keys/us-east.key", "keys/no.pem", "keys/no.key", "keys/eu.pem", "keys/eu.key", "keys/ns1.pem", "keys/ns1.key", "keys/ns2.pem", "keys/ns2.key")
 		d.run(Change{})
-		if end := d.gatewayCert().NotAfter; end.Before(d.now.Add(memberLifetime)) {
+		if end := d.gatewayCert().NotAfter; end.Before(d.now.Add(365 * day)) {
 			t.Errorf("on %v the certificate expires on %v", d.now, end)
 		}
 	}
@@ -254,7 +254,7 @@ func TestGatewayCertificate(t *testing.T) {
 func TestExistingKeysAreUsed(t *testing.T) {
 	t.Parallel()
 	d := &directory{t, t.TempDir(), start}
-	authority, err := fleet.NewAuthority("old", start, caLifetime)
+	authority, err := fleet.NewAuthority("old", start, CALifetime)
 	d.must(err)
 	d.must(os.Mkdir(d.file(KeysDir), 0o700))
 	d.must(fleet.Save(authority, d.file("keys/fleet.pem"), d.file("keys/fleet.key")))

@@ -6,50 +6,24 @@ import shutil
 import urllib.parse
 import urllib.request
 from collections.abc import Collection, Mapping
-from pathlib import Path
 from typing import Any
 
 from harness.fleet import ROOT, Failure, Fleet
-from harness.pages import Step, Terminal, read_steps
+from harness.pages import Step, Terminal
 
 PAGE = ROOT / "docs/monitoring.md"
 ADDRESS = "127.0.0.1:9090"
 
 
-def example(language: str, setting: str) -> str:
-    """Returns the page's one example in a language that has a setting."""
-    blocks: list[str] = re.findall(f"(?ms)^```{language}\n(.*?)^```", PAGE.read_text())
-    (block,) = (block for block in blocks if setting in block)
-    return block
-
-
-def open_admin_ports(machine: Terminal, credentials: Path) -> None:
-    state = machine.home / ".local/state/rhumb"
-    member = state / "member"
-    for name in ("admin.pem", "admin.key", "read.token"):
-        shutil.copy(credentials / name, member)
-    admin = example("yaml", "read_token_file")
-    for name, section in (("agent.yaml", admin), ("director.yaml", admin.replace(":8089", ":8088"))):
-        (member / name).write_text(re.sub(r"(?m)^admin:\n(  .*\n)+", section, (member / name).read_text()))
-    machine.run(Step("", "kill $! && wait $!"))  # the shell's last job is the tutorial's rhumb run
-    machine.run(Step("", "rhumb run &"))
-    context = state / "context.json"
-    fields = json.loads(example("json", "ca_file").replace("STATE_DIRECTORY", str(state)))
-    context.write_text(json.dumps(json.loads(context.read_text()) | fields))
-
-
 def start_prometheus(fleet: Fleet, machines: Mapping[str, Terminal]) -> None:
-    """Opens the machines' admin ports and starts Prometheus. Only the path of the alerts differs from the page."""
-    monitor = Terminal(fleet, "monitor")
-    for step in read_steps(PAGE):
-        if step.section == "Make the credentials":
-            monitor.run(step)
-    for machine in machines.values():
-        open_admin_ports(machine, monitor.home)
-    config = monitor.home / "prometheus.yml"
-    config.write_text(example("yaml", "scrape_configs").replace("/usr/share/rhumb", str(ROOT / "deploy")))
-    flags = (f"--config.file={config}", f"--web.listen-address={ADDRESS}", f"--storage.tsdb.path={monitor.home}/data")
-    fleet.start("prometheus", "prometheus", *flags)
+    """Follows the page's three steps."""
+    invite, start = re.findall(r"(?m)^   ```sh\n   (.*)", PAGE.read_text())
+    first = machines["us-east"]
+    invitations = first.run(Step("", invite + " &", ["Each works once.…"]))
+    for command, name in re.findall(r"(rhumb join (\S+)@\S+)", invitations):
+        machines[name].run(Step("", command, ["…loads the changes…"]))
+    shutil.copytree(first.home / "fleet/prometheus", fleet.folder / "prometheus")
+    fleet.start("prometheus", *start.split(), f"--web.listen-address={ADDRESS}")
 
 
 def read_api(path: str, **query: str) -> Any:
