@@ -166,6 +166,10 @@ func (m *metrics) countAnswer(a *Answer, subnet bool) {
 	(*at.Load()).Inc()
 }
 
+// AnswerCounts returns the counters of answers, so that the caller can delete those of a place that no longer exists.
+// An [Answer] that was served before such a deletion is no longer counted.
+func (s *Server) AnswerCounts() *prometheus.CounterVec { return s.metrics.places }
+
 func (m *metrics) drop(via transport, reason dropReason) {
 	m.dropped.WithLabelValues(via.String(), string(reason)).Inc()
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/repricing"
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -169,6 +170,7 @@ func (n *Node) assemble() error {
 	if n.dns, err = dnsserver.New(n.dnsOptions(o)); err != nil {
 		return err
 	}
+	n.trackPlaces(series.SweeperOf(o.Registry), n.dns.AnswerCounts())
 	handler, err := n.redirector(o)
 	if err != nil {
 		return err
@@ -253,6 +255,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.followRetirements(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })
+	g.Go(func() error { return series.SweeperOf(n.opts.Registry).Run(parts, n.opts.Now) })
 	for _, l := range n.secure {
 		g.Go(func() error { n.dns.ServeTLS(parts, l); return nil })
 	}

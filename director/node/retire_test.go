@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -83,5 +86,21 @@ func TestNameServersWithoutADirectorAreReported(t *testing.T) {
 	}
 	if want := []string{"Director ns2 does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDNSCountersLeaveWithTheirRegion(t *testing.T) {
+	r := three(t)
+	r.after(0)
+	n := &Node{loop: r.planLoop}
+	answers := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "answers"}, []string{"place"})
+	answers.WithLabelValues("eu-west").Inc()
+	answers.WithLabelValues("retired").Inc()
+	sweeper := series.SweeperOf(nil)
+	n.trackPlaces(sweeper, answers)
+	sweeper.Sweep(r.now)
+	sweeper.Sweep(r.now.Add(series.Linger))
+	if kept, stale := answers.DeleteLabelValues("eu-west"), answers.DeleteLabelValues("retired"); !kept || stale {
+		t.Errorf("the idle region has a counter: %v; the retired one: %v", kept, stale)
 	}
 }

@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -88,4 +89,11 @@ func (b *Budgets) Credit(now time.Time, model regions.ModelName) Credit {
 		}
 	})
 	return credit
+}
+
+// Forget frees the unused budgets of removed models.
+func (b *Budgets) Forget(isRemoved func(regions.ModelName) bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.models, func(name regions.ModelName, m *budget) bool { return isRemoved(name) && m.running == 0 })
 }

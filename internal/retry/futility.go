@@ -1,6 +1,7 @@
 package retry
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -48,4 +49,11 @@ func (f *Futility) none(now time.Time, retry futileRetry) bool {
 	defer f.mu.Unlock()
 	last, ok := f.last[retry]
 	return !ok || now.Sub(last) >= budget.Span
+}
+
+// Forget frees the records of removed models.
+func (f *Futility) Forget(isRemoved func(regions.ModelName) bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.last, func(retry futileRetry, _ time.Time) bool { return isRemoved(retry.model) })
 }

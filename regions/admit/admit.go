@@ -9,9 +9,11 @@ package admit
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -29,7 +31,18 @@ func New(o Options) *Admission {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	return &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
+	a := &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
+	sweeper := series.SweeperOf(o.Registry)
+	sweeper.Track(a.metrics.ends, a.metrics.waited)
+	sweeper.OnEnd(a.forget)
+	return a
+}
+
+// forget frees the empty queues of removed models.
+func (a *Admission) forget(ended series.Ended) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.lines.byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
 }
 
 // SetLimits replaces Bound, Memory, MaxWait, LongestWait, StalledWait and Waits by those of o, and returns the options

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -64,4 +65,15 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 		}
 	}
 	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight}
+}
+
+// forget frees what is known of removed models.
+func (c *canary) forget(ended series.Ended) {
+	for _, models := range []*sync.Map{&c.warned, &c.good} {
+		for model := range models.Range {
+			if ended.Model(model.(regions.ModelName)) {
+				models.Delete(model)
+			}
+		}
+	}
 }

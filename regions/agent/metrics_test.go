@@ -2,9 +2,13 @@ package agent
 
 import (
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -52,4 +56,78 @@ func TestMetricsForAlerts(t *testing.T) {
 		`rhumb_agent_pods{model="llama",region="eu-west",state="ready"} 0`,
 		`rhumb_agent_slots{model="llama",region="eu-west"} 0`,
 	)
+}
+
+func TestSeriesEndWithTheirSubject(t *testing.T) {
+	inFleetAt(t, time.Time{}, 0, func(m *members) {
+		t := m.t
+		m.count = 1
+		o, pods := m.options("eu-west", "llama", "mistral")
+		o.Keys = ringOf(t, "alice", "bob")
+		s := m.start(o, pods)
+		use := func(key, model string) {
+			t.Helper()
+			res, text, err := s.do(http.MethodPost, s.url("/v2/models/"+model+"/generate_stream"), prompt("", 2), "X-Api-Key", tokenOf(key))
+			if err != nil || res.StatusCode != http.StatusOK {
+				t.Fatalf("%s for %s: %s, %v", model, key, text, err)
+			}
+		}
+		reloadAndWait := func(o Options, wait time.Duration) {
+			t.Helper()
+			if err := s.Reload(o); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(wait)
+		}
+		use("alice", "llama")
+		use("alice", "mistral")
+		use("bob", "llama")
+		<-time.After(time.Second)
+		llama, mistral, bob := s.familiesWith("llama"), s.familiesWith("mistral"), s.familiesWith("bob")
+
+		fewer := o
+		fewer.Models, fewer.Keys = o.Models[:1], ringOf(t, "alice")
+		reloadAndWait(fewer, time.Minute)
+		for _, name := range []string{"mistral", "bob"} {
+			if !slices.Contains(s.familiesWith(name), "rhumb_gateway_requests_total") {
+				t.Errorf("the requests of %s have left before a last scrape", name)
+			}
+		}
+		<-time.After(21 * time.Second)
+		s.wantFamiliesWith("mistral", nil)
+		s.wantFamiliesWith("bob", nil)
+		s.wantFamiliesWith("llama", llama)
+
+		reloadAndWait(o, 10*time.Second)
+		use("alice", "mistral")
+		use("bob", "llama")
+		<-time.After(time.Second)
+		s.wantFamiliesWith("mistral", mistral)
+		s.wantFamiliesWith("bob", bob)
+		if idle, back := s.counted("llama", regions.EndServed), s.counted("mistral", regions.EndServed); idle != 3 || back != 1 {
+			t.Errorf("the idle model has %v requests and the one that came back %v, want 3 and 1", idle, back)
+		}
+	})
+}
+
+// familiesWith returns the names of the metrics in which a label has the given value.
+func (s *site) familiesWith(value string) (names []string) {
+	s.t.Helper()
+	families, err := s.opts.Registry.Gather()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, family := range families {
+		if strings.Contains(family.String(), strconv.Quote(value)) {
+			names = append(names, family.GetName())
+		}
+	}
+	return names
+}
+
+func (s *site) wantFamiliesWith(value string, want []string) {
+	s.t.Helper()
+	if got := s.familiesWith(value); !slices.Equal(got, want) {
+		s.t.Errorf("%s is in the metrics %v, want %v", value, got, want)
+	}
 }

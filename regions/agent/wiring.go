@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/listing"
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -133,6 +134,7 @@ func (a *Agent) assembleProbes() {
 	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers, a.surveyLoaded)
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, requestsOn: a.requestsOn, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
+	series.SweeperOf(o.Registry).OnEnd(a.canary.forget)
 	probes.Canary = a.canary
 	probes.Registry = o.Registry
 	probes.OnChecks = a.podChecked
@@ -200,6 +202,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Region = o.Region
 	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months
 	a.providers = a.newProviders(parts)
+	a.providers.TrackSubjects(series.SweeperOf(o.Registry))
 	gw.Providers = a.providers
 	gw.Fields = &a.fields
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})

@@ -25,6 +25,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
@@ -280,6 +281,7 @@ func New(o Options) *Gateway {
 	g.SetPolicy(o.Policy)
 	if o.Registry != nil {
 		o.Registry.MustRegister(budgetMetrics{g})
+		g.trackSubjects(series.SweeperOf(o.Registry))
 	}
 	return g
 }

@@ -3,9 +3,13 @@ package gateway
 import (
 	"strconv"
 	"testing"
+	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -19,5 +23,23 @@ func TestTokenLabelsAreBounded(t *testing.T) {
 		if got := testutil.ToFloat64(m.tokens.WithLabelValues(key, "llama", "output", "engine")); got != want {
 			t.Errorf("key %s has %v tokens, want %v", key, got, want)
 		}
+	}
+}
+
+func TestRemovedKeysMakeRoomForTokenLabels(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	m := New(Options{Registry: registry, Models: func() []regions.ModelName { return []regions.ModelName{"llama"} }}).metrics
+	for i := range maxTokenKeys + 1 {
+		m.countTokens(strconv.Itoa(i), "llama", usage.Tokens{Output: 1})
+	}
+	m.observe(routeNone, otherModel, "", 404, time.Second)
+	removed := time.Unix(0, 0)
+	series.SweeperOf(registry).Sweep(removed)
+	series.SweeperOf(registry).Sweep(removed.Add(series.Linger))
+	if tokens, requests := testutil.CollectAndCount(m.tokens), testutil.CollectAndCount(m.requests); tokens != 3 || requests != 1 {
+		t.Errorf("%d series of tokens and %d of requests are left, want the 3 and 1 that belong to no key", tokens, requests)
+	}
+	if label := m.tokenKey("new"); label != "new" {
+		t.Errorf("a new key gets the label %s", label)
 	}
 }

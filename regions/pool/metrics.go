@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/series"
 )
 
 type metrics struct {
@@ -29,18 +29,24 @@ type result interface {
 	String() string
 }
 
-func byResult[R result](vec *prometheus.CounterVec) *series.Cache[labels[R], prometheus.Counter] {
-	return series.NewCache(func(l labels[R]) prometheus.Counter { return vec.WithLabelValues(string(l.model), l.result.String()) })
+func byResult[R result](sweeper *series.Sweeper, vec *prometheus.CounterVec) *series.Cache[labels[R], prometheus.Counter] {
+	cache := series.NewCache(func(l labels[R]) prometheus.Counter { return vec.WithLabelValues(string(l.model), l.result.String()) })
+	sweeper.Track(vec)
+	sweeper.OnEnd(func(ended series.Ended) {
+		cache.Forget(func(l labels[R]) bool { return ended.Model(l.model) })
+	})
+	return cache
 }
 
 func newMetrics(registry *prometheus.Registry) *metrics {
 	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
-	return &metrics{
-		claims: byResult[Refusal](factory.NewCounterVec(prometheus.CounterOpts{
+	sweeper := series.SweeperOf(registry)
+	m := &metrics{
+		claims: byResult[Refusal](sweeper, factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",
 			Help: "Attempts to assign a request to a pod, by result. The model label is empty for unknown models.",
 		}, []string{"model", "result"})),
-		ends: byResult[regions.End](factory.NewCounterVec(prometheus.CounterOpts{
+		ends: byResult[regions.End](sweeper, factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_requests_total",
 			Help: "Finished requests that were assigned a pod, by outcome.",
 		}, []string{"model", "end"})),
@@ -57,6 +63,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 			Help: "Times that a request released its pod slot more than once. Any increase indicates a bug.",
 		}),
 	}
+	sweeper.Track(m.ejections, m.trips)
+	return m
 }
 
 // claim counts a claim. Unknown model names are client input and must not

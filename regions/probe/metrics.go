@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -18,7 +19,7 @@ type metrics struct {
 
 func newMetrics(registry *prometheus.Registry) *metrics {
 	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
-	return &metrics{
+	m := &metrics{
 		observations: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_probe_sights_total",
 			Help: "Pod health observations from probes and requests. The sight label is the result.",
@@ -39,6 +40,8 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 				"which is \"nothing\" if the probe was inconclusive.",
 		}, []string{"model", "pod", "sight"}),
 	}
+	series.SweeperOf(registry).Track(m.seconds) // forget deletes the others
+	return m
 }
 
 func (m *metrics) observed(obs regions.Observation) prometheus.Counter {

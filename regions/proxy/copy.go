@@ -146,6 +146,7 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 		prompt: x.prompt, begun: x.begun, continued: x.continued, known: true, produced: x.produced, final: true,
 		account: &meter.Account{Shape: x.account.Shape, Arrived: x.account.Arrived},
 	}
+	y.modelSeries = x.modelSeries // x may take over the attempt, and must lower the same gauge
 	y.policy = x.policy.Fork(&y.search)
 	y.account.ID = x.account.ID
 	y.req.State = regions.State{}

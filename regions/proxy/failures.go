@@ -31,3 +31,10 @@ func (p *Proxy) Failures() map[regions.ModelName]uint64 {
 	defer f.mu.Unlock()
 	return maps.Clone(f.byModel)
 }
+
+// forget frees the counts of removed models.
+func (f *failureCounts) forget(isRemoved func(regions.ModelName) bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.byModel, func(m regions.ModelName, _ uint64) bool { return isRemoved(m) })
+}

@@ -80,3 +80,10 @@ func (p *Proxy) Keep(pods []regions.Pod) {
 	maps.DeleteFunc(p.inFlight.at, func(_ regions.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
 	maps.DeleteFunc(p.inFlight.histories, func(at regions.Seat, _ *podqueue.History) bool { return !isListed[at.Pod] })
 }
+
+// forget frees the histories of removed models.
+func (f *inFlight) forget(isRemoved func(regions.ModelName) bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.histories, func(at regions.Seat, _ *podqueue.History) bool { return isRemoved(at.Model) })
+}

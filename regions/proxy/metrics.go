@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/series"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -110,7 +110,18 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		Buckets: []float64{.025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 	}, []string{"model"})
 	m.models = series.NewCache(m.newModelSeries)
+	series.SweeperOf(reg).Track(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.resumes, m.moves, m.errors, m.streamTTFT)
 	return m
+}
+
+// forget frees what the proxy keeps for removed models. A request holds on to its modelSeries, so it never lowers
+// another gauge than it has raised.
+func (p *Proxy) forget(ended series.Ended) {
+	p.metrics.models.Forget(ended.Model)
+	p.metrics.failures.forget(ended.Model)
+	p.inFlight.forget(ended.Model)
+	p.copies.Forget(ended.Model)
+	p.futility.Forget(ended.Model)
 }
 
 // observeTTFT records the time to the first output of a response. isToken is true if that output is

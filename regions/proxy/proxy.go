@@ -30,6 +30,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
@@ -115,6 +116,7 @@ func New(o Options) *Proxy {
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
 	p.queueLimits.Store(&o.Admit)
+	series.SweeperOf(o.Registry).OnEnd(p.forget)
 	return p
 }
 

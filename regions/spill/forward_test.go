@@ -134,3 +134,24 @@ func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedModelIsFreedAfterItsLastRequest(t *testing.T) {
+	table := names.Of("eu", listing.Model{Name: "llama"})
+	s := usAgent("us/a", func() regions.Snapshot { return regions.NewSnapshot(nil) })
+	remotequeue.Attach(s, func() *names.Table { return table })
+	s.Heard(epoch, rowFrom("us", "llama", room("eu", 1)))
+	lease, ok := s.Spill(epoch, regions.Request{Model: "llama"}, true)
+	if !ok {
+		t.Fatal("the request did not spill")
+	}
+	table = names.Build(names.Sources{Retired: []regions.ModelName{"llama"}}, epoch)
+	s.Heard(epoch, regions.SpillRow{Source: "us", Model: "llama"})
+	later := epoch.Add(time.Hour)
+	if s.Replan(later); len(s.usage) != 1 {
+		t.Error("the running request is no longer counted")
+	}
+	lease.Done(later, regions.Outcome{End: regions.EndServed})
+	if s.Replan(later); len(s.usage)+len(s.rows) > 0 {
+		t.Errorf("%v and %v are left", s.usage, s.rows)
+	}
+}

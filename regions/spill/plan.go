@@ -1,6 +1,7 @@
 package spill
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
@@ -40,6 +42,7 @@ func (s *Spiller) Divide(now time.Time) {
 // Replan computes this region's spillover rows ([regions.SpillRow]) locally, as a fallback, if all
 // rows from directors have expired. Call it periodically, off the request path.
 func (s *Spiller) Replan(now time.Time) {
+	s.forgetRemoved(now)
 	if !s.stale(now) {
 		s.forgetOwnPlan(now)
 		return
@@ -63,6 +66,21 @@ func (s *Spiller) forgetOwnPlan(now time.Time) {
 	if now.Sub(s.planned) >= ownPlanKept {
 		s.fallback = nil
 	}
+}
+
+// forgetRemoved frees what is kept for removed models and no longer has an effect.
+func (s *Spiller) forgetRemoved(now time.Time) {
+	if s.table == nil {
+		return
+	}
+	isRemoved := s.table().WasRemoved
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.rows, func(m regions.ModelName, row receivedRow) bool {
+		return row.withdrawn && now.Sub(row.received) >= row.Lifetime && isRemoved(m)
+	})
+	maps.DeleteFunc(s.usage, func(to target, used *usage) bool { return used.inFlight == 0 && isRemoved(to.model) })
+	maps.DeleteFunc(s.retention, func(to target, _ *kvcache.Retention) bool { return isRemoved(to.model) })
 }
 
 // stale reports whether all spillover rows from directors have expired.

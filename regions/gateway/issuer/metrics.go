@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/rhumb-lb/rhumb/internal/series"
 )
 
 // registerMetrics creates the verifier's counters and registers them if reg is not nil.
@@ -18,4 +20,7 @@ func (v *Verifier) registerMetrics(reg *prometheus.Registry) {
 		Name: "rhumb_issuer_saves_failed_total",
 		Help: "Writes of the cached signing keys that failed or timed out. The keys stay in use.",
 	})
+	sweeper := series.SweeperOf(reg)
+	sweeper.Define("issuer", func(name string) bool { return v.Named(name+":*") != nil })
+	sweeper.Track(v.fetches)
 }

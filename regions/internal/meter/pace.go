@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -61,4 +62,11 @@ func (p *Paces) Output(model regions.ModelName, took time.Duration) (low, high i
 	}
 	n := int64(min(sums.tokens/sums.seconds*took.Seconds()+.5, maxCount))
 	return n, n
+}
+
+// Forget frees the measurements of removed models.
+func (p *Paces) Forget(isRemoved func(regions.ModelName) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.byModel, func(m regions.ModelName, _ *pace) bool { return isRemoved(m) })
 }

@@ -3,6 +3,8 @@ package provider
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/rhumb-lb/rhumb/internal/series"
 )
 
 type metrics struct {
@@ -21,4 +23,10 @@ func newMetrics(reg prometheus.Registerer) (m metrics) {
 		Help: "Input and output tokens that this agent has counted toward a hosted provider's daily cap.",
 	}, []string{"provider"})
 	return m
+}
+
+// TrackSubjects makes the sweeper delete the series of removed providers.
+func (s *Set) TrackSubjects(sweeper *series.Sweeper) {
+	sweeper.Define("provider", func(name string) bool { return (*s.byName.Load())[name] != nil })
+	sweeper.Track(s.metrics.requests, s.metrics.tokens)
 }

@@ -91,6 +91,16 @@ func (s *Set) Models(names []string, residency regions.Residency) (all []regions
 	return slices.Compact(all)
 }
 
+// Lists reports whether any provider has a model.
+func (s *Set) Lists(model regions.ModelName) bool {
+	for _, p := range *s.byName.Load() {
+		if _, listed := p.Models[model]; listed {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Set) allowed(names []string, residency regions.Residency) (all []*provider) {
 	for _, name := range names {
 		if p := (*s.byName.Load())[name]; p != nil && residency.Allows(p.Geographies) {

@@ -1,0 +1,53 @@
+package gateway
+
+import (
+	"maps"
+
+	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// trackSubjects tells the sweeper which models and keys exist, for the metrics of all components.
+func (g *Gateway) trackSubjects(sweeper *series.Sweeper) {
+	m := g.metrics
+	sweeper.Define(series.ModelLabel, g.modelExists)
+	sweeper.Define(series.KeyLabel, g.keyExists)
+	sweeper.Track(m.requests, m.duration, m.calls, m.declined, m.fallbacks, m.tokens)
+	sweeper.OnEnd(g.forget)
+}
+
+// modelExists reports whether a label names a route, or a model of any region or provider, with or without pods.
+func (g *Gateway) modelExists(label string) bool {
+	name, table := regions.ModelName(label), g.namesUnder(g.policy.Load())
+	isHosted := g.opts.Providers != nil && g.opts.Providers.Lists(name)
+	return label == otherModel || isHosted || table.Resolve(name) != nil || table.Routes()[name] != nil
+}
+
+// keyExists reports whether a label names a key that is neither revoked nor expired, or the tokens of a trusted issuer.
+func (g *Gateway) keyExists(label string) bool {
+	d := g.policy.Load()
+	if label == otherKey || d.tokens.Named(label) != nil {
+		return true
+	}
+	if d.keys == nil {
+		return false
+	}
+	key := d.keys.Named(label)
+	return key != nil && !key.Expired(g.opts.Now())
+}
+
+// forget frees what the gateway keeps for removed models and keys.
+func (g *Gateway) forget(ended series.Ended) {
+	m := g.metrics
+	g.paces.Forget(ended.Model)
+	m.ended.Forget(func(l endLabels) bool { return ended.Key(l.key) || ended.Model(regions.ModelName(l.model)) })
+	m.counts.Forget(func(l tokenLabels) bool { return ended.Key(l.key) || ended.Model(regions.ModelName(l.model)) })
+	// A key whose series have all ended with their models never ends itself.
+	counted := map[string]bool{}
+	for _, l := range m.counts.Keys() {
+		counted[l.key] = true
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.tokenKeys, func(key string, _ bool) bool { return !counted[key] })
+}
