@@ -106,9 +106,22 @@ func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
 	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.uncached)/int64(l.uncached+l.exclusive)))
 }
 
+// mayHaveOvertaken reports whether the pod may have read the prompt before the request that brought its text. A miss then
+// is no eviction, and would keep a pod that has just got a popular prefix from getting more of its requests.
+func (l *Lease) mayHaveOvertaken() bool {
+	othersAreUnread := l.inFlight > 0
+	if l.work > 0 { // a stream knows
+		othersAreUnread = l.work > l.uncached
+	}
+	return othersAreUnread && l.forecast.Whole.Bytes > 0 && l.forecast.Whole.Age <= time.Second
+}
+
 // learnRetention corrects the cache estimates from the token counts of a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
-	if l.forecast != nil {
+	if l.forecast == nil {
+		return
+	}
+	if isHit := 2*out.CachedTokens > out.PromptTokens; isHit || !l.mayHaveOvertaken() {
 		l.backend.cache.retention.Learn(now, *l.forecast, out)
 		l.backend.model.retention.Learn(now, *l.forecast, out)
 	}

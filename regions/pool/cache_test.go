@@ -60,6 +60,19 @@ func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
 	}
 }
 
+func TestOvertakingRequestsMissIsNoEviction(t *testing.T) {
+	for later, evicted := range map[time.Duration]bool{0: false, 5 * time.Second: true} {
+		p := caching("a=llama:64")
+		complete(t, p, epoch, conversation(2, 72), 1) // the engine reports hits
+		req := conversation(1, 72)
+		p.Claim(epoch, req)
+		complete(t, p, at(later), req, 0)
+		if got := p.Caches(at(2*later), req).Cached; (got < req.PromptBytes) != evicted {
+			t.Errorf("after a miss %v behind the first request, %d of %d bytes count as cached", later, got, req.PromptBytes)
+		}
+	}
+}
+
 // A pod must not collect conversations until its cache overflows.
 func TestNewConversationsAvoidABusyCache(t *testing.T) {
 	p := caching("a=llama:64 b=llama:64")

@@ -150,7 +150,6 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 	y.policy = x.policy.Fork(&y.search)
 	y.account.ID = x.account.ID
 	y.req.State = regions.State{}
-	y.req.Prefix = nil // or the pool may choose a full pod that has the prompt cached
 	y.search = x.search.Fork(&y.req)
 	if x.wantsOffer() { // a keep-alive may yet name the first attempt's weights to the caller
 		y.req.Same = cmp.Or(y.req.Same, a.fingerprint())

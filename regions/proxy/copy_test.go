@@ -274,6 +274,19 @@ func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
 	})
 }
 
+func TestConversationFollowsItsCopy(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		g := newSilentRig(t, silence{0, forever, false}, silence{})
+		next := regions.Request{Model: llama, Prefix: []uint64{1 << 40}, Pods: []regions.PodID{"b"}}
+		g.change = func(r *regions.Request) { r.Prefix = next.Prefix }
+		g.failProbes("a")
+		g.run(streamChat)
+		if g.pool.Caches(time.Now(), next).Cached == 0 {
+			t.Errorf("the pods %q got the prompt, but it does not count as cached on b", g.starts)
+		}
+	})
+}
+
 func TestRequestNeverReturnsToAPodThatItLeft(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, forever, false}, silence{midStream, time.Second, true})

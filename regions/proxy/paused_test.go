@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -41,7 +42,9 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 	l := memnet.Listen(&net.TCPAddr{})
 	server := &http.Server{Handler: pod}
 	go func() { _ = server.Serve(l) }()
-	g := &virtualRig{t: t, pool: pool.New(pool.DefaultOptions())}
+	remembering := pool.DefaultOptions()
+	remembering.Prefixes = new(prefix.Index)
+	g := &virtualRig{t: t, pool: pool.New(remembering)}
 	for i := range pods {
 		g.pods = append(g.pods, regions.Pod{
 			ID: regions.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []regions.PodModel{{Name: llama, Slots: 8}},

@@ -76,7 +76,6 @@ func (a *attempt) startCopy(why evict.Reason) {
 		c.job.prompt += a.job.made
 		c.job.tokens = max(1, c.job.tokens-a.job.made)
 	}
-	c.request.Prefix = nil
 	c.search = a.search.Fork(&c.request)
 	c.search.Shun(place.Place{Pod: a.lease})
 	a.copy = c
