@@ -57,7 +57,7 @@ func TestRenew(t *testing.T) {
 	}))
 	defer s.Close()
 	code, stdout, stderr := rhumb(t, "renew", "--dir", f.Dir, "--days", "30", "--apply", "echo delivered", "--wait", "1ns", "--admin", strings.TrimPrefix(s.URL, "http://"))
-	if code != exitFailed || !strings.Contains(stderr, "delivered") || !strings.HasSuffix(stderr, "new certificate: eu-west/a\n") || strings.Count(stdout, "\n") != 3 {
+	if code != exitFailed || !strings.Contains(stderr, "delivered") || !strings.Contains(stderr, "new certificate: eu-west/a\nnot renewed: elsewhere,") || strings.Count(stdout, "\n") != 3 {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	got := loadMemberCert(t, f, "eu", f.Now.Add(29*configtest.Day))
