@@ -31,6 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/repricing"
 	"github.com/rhumb-lb/rhumb/internal/series"
@@ -143,6 +144,7 @@ func (n *Node) assemble() error {
 	n.restorePeaks()
 	n.census.Recall(kept.Memory)
 	client := probeclient.New(o.Dial, o.ProbeTLS)
+	client.SetNAT(hairpin.Detect(o.Gossip.Bind, o.Gossip.Advertise))
 	n.addresses = addresses.New(addresses.Options{
 		Snapshot: node.Snapshot, Grant: node.GrantOf, Check: client.Check, Resolver: o.resolver(),
 		Remembered: kept.Resolved, Changed: n.wakePlanner, Now: o.Now, Log: n.log, Registry: o.Registry,

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/rhumb-lb/rhumb/internal/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -68,6 +69,10 @@ type Sockets struct {
 	advertise netip.AddrPort
 	opts      Options
 
+	nat hairpin.NAT
+	// localPorts holds the ports of the public address whose last connection stayed on this machine. Packets follow it.
+	localPorts sync.Map
+
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	running context.Context    //nolint:containedctx // memberlist's Transport passes no context to dials
@@ -101,6 +106,7 @@ func Bind(o Options) (*Sockets, error) {
 	if a := o.Advertise; a.Addr().IsValid() {
 		s.advertise = netip.AddrPortFrom(a.Addr(), cmp.Or(a.Port(), s.bound.Port()))
 	}
+	s.nat = hairpin.Detect(s.bound, s.advertise)
 	return s, nil
 }
 
@@ -143,9 +149,13 @@ func (s *Sockets) impairment(peer netip.Addr) Impairment {
 	return s.opts.Impair(peer.Unmap())
 }
 
-// isAllowed reports whether a peer is in an allowed network.
+// isAllowed reports whether a peer is in an allowed network. Behind NAT, this machine counts as its public address too.
 func (s *Sockets) isAllowed(peer netip.Addr) bool {
-	return len(s.opts.Allowed) == 0 || slices.ContainsFunc(s.opts.Allowed, func(p netip.Prefix) bool { return p.Contains(peer.Unmap()) })
+	allows := func(addr netip.Addr) bool {
+		return slices.ContainsFunc(s.opts.Allowed, func(p netip.Prefix) bool { return p.Contains(addr) })
+	}
+	isAllowedSelf := peer.Unmap() == s.nat.Local && allows(s.nat.Public)
+	return len(s.opts.Allowed) == 0 || allows(peer.Unmap()) || isAllowedSelf
 }
 
 func (s *Sockets) receive() {
@@ -233,6 +243,7 @@ func (s *Sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 		return time.Now(), nil
 	}
 	s.opts.Count("sent", "packet", len(b))
+	to = s.packetAddress(to)
 	if link.Delay > 0 {
 		later := append([]byte(nil), b...)
 		time.AfterFunc(link.Delay, func() { _, _ = s.udp.WriteToUDPAddrPort(later, to) })
@@ -273,8 +284,7 @@ func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	if !wakeup.Sleep(ctx, 2*link.Delay) { // a round trip
 		return nil, fmt.Errorf("connect to %s: %w", to, ctx.Err())
 	}
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", to.String())
+	c, err := s.dial(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -286,6 +296,28 @@ func (s *Sockets) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 		return nil, errors.Join(err, x.Close())
 	}
 	return x, nil
+}
+
+// dial connects to a member, and notes whether it is on this machine.
+func (s *Sockets) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	c, isLocal, err := s.nat.Dial(ctx, new(net.Dialer).DialContext, to)
+	if isLocal {
+		s.localPorts.Store(to.Port(), true)
+	} else if err == nil && s.nat.Hides(to.Addr()) {
+		s.localPorts.Delete(to.Port())
+	}
+	return c, err
+}
+
+// packetAddress returns where to send a member's packets. memberlist connects when a ping gets no reply, so it is soon right.
+func (s *Sockets) packetAddress(to netip.AddrPort) netip.AddrPort {
+	if !s.nat.Hides(to.Addr()) {
+		return to
+	}
+	if _, isLocal := s.localPorts.Load(to.Port()); isLocal {
+		return netip.AddrPortFrom(s.nat.Local, to.Port())
+	}
+	return to
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/loopback"
 )
 
@@ -138,5 +139,30 @@ func TestPortIsFreeAfterEitherOfTwoShutdowns(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = again.Shutdown()
+	}
+}
+
+func TestMembersBehindOneNATReachEachOther(t *testing.T) {
+	public := netip.MustParseAddr("192.0.2.10")
+	o := Options{Advertise: netip.AddrPortFrom(public, 0), Allowed: []netip.Prefix{netip.PrefixFrom(public, 32)}}
+	a, b := open(t, o), open(t, o)
+	if want := (hairpin.NAT{Public: public, Local: a.bound.Addr()}); a.nat != want {
+		t.Fatalf("detected %v, want %v", a.nat, want)
+	}
+	if to := a.packetAddress(b.advertise); to != b.advertise {
+		t.Errorf("packets go to %s, although the port may belong to another machine", to)
+	}
+	if _, err := a.DialTimeout(b.advertise.String(), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	<-b.StreamCh()
+	if _, err := a.WriteTo([]byte("packet"), b.advertise.String()); err != nil {
+		t.Fatal(err)
+	}
+	if p := <-b.PacketCh(); string(p.Buf) != "packet" {
+		t.Errorf("got %q", p.Buf)
+	}
+	if other := netip.AddrPortFrom(public.Next(), b.bound.Port()); a.packetAddress(other) != other || a.isAllowed(other.Addr()) {
+		t.Error("another address passes for this machine's")
 	}
 }

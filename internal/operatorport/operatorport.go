@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
 
@@ -52,24 +53,21 @@ func (c *rewound) Read(b []byte) (int, error) { return c.all.Read(b) }
 // Transport returns the transport by which an operator calls the named director, or an agent of the named region.
 func Transport(operator *fleet.Identity, roots *fleet.Roots, role fleet.Role, name string) *http.Transport {
 	dial := hostnet.Dialer(&net.Dialer{Timeout: timeout})
-	return &http.Transport{
-		DisableKeepAlives:   true,
-		TLSHandshakeTimeout: timeout,
-		TLSClientConfig: fleet.Mutual(func() *fleet.Identity { return operator }, roots, time.Now, func(c *fleet.Cert) error {
-			if c.Role != role || c.Name != name {
-				return fmt.Errorf("%w: the peer is the %s %q", fleet.ErrRefused, c.Role, c.Name)
-			}
-			return nil
-		}),
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := dial(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			if _, err := io.WriteString(c, preface); err != nil {
-				return nil, errors.Join(err, c.Close())
-			}
-			return c, nil
-		},
+	mutual := fleet.Mutual(func() *fleet.Identity { return operator }, roots, time.Now, func(c *fleet.Cert) error {
+		if c.Role != role || c.Name != name {
+			return fmt.Errorf("%w: the peer is the %s %q", fleet.ErrRefused, c.Role, c.Name)
+		}
+		return nil
+	})
+	dialWithPreface := func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := io.WriteString(c, preface); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		return c, nil
 	}
+	return &http.Transport{DisableKeepAlives: true, DialTLSContext: hairpin.TLSDialer(dialWithPreface, mutual, timeout)}
 }

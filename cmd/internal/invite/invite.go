@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -90,20 +91,18 @@ func (i Invitation) Redeem(ctx context.Context, request []byte) ([]byte, error) 
 		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+i.Text())
-	transport := &http.Transport{
-		DialContext:       hostnet.Dialer(&net.Dialer{Timeout: connectTimeout}),
-		DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{
-			MinVersion:         tls.VersionTLS13,
-			InsecureSkipVerify: true, // VerifyConnection checks the pin instead
-			VerifyConnection: func(s tls.ConnectionState) error {
-				if !i.Pins(s.PeerCertificates[0].Raw) {
-					return errWrongCA
-				}
-				return nil
-			},
+	pinned := &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		InsecureSkipVerify: true, // VerifyConnection checks the pin instead
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if !i.Pins(s.PeerCertificates[0].Raw) {
+				return errWrongCA
+			}
+			return nil
 		},
 	}
+	dial := hostnet.Dialer(&net.Dialer{Timeout: connectTimeout})
+	transport := &http.Transport{DialTLSContext: hairpin.TLSDialer(dial, pinned, connectTimeout), DisableKeepAlives: true}
 	resp, err := transport.RoundTrip(req)
 	if cause, ok := errors.AsType[*net.OpError](err); ok && cause.Op == "dial" {
 		return nil, fmt.Errorf("%w; either the invitation was used or has expired and rhumb invite has ended, or a firewall blocks this port", err)

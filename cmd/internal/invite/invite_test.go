@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/hostnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -38,13 +40,20 @@ type desk struct {
 
 func newDesk(t *testing.T, presents tls.Certificate) *desk {
 	t.Helper()
+	return newDeskAs(t, presents, "127.0.0.1")
+}
+
+// newDeskAs starts a server whose invitations name the given host.
+func newDeskAs(t *testing.T, presents tls.Certificate, host string) *desk {
+	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	d, expires := &desk{}, time.Now().Add(time.Hour)
+	address := strings.Replace(l.Addr().String(), "127.0.0.1", host, 1)
 	s := NewServer(Options{
-		CA: presents, Address: l.Addr().String(), Names: []string{"eu", "us"}, Expires: expires, Report: func(string, string, error) {},
+		CA: presents, Address: address, Names: []string{"eu", "us"}, Expires: expires, Report: func(string, string, error) {},
 		Admit: func(name string, request []byte) ([]byte, error) {
 			if len(request) > 0 {
 				return nil, errors.New("bad request")
@@ -170,4 +179,25 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q parses as %q, and again as %v, %v", text, i.Text(), again, err)
 		}
 	})
+}
+
+func TestTheInviterJoinsBehindNAT(t *testing.T) {
+	const public = "192.0.2.10"
+	original := hostnet.Dialer
+	t.Cleanup(func() { hostnet.Dialer = original })
+	hostnet.Dialer = func(d *net.Dialer) hostnet.DialFunc {
+		return func(ctx context.Context, network, address string) (net.Conn, error) {
+			if strings.HasPrefix(address, public) {
+				return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+			}
+			return d.DialContext(ctx, network, address)
+		}
+	}
+	d := newDeskAs(t, newCA(t).TLS(), public)
+	ofAnotherFleet := d.eu
+	ofAnotherFleet.code[0]++
+	refused(t, ofAnotherFleet, "", "a firewall blocks this port")
+	if got, err := d.eu.Redeem(t.Context(), nil); err != nil || string(got) != "eu" {
+		t.Errorf("got %q, %v", got, err)
+	}
 }

@@ -39,6 +39,7 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 type Client struct {
 	dial  DialFunc
 	trust *tls.Config
+	own   ownMachine
 
 	mu      sync.Mutex
 	targets map[targetKey]*target
@@ -51,11 +52,17 @@ type targetKey struct {
 
 // New returns a client. A nil trust uses the system's roots.
 func New(dial DialFunc, trust *tls.Config) *Client {
-	return &Client{dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
+	c := &Client{dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
+	c.own.untested = make(chan regions.Endpoint, 1)
+	return c
 }
 
-// Run closes the connections that are no longer used, and all of them when ctx is canceled.
+// Run closes the connections that are no longer used, and all of them when ctx is canceled. It also finds out whether
+// the NAT reflects.
 func (c *Client) Run(ctx context.Context) error {
+	var testing sync.WaitGroup
+	defer testing.Wait()
+	testing.Go(func() { c.testReflection(ctx) })
 	for wakeup.Sleep(ctx, keepUnused) {
 		c.forget(keepUnused)
 	}
@@ -110,7 +117,7 @@ func (c *Client) send(ctx context.Context, t *target, r *request, at regions.End
 		r.conn = nil
 	}
 	dialed := time.Now()
-	raw, err := c.dial(ctx, "tcp", netip.AddrPortFrom(addr, at.Port).String())
+	raw, _, err := c.own.pathTo(at, addr).Dial(ctx, c.dial, netip.AddrPortFrom(addr, at.Port))
 	if err != nil {
 		return nil, addresses.Result{
 			Err: cmp.Or(context.Cause(ctx), err), Reached: errors.Is(err, syscall.ECONNREFUSED),
