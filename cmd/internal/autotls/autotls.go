@@ -61,6 +61,7 @@ type Manager struct {
 	opts      Options
 	authority authority
 	failing   prometheus.Gauge
+	maxWait   time.Duration
 
 	names   atomic.Pointer[Names]
 	renamed chan struct{}
@@ -75,7 +76,7 @@ type Manager struct {
 
 // New returns a manager that serves the stored certificate, if there is one. It does not contact the authority.
 func New(o Options) (*Manager, error) {
-	m := &Manager{opts: o, authority: newClient(o), renamed: make(chan struct{}, 1), failing: newFailingGauge(o.Registry)}
+	m := &Manager{opts: o, authority: newClient(o), renamed: make(chan struct{}, 1), failing: newFailingGauge(o.Registry), maxWait: maxWait}
 	m.opts.Log = o.Log.With("component", "acme")
 	m.names.Store(&o.Names)
 	var err error
@@ -179,8 +180,8 @@ func (m *Manager) step(ctx context.Context, via Presenter) (wait time.Duration, 
 	if err := m.save(); err != nil {
 		return saveRetry, err
 	}
-	// Timers stop while a machine is suspended, so the wait is bounded by askAt.
-	return max(minWait, min(time.Until(m.askAt), time.Until(renewalTime(m.current.Load().Leaf)))), nil
+	// Timers stop while a machine is suspended, so the wait is bounded.
+	return max(minWait, min(m.maxWait, time.Until(m.askAt), time.Until(renewalTime(m.current.Load().Leaf)))), nil
 }
 
 // isDue reports whether a certificate must be ordered.

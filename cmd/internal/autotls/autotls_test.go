@@ -32,6 +32,8 @@ type rig struct {
 	t    *testing.T
 	opts Options
 	stop func()
+	// wakesOften keeps the default maxWait, with which months of virtual time take seconds.
+	wakesOften bool
 
 	mu       sync.Mutex
 	orders   []time.Time
@@ -104,6 +106,9 @@ func (r *rig) start() {
 		r.t.Fatal(err)
 	}
 	r.Manager, m.authority = m, r
+	if !r.wakesOften {
+		m.maxWait = day
+	}
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(ctx, r) })
@@ -146,6 +151,20 @@ func TestRenewsAtTwoThirdsAndNotOnRestart(t *testing.T) {
 		if info, err := os.Stat(r.opts.StateFile); err != nil || info.Mode().Perm() != 0o600 {
 			r.t.Errorf("state file: %v, %v", info, err)
 		}
+	})
+}
+
+// Timers stop while a machine is suspended, so a certificate can expire during any wait.
+func TestExpiryDuringASuspensionIsNoticed(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.wakesOften = true
+		r.start()
+		leaf := *r.expect(0, 1, 0)
+		leaf.NotBefore, leaf.NotAfter = leaf.NotBefore.Add(-100*day), leaf.NotAfter.Add(-100*day)
+		aged := *r.current.Load()
+		aged.Leaf = &leaf
+		r.current.Store(&aged)
+		r.expect(15*time.Second, 2, 0)
 	})
 }
 

@@ -16,6 +16,8 @@ const (
 	saveRetry = time.Minute
 	// minWait is the least time between two steps.
 	minWait = time.Second
+	// maxWait is how soon a certificate that became due during a suspension is noticed.
+	maxWait = 15 * time.Second
 	// minAskInterval and maxRetryAfter keep a wrong Retry-After from causing a flood of requests, or an expiry.
 	minAskInterval = time.Minute
 	maxRetryAfter  = 24 * time.Hour
