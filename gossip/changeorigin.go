@@ -45,6 +45,7 @@ type fleetSigns struct {
 	created    time.Time // of the CA
 	started    time.Time
 	allReached bool // no seed and no known member is unreachable
+	expired    bool // this member's certificate has expired, so its peers' silence proves nothing
 	upgraded   bool // the director's state is from a release that saved no empty set
 	// oldDirectors is true if directors send records, and none responds in the exchange, as before release 0.3.0.
 	oldDirectors bool
@@ -53,7 +54,7 @@ type fleetSigns struct {
 // unchanged reports whether the fleet seems to have no changes. An agent leaves that to any director that can tell.
 func (f fleetSigns) unchanged(now time.Time) bool {
 	switch {
-	case f.changes:
+	case f.changes, f.expired && !f.upgraded:
 		return false
 	case f.role == RoleAgent:
 		return f.oldDirectors
@@ -115,7 +116,8 @@ func (n *Node) searchChanges(allReached bool) {
 		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.LastToExpire().NotBefore, started: s.started,
 		allReached: allReached, upgraded: n.opts.Memory.Complete, oldDirectors: !s.answered && len(n.members.filter(sendsRecords)) > 0,
 	}
-	if rotatesCA := len(n.opts.Roots.IDs()) > 1; rotatesCA || signs.changes {
+	signs.expired = now.After(n.cert().NotAfter)
+	if rotatesCA := len(n.opts.Roots.IDs()) > 1; rotatesCA || signs.changes || signs.expired {
 		s.stage = fleetstage.Established
 	}
 	signs.stage = s.stage

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -43,7 +44,33 @@ func (n *Node) Certificates() []MemberCert {
 			out = append(out, c)
 		}
 	}
+	out = n.appendLongExpired(out)
+	slices.SortFunc(out, func(a, b MemberCert) int { return strings.Compare(a.Member, b.Member) })
 	return out
+}
+
+// appendLongExpired adds the expired certificates of this member and of each region's last agent, because the member list
+// forgets their holders after an hour or a restart.
+func (n *Node) appendLongExpired(all []MemberCert) []MemberCert {
+	add := func(member string, cert *fleet.Cert) {
+		if cert == nil || !n.now().After(cert.NotAfter) {
+			return
+		}
+		all = slices.DeleteFunc(all, func(c MemberCert) bool { return c.Member == member && c.Expires.IsZero() })
+		if !slices.ContainsFunc(all, func(c MemberCert) bool { return c.Member == member }) {
+			all = append(all, MemberCert{Member: member, Role: roleOf(cert), KeyID: cert.KeyID, Issued: cert.NotBefore, Expires: cert.NotAfter})
+		}
+	}
+	add(n.opts.Name, n.cert())
+	snapshot := n.Snapshot()
+	for _, report := range snapshot.Reports {
+		agent := string(report.Status.Agent)
+		isLast := report.Heard.Equal(snapshot.Region(report.Status.Region).Heard)
+		if r := n.store.get(statusKey(agent)); r != nil && isLast {
+			add(agent, n.store.cert(r.keyID))
+		}
+	}
+	return all
 }
 
 // RegionExpiry returns the expiry time of the certificate that signed a region's latest status, or the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -74,7 +75,11 @@ func (n *Node) checkRenewal(id *fleet.Identity) error {
 	if id.Cert.Role != old.Role || id.Cert.Name != old.Name {
 		return fmt.Errorf("renewed certificate belongs to %s %q but must belong to %s %q", id.Cert.Role, id.Cert.Name, old.Role, old.Name)
 	}
-	_, err := n.opts.Roots.Verify(id.Cert.DER, n.now())
+	at := n.now()
+	if bytes.Equal(id.Cert.DER, old.DER) { // its expiry must not hold up the reload of other settings
+		at = lastvalid.Time(old.DER, n.opts.Roots, at)
+	}
+	_, err := n.opts.Roots.Verify(id.Cert.DER, at)
 	return err
 }
 

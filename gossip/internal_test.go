@@ -85,17 +85,17 @@ func TestOptions(t *testing.T) {
 		change func(*Options)
 		want   string
 	}{
-		"identity":     {func(o *Options) { o.Identity = nil }, "identity"},
-		"roots":        {func(o *Options) { o.Roots = nil }, "fleet CA certificate"},
-		"other fleet":  {func(o *Options) { o.Roots = fleet.NewRoots(testFleet(t)) }, "not issued by this fleet"},
-		"expired":      {func(o *Options) { o.Now = func() time.Time { return start.Add(400 * 24 * time.Hour) } }, "expired"},
-		"name":         {func(o *Options) { o.Name = "d2" }, "not covered"},
-		"no key":       {func(o *Options) { o.Keys = nil }, "no gossip key"},
-		"short key":    {func(o *Options) { o.Keys = [][]byte{make([]byte, 16)} }, "16 bytes"},
-		"label":        {func(o *Options) { o.Label = strings.Repeat("x", 256) }, "label"},
-		"forget":       {func(o *Options) { o.Forget = 0 }, "must be positive"},
-		"two networks": {func(o *Options) { o.Bind = netip.MustParseAddrPort("127.0.0.1:0") }, "cannot be combined"},
-		"no network":   {func(o *Options) { o.Transport = nil }, "bind address is required"},
+		"identity":      {func(o *Options) { o.Identity = nil }, "identity"},
+		"roots":         {func(o *Options) { o.Roots = nil }, "fleet CA certificate"},
+		"other fleet":   {func(o *Options) { o.Roots = fleet.NewRoots(testFleet(t)) }, "not issued by this fleet"},
+		"not yet valid": {func(o *Options) { o.Now = func() time.Time { return start.Add(-day) } }, "not valid before"},
+		"name":          {func(o *Options) { o.Name = "d2" }, "not covered"},
+		"no key":        {func(o *Options) { o.Keys = nil }, "no gossip key"},
+		"short key":     {func(o *Options) { o.Keys = [][]byte{make([]byte, 16)} }, "16 bytes"},
+		"label":         {func(o *Options) { o.Label = strings.Repeat("x", 256) }, "label"},
+		"forget":        {func(o *Options) { o.Forget = 0 }, "must be positive"},
+		"two networks":  {func(o *Options) { o.Bind = netip.MustParseAddrPort("127.0.0.1:0") }, "cannot be combined"},
+		"no network":    {func(o *Options) { o.Transport = nil }, "bind address is required"},
 		"any address": {func(o *Options) {
 			o.Transport, o.Bind = nil, netip.MustParseAddrPort("0.0.0.0:0")
 		}, "advertise"},

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -146,7 +147,8 @@ func StaticSeeds(addrs ...string) func() []string {
 	return func() []string { return addrs }
 }
 
-// Check returns an error if peers could not reach or authenticate a member with these options.
+// Check returns an error if peers could not reach or authenticate a member with these options. It accepts an expired
+// certificate, with which the member keeps its saved state and is refused by its peers until [Node.Renew].
 func (o *Options) Check(now time.Time) error {
 	if o.Identity == nil || o.Roots == nil {
 		return errors.New("an identity and the fleet CA certificate are required")
@@ -155,7 +157,7 @@ func (o *Options) Check(now time.Time) error {
 	if cert.Role != fleet.RoleRegion && cert.Role != fleet.RoleDirector {
 		return fmt.Errorf("certificate has role %s; gossip members need a region or director certificate", cert.Role)
 	}
-	if _, err := o.Roots.Verify(cert.DER, now); err != nil {
+	if _, err := o.Roots.Verify(cert.DER, lastvalid.Time(cert.DER, o.Roots, now)); err != nil {
 		return err
 	}
 	if !cert.Owns(o.Name) {

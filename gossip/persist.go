@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 )
 
 // Memory is the node state that is persisted across restarts. Times are wall-clock times.
@@ -32,6 +33,8 @@ type Memory struct {
 type Remembered struct {
 	Envelope []byte
 	Heard    time.Time
+	// Reached is set for a status that outlasts a certificate. Its retention counts from then; see [Node.KeepRegion].
+	Reached time.Time `json:",omitzero"`
 }
 
 // Mark is the high-water mark of a record: the highest epoch and version accepted for it. A copy of the
@@ -73,7 +76,7 @@ func (s *store) persistedState(own func(fleet.Role, string) bool) Memory {
 	needed := map[fleet.KeyID]bool{}
 	for k, r := range s.records {
 		if isPersisted(k.kind) && r.raw != nil && !own(k.role, k.origin) {
-			m.Records = append(m.Records, Remembered{r.raw, r.received.Round(0)})
+			m.Records = append(m.Records, Remembered{Envelope: r.raw, Heard: r.received.Round(0), Reached: r.reached.Round(0)})
 			needed[r.keyID] = true
 		}
 		m.Marks = append(m.Marks, Mark{
@@ -95,20 +98,18 @@ func (s *store) persistedState(own func(fleet.Role, string) bool) Memory {
 }
 
 // restore loads persisted state. The disk is untrusted, so certificates and records are verified as
-// if received from the network; failures are skipped and counted. An old view of the fleet is still
+// if received from the network before any expiry; failures are skipped and counted. An old view of the fleet is still
 // usable, so restoring any peer's status makes [Node.Synced] true at once, and also [Node.Complete]
 // if that was true when the state was saved.
 func (n *Node) restore(m Memory) {
 	now := n.now()
-	statuses, refused := 0, map[trust.Reason]int{}
+	refused := map[trust.Reason]int{}
 	refuse := func(reason trust.Reason) {
 		n.metrics.refused.WithLabelValues(string(reason)).Inc()
 		refused[reason]++
 	}
 	for _, der := range m.Certs {
-		if cert, err := n.opts.Roots.Verify(der, now); err == nil {
-			n.store.addCert(cert)
-		} else {
+		if err := n.restoreCert(der, now); err != nil {
 			refuse(certReason(err))
 		}
 	}
@@ -117,13 +118,13 @@ func (n *Node) restore(m Memory) {
 		marks[x.key()] = x
 	}
 	for _, r := range m.Records {
-		held, reason := n.restoreRecord(r, marks, now)
-		if reason != "" {
+		if reason := n.restoreRecord(r, marks, now); reason != "" {
 			refuse(reason)
-		} else if held {
-			statuses++
 		}
 	}
+	n.purgeRevoked()
+	n.store.resumeRetention(n.cert().NotAfter, now, n.opts.Forget)
+	statuses := len(n.Snapshot().Reports)
 	for k, x := range marks {
 		if reason := n.restoreMark(k, x, now); reason != "" {
 			refuse(reason)
@@ -148,19 +149,31 @@ func (n *Node) restore(m Memory) {
 	}
 }
 
-// restoreRecord loads one persisted record unless it has expired or is older than its high-water
-// mark or the stored version. held reports whether a status was stored; other kinds of record do
-// not count toward [Node.Synced].
-func (n *Node) restoreRecord(r Remembered, marks map[recordKey]Mark, now time.Time) (held bool, reason trust.Reason) {
+// restoreCert loads one persisted certificate, even if it has expired or was revoked.
+func (n *Node) restoreCert(der []byte, now time.Time) error {
+	validAt := lastvalid.Time(der, n.opts.Roots, now)
+	cert, err := n.opts.Roots.VerifyIssued(der, validAt)
+	if err != nil {
+		return err
+	}
+	if validAt.Before(now) {
+		cert.NotAfter = validAt // the CA may have expired first
+	}
+	n.store.addCert(cert)
+	return nil
+}
+
+// restoreRecord loads one persisted record unless it is older than its high-water mark or the stored version.
+func (n *Node) restoreRecord(r Remembered, marks map[recordKey]Mark, now time.Time) trust.Reason {
 	env, body, err := unpack(r.Envelope)
 	if err != nil || !isPersisted(body.GetKind()) {
-		return false, trust.Malformed
+		return trust.Malformed
 	}
 	cert := n.store.cert(fleet.KeyID(env.GetKeyId()))
 	if cert == nil {
-		return false, trust.UnknownKey
+		return trust.UnknownKey
 	}
-	j := trust.Judge(env, body, cert, now)
+	j := trust.Judge(env, body, cert, earlier(now, cert.NotAfter))
 	k := recordKey{role: cert.Role, kind: body.GetKind(), origin: body.GetOrigin(), key: body.GetKey()}
 	mark := marks[k]
 	received := indirectReceiptTime(r.Heard, now, j)
@@ -169,14 +182,16 @@ func (n *Node) restoreRecord(r Remembered, marks map[recordKey]Mark, now time.Ti
 	}
 	switch {
 	case j.Reason != "":
-		return false, j.Reason
-	case n.isOwn(cert.Role, body.GetOrigin()) || j.Override == nil && now.Sub(received) > n.opts.Forget:
-		return false, ""
+		return j.Reason
+	case n.isOwn(cert.Role, body.GetOrigin()):
+		return ""
 	case cmp.Or(cmp.Compare(body.GetEpoch(), mark.Epoch), cmp.Compare(body.GetVersion(), mark.Version)) < 0:
-		return false, trust.Replayed
+		return trust.Replayed
 	}
-	reason, held = n.store.put(k, newRecord(cert, body, r.Envelope, j, received), now)
-	return held && j.Status != nil, reason
+	restored := newRecord(cert, body, r.Envelope, j, received)
+	restored.reached = earlier(r.Reached, now)
+	reason, _ := n.store.put(k, restored, now)
+	return reason
 }
 
 func (x *Mark) key() recordKey {

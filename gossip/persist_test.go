@@ -83,8 +83,11 @@ func TestPersistedStateIsVerified(t *testing.T) {
 		"older than 7 days": {
 			func(m *Memory) { m.Records[0].Heard = start.Add(-8 * 24 * time.Hour) }, time.Minute, 0, 0,
 		},
-		"certificate expired": {func(*Memory) {}, 100 * 365 * 24 * time.Hour, 0, 0},
-		"empty":               {func(m *Memory) { *m = Memory{} }, 0, 0, 0},
+		"forged, and expired":          {func(m *Memory) { m.Records[0].Envelope[40] ^= 1 }, 400 * day, 0, 0},
+		"another fleet's, and expired": {func(m *Memory) { *m = strangers }, 400 * day, 0, 0},
+		"certificate expired":          {func(*Memory) {}, 400 * day, 1, 400 * day},
+		"CA expired":                   {func(*Memory) {}, 7300 * day, 1, 7300 * day},
+		"empty":                        {func(m *Memory) { *m = Memory{} }, 0, 0, 0},
 		"nonsense": {func(m *Memory) {
 			m.Marks = append(m.Marks, Mark{}, Mark{Role: "x", Kind: -1, Origin: "y", Epoch: 1 << 63, NotAfter: start.Add(time.Hour)})
 		}, time.Minute, 1, time.Minute},
@@ -92,22 +95,12 @@ func TestPersistedStateIsVerified(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := Memory{Certs: slices.Clone(honest.Certs), Marks: slices.Clone(honest.Marks)}
 			for _, r := range honest.Records {
-				m.Records = append(m.Records, Remembered{slices.Clone(r.Envelope), r.Heard})
+				m.Records = append(m.Records, Remembered{Envelope: slices.Clone(r.Envelope), Heard: r.Heard})
 			}
 			tt.change(&m)
 			o := optionsFor(t, a, fleet.RoleDirector, "d1")
-			now := start.Add(min(tt.after, 24*time.Hour))
+			now := start.Add(tt.after)
 			o.Now, o.Memory = func() time.Time { return now }, m
-			if tt.after > 24*time.Hour {
-				// The director's own certificate has expired too, so test restore on its own.
-				o.Memory = Memory{}
-				n := newNode(t, o)
-				now = start.Add(tt.after)
-				if n.restore(m); n.Synced() {
-					t.Error("a status of an expired certificate was restored")
-				}
-				return
-			}
 			n := newNode(t, o)
 			reports := n.Snapshot().Reports
 			if len(reports) != tt.statuses || n.Synced() != (tt.statuses > 0) {

@@ -70,6 +70,7 @@ func (i *receiver) run(ctx context.Context) {
 	defer prune.Stop()
 	repair := time.NewTicker(repairInterval)
 	defer repair.Stop()
+	lastSweep := i.now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -91,7 +92,9 @@ func (i *receiver) run(ctx context.Context) {
 			i.requestOperatorCerts()
 		case <-prune.C:
 			now := i.now()
-			i.store.prune(now, i.opts.Forget)
+			// Records are judged as of the previous sweep, so that regions can respond after a jump of the clock.
+			i.store.prune(lastSweep, i.opts.Forget)
+			lastSweep = now
 			i.members.prune(now, i.opts.Forget)
 			i.notifyChanged()
 		}

@@ -59,6 +59,7 @@ type record struct {
 	receivedDirect time.Time
 	keyID          fleet.KeyID
 	notAfter       time.Time // expiry of the signer's certificate
+	reached        time.Time // see Remembered.Reached
 }
 
 // newRecord builds a record from a verified envelope.
@@ -229,13 +230,11 @@ func (s *store) prune(now time.Time, after time.Duration) {
 	defer s.mu.Unlock()
 	for k, r := range s.records {
 		switch {
-		case now.Sub(r.received) <= after || r.override != nil && !r.override.Spent(now):
+		case now.Sub(r.lastSign()) <= after || r.override != nil && !r.override.Spent(now):
 		case now.After(r.notAfter):
 			s.dropLocked(k)
 		case r.raw != nil:
-			s.usage[r.signer].bytes -= len(r.raw)
-			s.changedLocked(r)
-			s.records[k] = &record{signer: r.signer, epoch: r.epoch, version: r.version, received: r.received, keyID: r.keyID, notAfter: r.notAfter}
+			s.forgetContentLocked(k)
 		}
 	}
 	// An expired certificate verifies nothing, but its grant still limits the addresses that are served
@@ -247,6 +246,14 @@ func (s *store) prune(now time.Time, after time.Duration) {
 		}
 	}
 	maps.DeleteFunc(s.certs, func(id fleet.KeyID, c *fleet.Cert) bool { return now.After(c.NotAfter) && !signedStatus[id] })
+}
+
+// forgetContentLocked reduces the record for k to its version.
+func (s *store) forgetContentLocked(k recordKey) {
+	r := s.records[k]
+	s.usage[r.signer].bytes -= len(r.raw)
+	s.changedLocked(r)
+	s.records[k] = &record{signer: r.signer, epoch: r.epoch, version: r.version, received: r.received, keyID: r.keyID, notAfter: r.notAfter}
 }
 
 // freezeSnapshot freezes or unfreezes the snapshot so that a batch of updates appears atomically.
@@ -292,8 +299,12 @@ func (s *store) purge(revoked func(*fleet.Cert) bool) (found []fleet.KeyID) {
 		found = append(found, id)
 		delete(s.certs, id)
 		for k, r := range s.records {
-			if r.keyID == id {
-				s.dropLocked(k)
+			if r.keyID != id {
+				continue
+			}
+			s.dropLocked(k)
+			if r.status != nil {
+				s.forgetPredecessorsLocked(r)
 			}
 		}
 	}

@@ -2,12 +2,16 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
+	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -15,10 +19,6 @@ import (
 // readyPath is the path of unsigned probes. Agents answer it without an API key, with status 200 if the region has a
 // pod and is not draining.
 const readyPath = "/v2/health/ready"
-
-// aliveAtExpiry is how recently before a certificate expired a region must have reported to be probed without
-// signatures. A region that fell silent earlier may have been shut down, and its address may belong to someone else.
-const aliveAtExpiry = time.Minute
 
 // expiredCert describes the expired certificate that keeps a director from verifying a region's status.
 type expiredCert struct {
@@ -38,24 +38,43 @@ func findExpired(own, region, now time.Time) expiredCert {
 	return first
 }
 
-// explains reports whether the expiry accounts for the silence of a region that last reported at the given time.
-func (e expiredCert) explains(heard time.Time) bool {
-	return !e.at.IsZero() && heard.After(e.at.Add(-aliveAtExpiry))
-}
-
+// expired returns the certificate whose expiry accounts for a region's silence, if there is one.
 func (p *prober) expired(id regions.ID) expiredCert {
-	return findExpired(p.member.Identity().Cert.NotAfter, p.member.RegionExpiry(id), p.now())
+	e := findExpired(p.member.Identity().Cert.NotAfter, p.member.RegionExpiry(id), p.now())
+	if e.at.IsZero() || !p.member.SilencedByExpiry(id) {
+		return expiredCert{}
+	}
+	return e
 }
 
 // probeUnsigned reports whether a region whose signed probe failed because of an expired certificate says that it is
 // ready. The response proves nothing and carries no status. It only decides whether the addresses in the last verified
 // status are served. Without it every region would count as lost, and directors would answer with dead ones too.
-func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region) bool {
-	if !p.expired(r.ID).explains(r.Heard) {
+//
+// A region that is forgotten cannot return before a renewal, so it is also kept while it lacks only pods or a current TLS
+// certificate.
+func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region, signed mind.Reply, signedErr error) (ready bool) {
+	if signed == mind.Account || p.expired(r.ID).at.IsZero() {
 		return false
 	}
-	_, result := p.get(ctx, r, readyPath)
-	return result.Status == http.StatusOK
+	passes := func(path string) bool {
+		_, result := p.get(ctx, r, path)
+		return result.Status == http.StatusOK
+	}
+	present := isExpiredTLS(signedErr)
+	if signed == mind.Stranger {
+		ready = passes(readyPath)
+		present = ready || passes(probeclient.LivePath)
+	}
+	if present {
+		p.member.KeepRegion(r.ID)
+	}
+	return ready
+}
+
+func isExpiredTLS(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired
 }
 
 // describeHealth returns the reason for a region's state, extended by what the health signals do not show: an expired
@@ -63,7 +82,7 @@ func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region) bool {
 func describeHealth(v *director.Verdict, r *regions.Region, e expiredCert, now time.Time) string {
 	hasPods := slices.ContainsFunc(r.Models, func(m regions.ModelStatus) bool { return m.Pods.Taking() > 0 })
 	switch {
-	case e.explains(r.Heard) && now.Sub(r.Heard) >= director.StaleAfter:
+	case !e.at.IsZero() && now.Sub(r.Heard) >= director.StaleAfter:
 		return fmt.Sprintf("%s certificate expired at %s: %s", e.holder, e.at.UTC().Format(time.RFC3339), v.Reason)
 	case v.State == director.Ready && !hasPods:
 		return v.Reason + ", but no pod takes requests"
@@ -88,10 +107,14 @@ func (n *Node) certificateWarnings() (out []string) {
 		switch {
 		case c.Expires.IsZero():
 		case now.After(c.Expires):
-			out = append(out, fmt.Sprintf("the certificate of %s expired at %s; run rhumb renew", c.Member, when))
+			out = append(out, fmt.Sprintf("the certificate of %s expired at %s; %s", c.Member, when, renewalAdvice(c.Member)))
 		case fleet.RenewalDue(c.Issued, c.Expires, now):
-			out = append(out, fmt.Sprintf("the certificate of %s expires at %s; run rhumb renew", c.Member, when))
+			out = append(out, fmt.Sprintf("the certificate of %s expires at %s; %s", c.Member, when, renewalAdvice(c.Member)))
 		}
 	}
 	return out
+}
+
+func renewalAdvice(string) string {
+	return "run rhumb invite and rhumb join if its machine joined, or else rhumb renew"
 }

@@ -1,17 +1,21 @@
 package node
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // With an expired certificate, a region passes probes if and only if it says that it is ready.
@@ -19,36 +23,76 @@ func TestProbesWithExpiredCertificates(t *testing.T) {
 	m := newMembers(t)
 	serve := func(ready int) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == readyPath {
+			switch {
+			case r.URL.Path == readyPath:
 				w.WriteHeader(ready)
-				return
+			case r.URL.Path != probeclient.LivePath || ready == http.StatusNotFound:
+				http.NotFound(w, r) // as an agent responds to a probe that it cannot verify
 			}
-			http.NotFound(w, r) // as an agent responds to a probe that it cannot verify
 		}))
 		t.Cleanup(s.Close)
 		return s.URL
 	}
 	ready, later := serve(http.StatusOK), 2*time.Hour // the fleet's CA, and so the director, is valid for an hour
+	secure := httptest.NewUnstartedServer(nil)
+	secure.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	secure.StartTLS()
+	defer secure.Close()
+	afterTLSExpiry := &tls.Config{Time: func() time.Time { return secure.Certificate().NotAfter.Add(time.Hour) }}
 	for _, c := range []struct {
-		name, url          string
-		now, expiry, heard time.Duration // relative to the start of the test
-		passes             bool
+		name, url              string
+		now, expiry            time.Duration // relative to the start of the test
+		silenced, passes, kept bool
 	}{
-		{"the region's certificate expired", ready, 0, -time.Hour, -time.Hour, true},
-		{"the director's certificate expired", ready, later, 2 * later, time.Hour, true},
-		{"the region has no pods", serve(http.StatusBadRequest), 0, -time.Hour, -time.Hour, false},
-		{"the region is unreachable", refusingEndpoint(t), 0, -time.Hour, -time.Hour, false},
-		{"the region fell silent long before the expiry", ready, 0, -time.Hour, -later, false},
-		{"no certificate expired", ready, 0, time.Hour, -time.Minute, false},
+		{"the region's certificate expired", ready, 0, -time.Hour, true, true, true},
+		{"the director's certificate expired", ready, later, 2 * later, true, true, true},
+		{"the region has no pods", serve(http.StatusBadRequest), 0, -time.Hour, true, false, true},
+		{"the gateway's certificate expired too", secure.URL, 0, -time.Hour, true, false, true},
+		{"another server has the address", serve(http.StatusNotFound), 0, -time.Hour, true, false, false},
+		{"the region is unreachable", refusingEndpoint(t), 0, -time.Hour, true, false, false},
+		{"the region fell silent long before the expiry", ready, 0, -time.Hour, false, false, false},
+		{"no certificate expired", ready, 0, time.Hour, false, false, false},
 	} {
 		start := time.Now()
 		p, as := newProber(m, new(net.Dialer).DialContext, func() {})
 		p.now, as.regionExpiry = func() time.Time { return start.Add(c.now) }, start.Add(c.expiry)
+		p.client, as.silenced = probeclient.New(new(net.Dialer).DialContext, afterTLSExpiry), c.silenced
 		r := regionAt(t, "eu", c.url)
-		r.Heard = start.Add(c.heard)
+		r.Heard = start.Add(-time.Hour)
 		p.probe(t.Context(), &r)
+		if as.kept.Load() != c.kept {
+			t.Errorf("%s: kept = %v", c.name, !c.kept)
+		}
 		if got := p.all()[0]; (got.Answered == 1) != c.passes || as.heard.Load() != 0 {
 			t.Errorf("%s: probe %+v and %d statuses, want passes = %v and no status", c.name, got, as.heard.Load(), c.passes)
+		}
+	}
+}
+
+func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
+	m := newMembers(t)
+	gateway := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer gateway.Close()
+	o := m.options()
+	o.StateFile = filepath.Join(t.TempDir(), "state")
+	d := m.director(o)
+	m.agentAt("eu-west", dublin, &regionAt(t, "eu-west", gateway.URL).Endpoints[0], serves("llama", 8, 0))
+	answers := func() bool { return d.addr("llama.inference.test", "8.8.8.0/24") == "127.0.0.1" }
+	regionstest.Eventually(t, waitLimit, answers, "the director answers")
+	for _, days := range []time.Duration{400, 7300} {
+		d.stop()
+		if err := d.end(); err != nil {
+			t.Fatal(err)
+		}
+		o.Registry, o.Now = nil, func() time.Time { return time.Now().Add(days * 24 * time.Hour) }
+		d = m.director(o)
+		regionstest.Eventually(t, waitLimit, func() bool {
+			probes := d.prober.all()
+			return len(probes) == 1 && probes[0].Answered > 0 && answers()
+		}, "the restarted director probes the region and answers")
+		warnings := strings.Join(d.certificateWarnings(), "\n")
+		if !strings.Contains(warnings, "of ns1 expired") || !strings.Contains(warnings, "of eu-west/a expired") {
+			t.Errorf("day %d: warnings %q, want both members", days, warnings)
 		}
 	}
 }

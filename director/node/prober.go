@@ -57,6 +57,8 @@ type member interface {
 	Snapshot() regions.Snapshot
 	Roster(regions.RosterID) []byte
 	RegionExpiry(regions.ID) time.Time
+	SilencedByExpiry(regions.ID) bool
+	KeepRegion(regions.ID)
 	Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *challenge.Mark)
 }
 
@@ -119,7 +121,7 @@ func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	var err error
 	if p.needsStatus(r, began) {
 		got.reply, err = p.fetchStatus(ctx, r)
-		got.unsigned = got.reply == mind.Stranger && p.probeUnsigned(ctx, r)
+		got.unsigned = p.probeUnsigned(ctx, r, got.reply, err)
 	} else {
 		got, err = p.checkLiveness(ctx, r)
 	}

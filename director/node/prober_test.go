@@ -85,6 +85,8 @@ type fakeMember struct {
 	id           *fleet.Identity
 	heard        atomic.Int64
 	regionExpiry time.Time
+	silenced     bool
+	kept         atomic.Bool
 	snapshot     func() regions.Snapshot // may be nil
 }
 
@@ -100,6 +102,10 @@ func (p *fakeMember) Snapshot() regions.Snapshot {
 func (p *fakeMember) Roster(regions.RosterID) []byte { return nil }
 
 func (p *fakeMember) RegionExpiry(regions.ID) time.Time { return p.regionExpiry }
+
+func (p *fakeMember) SilencedByExpiry(regions.ID) bool { return p.silenced }
+
+func (p *fakeMember) KeepRegion(regions.ID) { p.kept.Store(true) }
 
 func (p *fakeMember) Account(*challenge.Mark) (*wire.State, error) {
 	return &wire.State{Certs: [][]byte{p.id.Cert.DER}}, nil

@@ -102,7 +102,7 @@ func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 func (c *Cert) Valid(now time.Time) error {
 	switch {
 	case now.After(c.NotAfter):
-		return fmt.Errorf("%w: the certificate of %s %q %w at %s; issue a new one with the fleet key, by running rhumb renew", ErrRefused, c.Role, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("%w: the certificate of %s %q %w at %s; renew it with rhumb invite and rhumb join if its machine joined, or else with rhumb renew", ErrRefused, c.Role, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
 	case now.Before(c.NotBefore):
 		return fmt.Errorf("%w: the certificate of %s %q is not valid before %s; check this machine's clock", ErrRefused, c.Role, c.Name, c.NotBefore.Format(time.RFC3339))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -75,7 +76,8 @@ func (c *checker) identity() {
 	if roots == nil || x == nil || !c.valid("fleet.cert_file", f.CertFile, x, remake, c.fail) {
 		return
 	}
-	cert, err := roots.Verify(x.Raw, c.now)
+	validAt := lastvalid.Time(x.Raw, roots, c.now)
+	cert, err := roots.Verify(x.Raw, validAt)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		c.fail("fleet.cert_file", fmt.Sprintf("the certificate in %s was not signed by the CA in %s", f.CertFile, f.CAFile), "use a certificate from this fleet, or "+remake)
@@ -97,7 +99,7 @@ func (c *checker) identity() {
 		c.certified = "agent"
 	}
 	if key := c.readPEM("fleet.key_file", f.KeyFile); key != nil {
-		if _, err := fleet.ParseIdentity(text, key, roots, c.now); err != nil {
+		if _, err := fleet.ParseIdentity(text, key, roots, validAt); err != nil {
 			c.fail("fleet.key_file", fmt.Sprintf("%s is not the private key of the certificate in %s", f.KeyFile, f.CertFile), "use a certificate and key from the same run of rhumb keygen")
 		}
 	}
@@ -154,7 +156,7 @@ func (c *checker) matchesRole(cert *fleet.Cert) bool {
 }
 
 // roots reads the fleet's CA certificates. The file normally holds one certificate, and two during a CA
-// rotation. The one that expires last must be valid now.
+// rotation. The one that expires last counts.
 func (c *checker) roots(file string) *fleet.Roots {
 	const path = "fleet.ca_file"
 	text, first := c.certificate(path, file)
@@ -187,8 +189,7 @@ func (c *checker) granted(grant *fleet.Grant) {
 	}
 }
 
-// keyPair checks a TLS certificate and key. For a daemon, expiry is only a warning, because
-// refusing to start would affect more clients than an expired certificate does.
+// keyPair checks a TLS certificate and key. A daemon starts even if the certificate is not valid yet.
 func (c *checker) keyPair(path string, t TLS) {
 	certPath, keyPath := path+".cert_file", path+".key_file"
 	text, x := c.certificate(certPath, t.CertFile)
@@ -239,14 +240,18 @@ func (c *checker) certificate(path, file string) (text []byte, x *x509.Certifica
 // certificate even if the person who holds the fleet's key is on holiday.
 const expiryWarning = 14 * 24 * time.Hour
 
-// valid reports whether x is within its validity period, and calls report if it is not.
+// valid reports whether the validity period of x allows its use, and calls report if not. For a daemon, expiry is only a
+// warning, because refusing to start would affect more clients than an expired certificate does.
 func (c *checker) valid(path, file string, x *x509.Certificate, renew string, report func(path, what, remedy string)) bool {
 	const form = "2006-01-02 15:04 MST"
 	from, until := x.NotBefore.UTC().Format(form), x.NotAfter.UTC().Format(form)
 	switch {
 	case c.now.After(x.NotAfter):
+		if c.serving {
+			report = c.warn
+		}
 		report(path, fmt.Sprintf("the certificate in %s expired on %s", file, until), renew)
-		return false
+		return c.serving
 	case c.now.Before(x.NotBefore):
 		report(path, fmt.Sprintf("the certificate in %s is not valid before %s", file, from), fmt.Sprintf("wait until then, or correct this machine's clock, which reads %s", c.now.UTC().Format(form)))
 		return false

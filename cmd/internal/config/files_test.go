@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
@@ -27,8 +28,7 @@ agent:
   auth: {mode: keys, keys_file: KEYS, pepper_file: pepper}
 `
 
-// Upcoming problems are warnings. A daemon tolerates an expired TLS certificate, but not an expired
-// fleet certificate.
+// Upcoming problems are warnings. A daemon tolerates expired certificates.
 func TestWarnings(t *testing.T) {
 	for _, c := range []struct {
 		what, fleet, gateway, keys string
@@ -50,6 +50,8 @@ func TestWarnings(t *testing.T) {
 		{what: "gateway expired, when served", fleet: "eu-west", gateway: "gateway-expired", keys: "good.yaml", serving: true,
 			warns: "agent.tls.cert_file: the certificate in gateway-expired.pem expired on 2026-06-01 11:59 UTC"},
 		{what: "fleet expired, when served", fleet: "expired", gateway: "gateway", keys: "good.yaml", serving: true,
+			warns: "fleet.cert_file: the certificate in expired.pem expired"},
+		{what: "fleet expired, when checked", fleet: "expired", gateway: "gateway", keys: "good.yaml",
 			fails: "fleet.cert_file: the certificate in expired.pem expired"},
 		{what: "fleet not yet valid", fleet: "future", gateway: "gateway", keys: "good.yaml",
 			fails: "fleet.cert_file: the certificate in future.pem is not valid before 2026-07-01 11:00 UTC"},
@@ -71,6 +73,36 @@ func TestWarnings(t *testing.T) {
 				t.Errorf("error %v, want %q", err, c.fails)
 			}
 		})
+	}
+}
+
+func TestDaemonStartsAfterAllCertificatesHaveExpired(t *testing.T) {
+	f := fixtureFiles(t)
+	f.Write("good.yaml", goodKeys)
+	const admin = "admin: {tls: {cert_file: GATEWAY.pem, key_file: GATEWAY.key}}\n"
+	path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", "eu-west", "GATEWAY", "gateway", "KEYS", "good.yaml").Replace(served+admin))
+	var warned string
+	src := Source{Now: func() time.Time { return noon.AddDate(200, 0, 0) }, Serving: true, Warn: func(p Problem) { warned += p.String() }}
+	cfg, err := Load(path, src)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, setting := range []string{"fleet.ca_file", "fleet.cert_file", "admin.tls.cert_file", "agent.tls.cert_file"} {
+		if !strings.Contains(warned, setting+": the certificate") {
+			t.Errorf("no warning of %s in %s", setting, warned)
+		}
+	}
+	o, err := cfg.AgentOptions(src.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Now = src.Now
+	if err := o.Check(); err != nil {
+		t.Error(err)
+	}
+	f.Write("fleet.pem", read(t, configtest.New(t, noon).Path("fleet.pem")))
+	if _, err := Load(path, src); err == nil || !strings.Contains(err.Error(), "not signed by the CA") {
+		t.Errorf("with another fleet's CA: %v", err)
 	}
 }
 

@@ -40,7 +40,7 @@ type Source struct {
 	Text []byte
 	// SkipFiles skips reading referenced files, for checking a configuration on another machine.
 	SkipFiles bool
-	// Serving is set by daemons. It downgrades an expired TLS certificate or an invalid pods file to a
+	// Serving is set by daemons. It downgrades an expired certificate or an invalid pods file to a
 	// warning.
 	Serving bool
 	// Models names models that the fleet serves, to warn of static records that would hide them.

@@ -16,17 +16,19 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
-// identity loads the daemon's certificate and key and the fleet's CA.
+// identity loads the daemon's certificate and key and the fleet's CA, which may have expired.
 func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) {
 	roots, err := fleet.LoadRoots(c.Fleet.CAFile)
 	if err != nil {
 		return nil, nil, fmt.Errorf("fleet.ca_file: %w", err)
 	}
-	id, err := fleet.LoadIdentity(c.Fleet.CertFile, c.Fleet.KeyFile, roots, now)
+	cert, _ := userfile.ReadPEM(c.Fleet.CertFile) // LoadIdentity reports the error
+	id, err := fleet.LoadIdentity(c.Fleet.CertFile, c.Fleet.KeyFile, roots, lastvalid.Time(cert, roots, now))
 	if err != nil {
 		return nil, nil, fmt.Errorf("fleet.cert_file: %w", err)
 	}
