@@ -12,7 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -102,19 +104,18 @@ func (n *Node) healthReason(v *director.Verdict) string {
 // certificateWarnings describes the members' certificates that have expired or are due for renewal.
 func (n *Node) certificateWarnings() (out []string) {
 	now := n.opts.Now()
+	remedy := func(c gossip.MemberCert) string {
+		return renewal.Beside(n.opts.Gossip.StageFile).Member(c.Member, c.Expires, n.opts.Gossip.Roots.LastToExpire().NotAfter)
+	}
 	for _, c := range n.gossip.Certificates() {
 		when := c.Expires.UTC().Format(time.RFC3339)
 		switch {
 		case c.Expires.IsZero():
 		case now.After(c.Expires):
-			out = append(out, fmt.Sprintf("the certificate of %s expired at %s; %s", c.Member, when, renewalAdvice(c.Member)))
+			out = append(out, fmt.Sprintf("the certificate of %s expired at %s; %s", c.Member, when, remedy(c)))
 		case fleet.RenewalDue(c.Issued, c.Expires, now):
-			out = append(out, fmt.Sprintf("the certificate of %s expires at %s; %s", c.Member, when, renewalAdvice(c.Member)))
+			out = append(out, fmt.Sprintf("the certificate of %s expires at %s; %s", c.Member, when, remedy(c)))
 		}
 	}
 	return out
-}
-
-func renewalAdvice(string) string {
-	return "run rhumb invite and rhumb join if its machine joined, or else rhumb renew"
 }

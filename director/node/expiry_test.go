@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/gossip/challenge"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -69,15 +72,31 @@ func TestProbesWithExpiredCertificates(t *testing.T) {
 	}
 }
 
+func TestExpiredDirectorSignsNoProbe(t *testing.T) {
+	gateway := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == challenge.Path {
+			t.Error("got a signed probe, which an agent would log as refused")
+		}
+	}))
+	defer gateway.Close()
+	p, as := newProber(newMembers(t), new(net.Dialer).DialContext, func() {})
+	p.now = func() time.Time { return as.id.Cert.NotAfter.Add(time.Second) }
+	p.probe(t.Context(), new(regionAt(t, "eu", gateway.URL)))
+}
+
 func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 	m := newMembers(t)
 	gateway := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer gateway.Close()
 	o := m.options()
 	o.StateFile = filepath.Join(t.TempDir(), "state")
+	o.Gossip.StageFile = filepath.Join(filepath.Dir(o.StateFile), "stage")
+	if err := os.WriteFile(filepath.Join(filepath.Dir(o.StateFile), renewal.JoinFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	d := m.director(o)
 	m.agentAt("eu-west", dublin, &regionAt(t, "eu-west", gateway.URL).Endpoints[0], serves("llama", 8, 0))
-	answers := func() bool { return d.addr("llama.inference.test", "8.8.8.0/24") == "127.0.0.1" }
+	answers := func() bool { return d.Ready() == nil && d.addr("llama.inference.test", "8.8.8.0/24") == "127.0.0.1" }
 	regionstest.Eventually(t, waitLimit, answers, "the director answers")
 	for _, days := range []time.Duration{400, 7300} {
 		d.stop()
@@ -91,8 +110,8 @@ func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 			return len(probes) == 1 && probes[0].Answered > 0 && answers()
 		}, "the restarted director probes the region and answers")
 		warnings := strings.Join(d.certificateWarnings(), "\n")
-		if !strings.Contains(warnings, "of ns1 expired") || !strings.Contains(warnings, "of eu-west/a expired") {
-			t.Errorf("day %d: warnings %q, want both members", days, warnings)
+		if !strings.Contains(warnings, "of ns1 expired") || !strings.Contains(warnings, "of eu-west/a expired") || !strings.Contains(warnings, renewal.Joined.CA()) {
+			t.Errorf("day %d: warnings %q, want both members and the remedy for joined machines", days, warnings)
 		}
 	}
 }

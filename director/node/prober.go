@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -26,6 +27,8 @@ import (
 )
 
 var errNotAgent = errors.New("the response is not from a fleet agent; check that the region's load balancer forwards " + challenge.Path + " to the agents")
+
+var errOwnExpired = errors.New("this director's certificate has expired, so it cannot ask for a status")
 
 var errNoAddress = errors.New("the endpoint has no address yet")
 
@@ -166,6 +169,10 @@ func (p *prober) checkLiveness(ctx context.Context, r *regions.Region) (outcome,
 // fetchStatus probes a region once and passes the verified status to gossip. The error explains any outcome other
 // than [mind.Account].
 func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply, error) {
+	if p.now().After(p.member.Identity().Cert.NotAfter) { // agents would refuse and log each signed probe
+		got, err := p.checkLiveness(ctx, r)
+		return got.reply, cmp.Or(err, errOwnExpired)
+	}
 	p.mu.Lock()
 	above := p.above[r.ID]
 	p.mu.Unlock()

@@ -29,14 +29,15 @@ type checker struct {
 	servers []server          // listeners seen so far, to detect port conflicts
 	disk    userfile.Disk     // opens the directories of output files
 
-	skip        bool            // do not read referenced files
-	now         time.Time       // time at which certificates must be valid
-	serving     bool            // see Source.Serving
-	onWarning   func(Problem)   // receives warnings
-	unreadable  map[string]bool // settings whose file cannot be read
-	certified   string          // the daemon that fleet.cert_file is for: "agent" or "director"
-	knownModels []string        // see Source.Models
-	static      []sourcedRecord // the zone's valid static records
+	skip         bool            // do not read referenced files
+	now          time.Time       // time at which certificates must be valid
+	serving      bool            // see Source.Serving
+	onWarning    func(Problem)   // receives warnings
+	unreadable   map[string]bool // settings whose file cannot be read
+	certified    string          // the daemon that fleet.cert_file is for: "agent" or "director"
+	directorName string          // from fleet.cert_file
+	knownModels  []string        // see Source.Models
+	static       []sourcedRecord // the zone's valid static records
 }
 
 func (c *checker) all() {
@@ -131,8 +132,8 @@ func (c *checker) common() {
 func (c *checker) membership() {
 	c.gossip(&c.cfg.Gossip)
 	c.file("fleet.ca_file", &c.cfg.Fleet.CAFile, "rhumb keygen fleet")
-	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.keygen())
-	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.keygen())
+	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.issuingCommand())
+	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.issuingCommand())
 	c.file("fleet.revoked_file", &c.cfg.Fleet.RevokedFile, optional)
 	c.file("fleet.gateway_ca_file", &c.cfg.Fleet.GatewayCAFile, optional)
 }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/certseries"
 	"github.com/rhumb-lb/rhumb/internal/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -70,10 +72,17 @@ func checkContent[T any](c *checker, path, file string, read func(file string) (
 func (c *checker) identity() {
 	f := c.cfg.Fleet
 	roots := c.roots(f.CAFile)
-	remake := "issue a new one: " + c.keygen()
 	text, x := c.certificate("fleet.cert_file", f.CertFile)
 	c.revoked(roots)
-	if roots == nil || x == nil || !c.valid("fleet.cert_file", f.CertFile, x, remake, c.fail) {
+	if roots == nil || x == nil {
+		return
+	}
+	if len(x.URIs) == 1 && x.URIs[0].Host == string(fleet.RoleDirector) {
+		c.directorName = strings.TrimPrefix(x.URIs[0].Path, "/")
+	}
+	remake := "issue a new one: " + c.issuingCommand()
+	renew := "issue a new one: " + c.installation().Member(c.memberName(), x.NotAfter, roots.LastToExpire().NotAfter)
+	if !c.valid("fleet.cert_file", f.CertFile, x, renew, c.fail) {
 		return
 	}
 	validAt := lastvalid.Time(x.Raw, roots, c.now)
@@ -100,7 +109,7 @@ func (c *checker) identity() {
 	}
 	if key := c.readPEM("fleet.key_file", f.KeyFile); key != nil {
 		if _, err := fleet.ParseIdentity(text, key, roots, validAt); err != nil {
-			c.fail("fleet.key_file", fmt.Sprintf("%s is not the private key of the certificate in %s", f.KeyFile, f.CertFile), "use a certificate and key from the same run of rhumb keygen")
+			c.fail("fleet.key_file", fmt.Sprintf("%s is not the private key of the certificate in %s", f.KeyFile, f.CertFile), "use a certificate and key that were made together")
 		}
 	}
 	if c.cfg.Agent != nil && cert.Role == fleet.RoleRegion {
@@ -123,12 +132,25 @@ func (c *checker) revoked(roots *fleet.Roots) {
 	roots.Revoke(list)
 }
 
-// keygen returns the command line that issues this daemon's certificate.
-func (c *checker) keygen() string {
+func (c *checker) installation() renewal.Installation { return renewal.Beside(c.cfg.Fleet.CAFile) }
+
+// memberName returns the name of this daemon's region or director, for use in a command.
+func (c *checker) memberName() string {
+	if c.cfg.Agent != nil {
+		return cmp.Or(c.cfg.Agent.Region, "NAME")
+	}
+	return cmp.Or(c.directorName, "NAME")
+}
+
+// issuingCommand returns the command line that issues this daemon's certificate.
+func (c *checker) issuingCommand() string {
+	if c.installation() == renewal.Joined {
+		return "rhumb invite " + c.memberName() + ", and the printed rhumb join on this machine"
+	}
 	if c.cfg.Agent == nil {
 		return "rhumb keygen director NAME"
 	}
-	command := "rhumb keygen region " + cmp.Or(c.cfg.Agent.Region, "NAME")
+	command := "rhumb keygen region " + c.memberName()
 	for _, e := range c.cfg.Agent.Endpoints {
 		addrs := make([]string, len(e.Addresses))
 		for i, a := range e.Addresses {
@@ -168,7 +190,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 		c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
 		return nil
 	}
-	if !c.valid(path, file, roots.LastToExpire(), "create a new CA with rhumb keygen fleet and reissue all member certificates", c.fail) {
+	if !c.valid(path, file, roots.LastToExpire(), c.installation().CA(), c.fail) {
 		return nil
 	}
 	return roots
@@ -184,7 +206,7 @@ func (c *checker) granted(grant *fleet.Grant) {
 			continue // already reported
 		}
 		if err := grant.AllowsEndpoint(parsed); err != nil {
-			c.fail(at+".url", fmt.Sprintf("the certificate in %s %s", c.cfg.Fleet.CertFile, strings.TrimPrefix(reason(err), "the certificate ")), "issue a certificate that allows it: "+c.keygen())
+			c.fail(at+".url", fmt.Sprintf("the certificate in %s %s", c.cfg.Fleet.CertFile, strings.TrimPrefix(reason(err), "the certificate ")), "issue a certificate that allows it: "+c.issuingCommand())
 		}
 	}
 }
@@ -196,18 +218,21 @@ func (c *checker) keyPair(path string, t TLS) {
 	if x == nil {
 		return
 	}
+	validity := &x509.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}
+	if key := c.readPEM(keyPath, t.KeyFile); key != nil {
+		if _, err := tls.X509KeyPair(text, key); err != nil {
+			c.fail(keyPath, fmt.Sprintf("%s is not the private key of the certificate in %s", t.KeyFile, t.CertFile), "use the certificate's private key, in PEM format")
+		} else if series, err := certseries.Parse(text, key); err != nil {
+			c.failWith(certPath, err, "get the file again")
+		} else {
+			validity.NotAfter = series.Last().NotAfter
+		}
+	}
 	report := c.fail
 	if c.serving {
 		report = c.warn
 	}
-	c.valid(certPath, t.CertFile, x, "replace the certificate and its key", report)
-	key := c.readPEM(keyPath, t.KeyFile)
-	if key == nil {
-		return
-	}
-	if _, err := tls.X509KeyPair(text, key); err != nil {
-		c.fail(keyPath, fmt.Sprintf("%s is not the private key of the certificate in %s", t.KeyFile, t.CertFile), "use the certificate's private key, in PEM format")
-	}
+	c.valid(certPath, t.CertFile, validity, c.installation().Listener(c.memberName(), x.Subject.CommonName), report)
 }
 
 // readPEM returns the text of a PEM file. It returns nil if the setting is empty or the file cannot

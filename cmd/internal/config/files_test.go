@@ -1,6 +1,9 @@
 package config
 
 import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -9,6 +12,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
+	"github.com/rhumb-lb/rhumb/internal/certseries"
+	"github.com/rhumb-lb/rhumb/internal/renewal"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -38,7 +43,7 @@ func TestWarnings(t *testing.T) {
 	}{
 		{what: "all is well", fleet: "eu-west", gateway: "gateway", keys: "good.yaml"},
 		{what: "fleet soon", fleet: "soon", gateway: "gateway", keys: "good.yaml",
-			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; issue a new one: rhumb keygen region eu-west"},
+			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; issue a new one: run rhumb renew"},
 		{what: "gateway soon", fleet: "eu-west", gateway: "gateway-soon", keys: "good.yaml",
 			warns: "rhumb.yaml:11: agent.tls.cert_file: the certificate in gateway-soon.pem expires on 2026-06-02 12:00 UTC; replace the certificate"},
 		{what: "no keys", fleet: "eu-west", gateway: "gateway", keys: "none.yaml",
@@ -103,6 +108,37 @@ func TestDaemonStartsAfterAllCertificatesHaveExpired(t *testing.T) {
 	f.Write("fleet.pem", read(t, configtest.New(t, noon).Path("fleet.pem")))
 	if _, err := Load(path, src); err == nil || !strings.Contains(err.Error(), "not signed by the CA") {
 		t.Errorf("with another fleet's CA: %v", err)
+	}
+}
+
+func TestJoinedMachineIsToldToJoinAgain(t *testing.T) {
+	f := fixtureFiles(t)
+	f.Write("good.yaml", goodKeys)
+	f.Write(renewal.JoinFile, "{}")
+	for _, cert := range []string{"expired", "us-east"} {
+		path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", cert, "GATEWAY", "gateway", "KEYS", "good.yaml").Replace(served))
+		if _, err := Load(path, Source{Now: atNoon}); err == nil || !strings.Contains(err.Error(), "rhumb invite eu-west") {
+			t.Errorf("%s.pem: %v", cert, err)
+		}
+	}
+}
+
+func TestSeriesLastsUntilItsLastCertificate(t *testing.T) {
+	f := fixtureFiles(t)
+	f.Write("good.yaml", goodKeys)
+	first, err := tls.LoadX509KeyPair(f.Path("gateway-expired.pem"), f.Path("gateway-expired.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{NotBefore: noon.Add(-time.Hour), NotAfter: noon.AddDate(1, 0, 0)}
+	second, err := x509.CreateCertificate(rand.Reader, template, template, first.Leaf.PublicKey, first.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Write("gateway-expired.pem", string(certseries.Encode([][]byte{first.Leaf.Raw, second})))
+	path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", "eu-west", "GATEWAY", "gateway-expired", "KEYS", "good.yaml").Replace(served))
+	if _, err := Load(path, Source{Now: atNoon, Warn: func(p Problem) { t.Error(p) }}); err != nil {
+		t.Error(err)
 	}
 }
 
