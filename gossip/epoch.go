@@ -36,6 +36,10 @@ func (n *Node) firstEpoch() error {
 			stored = max(stored, m.Epoch)
 		}
 	}
+	if stored == 0 && n.opts.EpochFromClock {
+		stored = uint64(max(0, n.now().Unix()/60))
+		n.guessedEpoch = stored + 1
+	}
 	n.own.epoch = min(stored, wire.MaxEpoch-2) + 1
 	for _, m := range n.opts.Memory.Marks {
 		if n.isOwn(fleet.Role(m.Role), m.Origin) && m.Epoch == n.own.epoch {

@@ -44,14 +44,15 @@ const (
 
 // Node is the local member of a gossip cluster. Create it with [New].
 type Node struct {
-	intN      func(n int) int // source of jitter and peer selection; seeded in tests
-	opts      Options
-	now       func() time.Time
-	log       *slog.Logger
-	metrics   *metrics
-	epochs    EpochStore
-	transport memberlist.NodeAwareTransport
-	addr      netip.AddrPort // as advertised
+	intN         func(n int) int // source of jitter and peer selection; seeded in tests
+	opts         Options
+	now          func() time.Time
+	log          *slog.Logger
+	metrics      *metrics
+	epochs       EpochStore
+	guessedEpoch uint64 // the first epoch, if it came from the clock
+	transport    memberlist.NodeAwareTransport
+	addr         netip.AddrPort // as advertised
 
 	identity atomic.Pointer[fleet.Identity]
 	renewed  chan *fleet.Identity

@@ -93,6 +93,9 @@ type Options struct {
 	// of them sends back the member's last record, from which the member recovers
 	// its epoch.
 	Epochs EpochStore
+	// EpochFromClock derives the epoch from the time if none was saved. Otherwise such a member cannot return after Forget, when
+	// its peers still have the mark of its last record, but no longer the record.
+	EpochFromClock bool
 	// Memory is the state persisted before a restart; see [Node.Memory].
 	Memory Memory
 	// ChangesFile, if set, keeps the operators' changes to keys and routes across restarts; see [Node.ChangeSet].

@@ -257,7 +257,8 @@ func (i *receiver) handleEnvelope(raw []byte, received time.Time, by arrival) (s
 		epoch, version = i.own.currentVersion()
 	}
 	// Check the version before the signature so that duplicates are cheap.
-	if !body.Newer(epoch, version) {
+	precedesLostState := own && body.GetEpoch() < i.guessedEpoch
+	if !body.Newer(epoch, version) && !precedesLostState {
 		i.handleDuplicate(k, raw, by, !own && isOriginBehind(body, by, epoch))
 		return kind == wire.Kind_STATUS && by == viaPushPull && !own
 	}

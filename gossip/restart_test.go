@@ -22,7 +22,10 @@ func TestRestartWithoutState(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withCluster(t, func(w *cluster) {
-				noSeeds := func(o *gossip.Options) { o.Seeds = nil }
+				noSeeds := func(o *gossip.Options) {
+					o.Seeds = nil
+					o.EpochFromClock = true
+				}
 				director := w.add("ns1", noSeeds)
 				w.agent("eu/a")
 				w.agent("us/a")

@@ -210,7 +210,7 @@ func writeMetricsPage(t *testing.T, w io.Writer) {
 		"See [deploy](../../deploy) for alerts and dashboards.\n")
 	for _, section := range []struct{ title, dir string }{
 		{"Agent", "regions"}, {"Director", "director"}, {"DNS server", "dnsserver"}, {"Gossip", "gossip"},
-		{"Build, logs, reloads and checks", "cmd"},
+		{"Build, logs, reloads and checks", "cmd"}, {"Both daemons", "internal"},
 	} {
 		var rows []string
 		for _, source := range parseSources(t, section.dir, "metrics.go") {

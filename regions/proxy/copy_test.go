@@ -277,7 +277,7 @@ func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
 func TestConversationFollowsItsCopy(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, forever, false}, silence{})
-		next := regions.Request{Model: llama, Prefix: []uint64{1 << 40}, Pods: []regions.PodID{"b"}}
+		next := regions.Request{Model: llama, Frontend: regions.OpenAI, Prefix: []uint64{1 << 40}, Pods: []regions.PodID{"b"}}
 		g.change = func(r *regions.Request) { r.Prefix = next.Prefix }
 		g.failProbes("a")
 		g.run(streamChat)

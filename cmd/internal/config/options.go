@@ -48,6 +48,7 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 	}
 	o.SaveKeys = func(r ring.Ring) error { return atomicfile.Replace(c.Gossip.KeyFile, []byte(r.Text())) }
 	o.KeysReadOnly = keysfile.ReadOnly(c.Gossip.KeyFile)
+	o.EpochFromClock = true
 	o.Allowed = c.Gossip.Allow
 	o.RequireChanges = c.Gossip.RequireChanges
 	o.StageFile = fleetstage.Beside(c.Fleet.CAFile)
