@@ -116,6 +116,9 @@ func (r *directorRetirement) unconfirmed(retired []string) (lagging []string) {
 			continue
 		}
 		listed, err := r.lookupNS(append(server.Addresses, host)[0])
+		if err != nil && server.Name == r.seen.Director { // NAT may keep its own machine from reaching it
+			listed, err = r.reportedNS()
+		}
 		if err != nil {
 			lagging = append(lagging, server.Name+" (no answer)")
 		} else if slices.ContainsFunc(listed, isRetired) {
@@ -123,6 +126,13 @@ func (r *directorRetirement) unconfirmed(retired []string) (lagging []string) {
 		}
 	}
 	return lagging
+}
+
+// reportedNS is like lookupNS for the director at the admin address.
+func (r *directorRetirement) reportedNS() ([]*net.NS, error) {
+	var now adminapi.Overview
+	err := r.client.Get(r.cmd.Context(), overviewPath, &now)
+	return mapSlice(now.NameServers, func(s adminapi.NameServer) *net.NS { return &net.NS{Host: r.fullName(s.Name)} }), err
 }
 
 // lookupNS returns the zone's NS records as one server has them.

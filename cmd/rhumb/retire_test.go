@@ -1,7 +1,10 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -13,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/dnsserver"
@@ -169,6 +173,21 @@ func TestRetirementAsksEveryNameServer(t *testing.T) {
 	regionstest.Eventually(t, waitTimeout, func() bool {
 		return slices.Equal(r.unconfirmed([]string{"ns4.z.test."}), []string{"ns2 (still lists it)", "ns3 (no answer)"})
 	}, "only ns1 confirms the retirement")
+
+	// Behind NAT, the operator's own director answers only on its admin port.
+	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(adminapi.Overview{NameServers: r.seen.NameServers[:3]})
+	}))
+	defer admin.Close()
+	client, err := adminclient.New(adminclient.Options{Address: admin.Listener.Addr().String()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.client = client
+	r.seen.Director = "ns3"
+	regionstest.Eventually(t, waitTimeout, func() bool {
+		return slices.Equal(r.unconfirmed([]string{"ns4.z.test."}), []string{"ns2 (still lists it)"})
+	}, "ns3 confirms through its admin API")
 }
 
 // noNames is an answerer for a zone that has only static records.
