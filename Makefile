@@ -325,6 +325,16 @@ test-fleet: build ## use Triton, llama-server and Ollama in three regions as one
 	.ci/tools/setup fleet
 	$(call python,latest) -m suites.unlike_regions $(ARGS)
 
+# Release 0.6.0, the last whose certificates expire after a year.
+YEARLY_COMMIT := fc170710
+
+.PHONY: test-years
+test-years: helm ## move the clock of live fleets through twenty years; ARGS="--scenario acme", or ARGS=--previous to see 0.6.0 fail
+	source .ci/tools/install.sh && install_python latest
+	.ci/install bind9-dnsutils curl faketime iproute2 nftables openssl unbound
+	$(call python,latest) -m suites.years.build $(YEARLY_COMMIT) $(PEBBLE)
+	$(call python,latest) -m suites.years $(ARGS)
+
 .PHONY: test-survival
 test-survival: build ## compare drills, --size and game days with the real loss of a region; ARGS="--engine triton --load 120"
 	.ci/tools/setup parity

@@ -98,12 +98,12 @@ func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 	m.agentAt("eu-west", dublin, &regionAt(t, "eu-west", gateway.URL).Endpoints[0], serves("llama", 8, 0))
 	answers := func() bool { return d.Ready() == nil && d.addr("llama.inference.test", "8.8.8.0/24") == "127.0.0.1" }
 	regionstest.Eventually(t, waitLimit, answers, "the director answers")
-	for _, days := range []time.Duration{400, 7300} {
+	for _, days := range []int{400, 7300} {
 		d.stop()
 		if err := d.end(); err != nil {
 			t.Fatal(err)
 		}
-		o.Registry, o.Now = nil, func() time.Time { return time.Now().Add(days * 24 * time.Hour) }
+		o.Registry, o.Now = nil, func() time.Time { return time.Now().AddDate(0, 0, days) }
 		d = m.director(o)
 		regionstest.Eventually(t, waitLimit, func() bool {
 			probes := d.prober.all()

@@ -1,0 +1,1 @@
+"""Moves the clock of live fleets through twenty years."""
