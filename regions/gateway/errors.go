@@ -37,6 +37,11 @@ func badRequest(text string) error {
 // notFound returns Triton's error for an unknown path.
 func notFound() error { return &refusal{status: http.StatusNotFound, text: "Not Found"} }
 
+// noWebSockets returns a 426, the only refusal after which Codex uses HTTP without trying again.
+func noWebSockets() error {
+	return &refusal{status: http.StatusUpgradeRequired, text: "WebSockets are not supported; send the request over HTTP"}
+}
+
 // tooMany returns a 429. Retry-After is in whole seconds (RFC 9110 section 10.2.3), rounded up
 // so that a client that obeys it is admitted.
 func tooMany(wait time.Duration) *refusal {

@@ -153,6 +153,8 @@ func (r route) takesNoSlot() bool {
 func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 	found, err := parse(r.Method, path, extraPaths)
 	switch isCall := rpc.IsCall(r); {
+	case err != nil && asksForWebSocket(r):
+		return found, noWebSockets()
 	case isCall && found.frontend != regions.GRPC:
 		return route{name: routeNone}, unimplemented()
 	case !isCall && found.frontend == regions.GRPC && err == nil:
@@ -160,6 +162,11 @@ func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 	default:
 		return found, err
 	}
+}
+
+// asksForWebSocket reports whether r is the opening handshake of RFC 6455.
+func asksForWebSocket(r *http.Request) bool {
+	return r.Method == http.MethodGet && strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
 }
 
 // parse returns the route for a path. The error is a 404, or a 405 for the wrong method.
