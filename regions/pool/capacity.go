@@ -129,7 +129,7 @@ func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options
 }
 
 // applyGauges passes a new load report of the pod's engine to the estimator.
-func (s *backend) applyGauges(now time.Time, f regions.Facts) {
+func (s *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	e, known := &s.estimator, s.inFlight+s.reportedByPeers(now)+s.sharedLoad(now)
 	if f.Batch > 0 && f.Waiting >= 0 {
 		e.Pending(f.Batch, known, f.Waiting)
@@ -137,7 +137,11 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts) {
 		return
 	}
 	load := s.streamLoad(now)
+	s.doubt = s.doubt.after(now, s.compareQueue(now, load, f.Waiting, o))
 	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
+	if s.doubt.holds(now) {
+		load.Running, load.Waiting, s.gauged = -1, -1, time.Time{} // inferQueue takes over
+	}
 	if e.Reported(now, s.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
 		s.gauged = now
 		s.model.plateau = cmp.Or(e.Queue.Plateau(), s.model.plateau)

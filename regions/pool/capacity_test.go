@@ -121,6 +121,32 @@ func TestLateFirstTokensLowerSlots(t *testing.T) {
 	}
 }
 
+func TestLateFirstTokensOverruleGaugesThatClaimRoom(t *testing.T) {
+	for name, c := range map[string]struct {
+		late, reported int
+		lasts          time.Duration
+		slots          int
+	}{
+		"a hidden queue":   {10, 0, 8 * time.Second, 36},
+		"a reported queue": {10, 10, 8 * time.Second, 40},
+		"lagging gauges":   {10, 0, 3 * time.Second, 256},
+		"one slow request": {1, 0, 8 * time.Second, 256},
+	} {
+		p := inferring("a=llama:256")
+		runStreams(t, p, 40)
+		for range c.late {
+			openStream(t, p, epoch)
+		}
+		for d := time.Second; d <= c.lasts; d += time.Second {
+			p.Learn(at(d), "a", "llama", regions.Facts{Active: 40 + c.late - c.reported, Waiting: c.reported, Generated: int64(d), At: at(d)})
+			p.Tick(at(d))
+		}
+		if p.Models(at(c.lasts), nil)[0].Slots != regions.Slots(c.slots) {
+			t.Errorf("%s: got %s, want %d slots", name, show(p), c.slots)
+		}
+	}
+}
+
 // The pod with the fewest requests must not get a whole burst, since it reads one prompt at a time.
 func TestBurstIsSpread(t *testing.T) {
 	p := ready("a=llama:64 b=llama:64 c=llama:64")

@@ -84,7 +84,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		changed = true
 	}
 	if fresh {
-		s.applyGauges(now, f)
+		s.applyGauges(now, f, &p.options)
 	}
 	s.updateSlots(now, &p.options)
 	if changed {

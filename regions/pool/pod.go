@@ -80,6 +80,7 @@ type backend struct {
 	arrivals       capacity.Arrivals
 	refusesIdle    bool      // its latest refusal came while it held no request, and it has served none since
 	fullUntil      time.Time // until when it has no room, having refused a request as full
+	doubt          gaugeDoubt
 	gauged         time.Time // when the engine last reported its queue
 	starting       []*Lease  // streams that await their first token
 	lastStarted    uint64    // Lease.order of the newest stream that has had its first token
