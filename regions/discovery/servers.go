@@ -1,7 +1,9 @@
 package discovery
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -29,4 +31,18 @@ func (s servers) find(p *regions.Pod) (_ regions.PodID, found bool) {
 		}
 	}
 	return "", false
+}
+
+// isFurtherServer reports whether p is another server in the same Kubernetes pod as first, which has its ID or is nil.
+func isFurtherServer(p, first *regions.Pod) bool {
+	if first == nil || !strings.Contains(string(p.ID), "/") || p.Addr().Addr() != first.Addr().Addr() {
+		return false
+	}
+	taken := []netip.AddrPort{first.HTTP, first.GRPC, first.OpenAI, first.Metrics}
+	sharesOpenAI := p.OpenAI.IsValid() && slices.Contains(taken, p.OpenAI)
+	return !sharesOpenAI && !slices.Contains(taken, p.Addr())
+}
+
+func idWithPort(p *regions.Pod) regions.PodID {
+	return regions.PodID(fmt.Sprintf("%s:%d", p.ID, p.Addr().Port()))
 }

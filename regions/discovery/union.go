@@ -10,8 +10,8 @@ import (
 )
 
 // Union merges the pod sets of several sources. If two pods are one server or share an
-// ID, the earlier source wins, so slots are not counted twice. It is not safe
-// for concurrent use.
+// ID, the earlier source wins, so slots are not counted twice. But a further server in a Kubernetes pod, whose ID is
+// NAMESPACE/NAME, is kept as NAMESPACE/NAME:PORT. A Union is not safe for concurrent use.
 type Union struct {
 	log        *slog.Logger
 	metrics    *Metrics
@@ -19,6 +19,7 @@ type Union struct {
 	all        []regions.Pod
 	previous   []regions.Pod // found before Reset
 	duplicates map[duplicate]bool
+	further    map[regions.PodID]bool // the IDs with a port; a server keeps its own when the pod's first one leaves
 }
 
 // duplicate records a pod that is ignored in favor of another.
@@ -36,7 +37,8 @@ func NewUnion(sources int, log *slog.Logger, m *Metrics) *Union {
 // logged once.
 func (u *Union) Set(source int, pods []regions.Pod) {
 	u.sets[source] = append([]regions.Pod{}, pods...) // non-nil even if empty, to mark that the source has reported
-	ids, at := map[regions.PodID]bool{}, servers{}
+	ids, at := map[regions.PodID]*regions.Pod{}, servers{}
+	further := map[regions.PodID]bool{}
 	duplicates := map[duplicate]bool{}
 	u.all = nil
 	if u.Complete() {
@@ -45,11 +47,16 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 	for _, set := range u.sets {
 		for _, p := range set {
 			kept, taken := at.find(&p)
-			if ids[p.ID] {
+			keepsPort := len(u.further) > 0 && u.further[idWithPort(&p)]
+			if keepsPort || isFurtherServer(&p, ids[p.ID]) {
+				p.ID = idWithPort(&p)
+				further[p.ID] = true
+			}
+			if ids[p.ID] != nil {
 				kept, taken = p.ID, true
 			}
 			if !taken {
-				ids[p.ID] = true
+				ids[p.ID] = &p
 				at.add(&p)
 				u.all = append(u.all, p)
 				continue
@@ -61,11 +68,11 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 		}
 	}
 	for _, p := range u.previous {
-		if _, taken := at.find(&p); !taken && !ids[p.ID] {
+		if _, taken := at.find(&p); !taken && ids[p.ID] == nil {
 			u.all = append(u.all, p)
 		}
 	}
-	u.duplicates = duplicates
+	u.duplicates, u.further = duplicates, further
 	u.metrics.duplicates.Set(float64(len(duplicates)))
 }
 

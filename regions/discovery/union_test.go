@@ -38,6 +38,10 @@ func TestUnion(t *testing.T) {
 		{0, "", "a@4 b@1", true, 4, 0},                // an ignored pod is used once its duplicate is gone
 		{0, "b@4", "b@4", true, 6, 2},                 // and logged again if the duplicate returns
 		{1, "d@4 d@5 e@6", "b@4 d@5 e@6", true, 7, 1}, // another of that name is none of these
+		{1, "n/p@2", "b@4 n/p@2", true, 7, 0},
+		{0, "n/p@2", "n/p@2", true, 8, 1},         // two Services with one port of a Kubernetes pod
+		{0, "n/p@1", "n/p@1 n/p:2@2", true, 8, 0}, // and with two
+		{0, "", "n/p:2@2", true, 8, 0},            // the second server keeps its name
 	} {
 		var set []regions.Pod
 		for _, f := range strings.Fields(step.set) {
