@@ -2,8 +2,11 @@ package agent
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/scale"
 )
@@ -29,10 +32,35 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 		name = a.names.table.Load().Canonical(name)
 		out[cmp.Or(adapters[name].Base, name)] += regions.Slots(n)
 	}
-	return scale.NewFacts(now, a.foundAll(), models, scale.Traffic{
-		Refused: a.proxy.Refused(), SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
+	refused := a.proxy.Refused()
+	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
+		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
 		LowSpilledOut: lowOut, PodSize: a.pool.PodSize, Previous: a.facts.Load(),
 	})
+}
+
+// withAwaited adds the models for which clients wait although no region lists them: those that have left with their last
+// pod, perhaps before this agent started. Only their demand brings a pod back.
+func (a *Agent) withAwaited(models []regions.ModelStatus, refused map[regions.ModelName]int) []regions.ModelStatus {
+	if a.spill == nil {
+		return models
+	}
+	table := a.names.table.Load()
+	queued, low := a.proxy.Queued()
+	awaited := map[regions.ModelName]regions.ModelStatus{}
+	for name, n := range queued {
+		e := table.Model(name)
+		isListed := e != nil && len(e.Holders) > 0
+		if isListed || n+refused[name] == 0 {
+			continue
+		}
+		base := cmp.Or(table.BaseOf(name), name)
+		if roster.FindEntry(models, base) == nil {
+			m := awaited[base]
+			awaited[base] = regions.ModelStatus{Name: base, Queued: m.Queued + uint32(n), LowQueued: m.LowQueued + uint32(low[name])}
+		}
+	}
+	return slices.AppendSeq(slices.Clip(models), maps.Values(awaited))
 }
 
 // foundAll reports whether every discovery source has emitted a pod set, even

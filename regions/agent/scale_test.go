@@ -237,3 +237,26 @@ func TestDemandWithoutPods(t *testing.T) {
 	skipped.Store(int64(admit.RefusedFor))
 	s.waitForDemand(0)
 }
+
+// An agent that starts without pods knows their model only from the directors.
+func TestDemandForAModelThatLeftBeforeTheAgentStarted(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	m.count = 0
+	s := m.start(m.options("eu-west"))
+	m.sends(s, spillRowFrom("eu-west", "llama"))
+	regionstest.Eventually(t, testTimeout, func() bool { return s.spill.Knows("llama") }, "the plan arrives")
+	var client sync.WaitGroup
+	defer client.Wait()
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	client.Go(func() {
+		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, s.url("/v2/models/llama/generate"), strings.NewReader(unaryPrompt("a", 1)))
+		if res, err := s.client.Do(req); err == nil {
+			_ = res.Body.Close()
+		}
+	})
+	s.waitForDemand(1)
+	leave()
+	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, s.opts.Registry)) == 0 }, "the demand ends")
+}
