@@ -88,6 +88,7 @@ agent:
       host: mistral
     # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
 
+  # expected_models: [llama]   (for example) instead of models, for pods that scale to zero
   # backends: ["http://10.0.0.20:8000"]   (for example) servers by URL, as for rhumb serve --backend
 
   # Pod discovery sources. Duplicates are merged, and a pod serves all models unless it lists some.
@@ -114,6 +115,7 @@ agent:
     #   http_port: 8000     # or by number, likewise grpc_port, openai_port, metrics_port
     #   models: [llama]     # defaults to all models
     #   slots: 64           # defaults to the model's slots
+    #   serve_as: llama     # renames the pods' model; any source also takes engine and path
     # For example, all addresses of a DNS name such as a headless Service, refreshed when the TTL
     # expires. The trailing dot skips the resolver's search domains.
     # - type: dns

@@ -32,6 +32,11 @@ type Pod struct {
 	// FindPorts lets the agent set GRPC and Metrics, which must be zero, to Triton's default ports if those prove to
 	// be the same server's.
 	FindPorts bool
+	// Engine is the name of the pod's engine, such as "vllm". If it is empty, the agent detects the engine.
+	Engine string
+	// ServeAs, if not empty, is the name under which clients know the model that the pod calls OwnName. The pod then
+	// serves only that model and its adapters. OwnName defaults to the pod's only model, or else to "ensemble".
+	ServeAs, OwnName ModelName
 }
 
 // Addr returns the server's main address: HTTP if it is set, otherwise OpenAI.

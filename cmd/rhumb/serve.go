@@ -62,7 +62,7 @@ upgrade use rhumb restart, which refuses no client.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVarP(&f.config, "config", "c", "", "configuration `file`")
-	flags.StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, which may have USER:PASSWORD@ and a path, with or without /v1; can be repeated")
+	flags.StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, which may have USER:PASSWORD@ and a path, with or without /v1, and #engine=ENGINE&serve_as=NAME; can be repeated")
 	flags.StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
 	flags.StringVar(&f.admin, "admin", defaultServeAdmin, "loopback `address` for the dashboard, metrics and admin API")
 	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it (default: in the state directory)")

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
@@ -21,11 +20,7 @@ type forwarder struct {
 
 func (a *Agent) newForwarder() forwarder {
 	client := triton.New(triton.Options{Dial: a.inventory.Dial, Prepare: a.inventory.Prepare})
-	fetch := func(ctx context.Context, at netip.AddrPort) ([]byte, error) {
-		body, _, err := client.Fetch(ctx, at, modelstats.Path, "")
-		return body, err
-	}
-	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, fetch), a.newOllamaCollector(client)}
+	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, a.inventory.Statistics), a.newOllamaCollector(client)}
 }
 
 // loading reports whether a model that is unknown now may be that of a pod that is still starting. It is called

@@ -50,10 +50,10 @@ func (a *Agent) discover(ctx context.Context) error {
 // them.
 func (a *Agent) instrument(sources []discovery.Source) {
 	for _, s := range sources {
-		if r, ok := s.(reporter); ok {
+		if r, ok := unwrapSource(s).(reporter); ok {
 			r.Report(a.opts.Logger.With("region", a.opts.Region), a.sourceMetrics)
 		}
-		if r, ok := s.(namedSource); ok && a.opts.Probe.LetSleep {
+		if r, ok := unwrapSource(s).(namedSource); ok && a.opts.Probe.LetSleep {
 			r.LetSleep()
 		}
 	}
@@ -67,6 +67,14 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.pods.Set(source, pods)
 	a.inventory.SetPods(a.pods.Pods())
 	a.applyLocked(a.catalog.Load().configured)
+}
+
+// unwrapSource returns the source whose pods s only edits, or else s.
+func unwrapSource(s discovery.Source) discovery.Source {
+	if wrapper, ok := s.(interface{ Unwrap() discovery.Source }); ok {
+		return wrapper.Unwrap()
+	}
+	return s
 }
 
 // namedSource is a discovery source whose pods may have host names.

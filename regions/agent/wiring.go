@@ -111,6 +111,7 @@ func (a *Agent) assembleProbes() {
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 	a.inventory.OnCacheUse = a.countScrapedHits
+	a.inventory.ExtraPaths = func() []string { return *a.extraPaths.Load() }
 
 	scrapes := signals.DefaultOptions()
 	scrapes.Slots = pool.DefaultOptions().DefaultSlots

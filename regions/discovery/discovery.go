@@ -52,6 +52,11 @@ func Validate(pods []regions.Pod) error {
 		if err := validatePath(p.Path); err != nil {
 			bad("%v", err)
 		}
+		if p.Engine != "" {
+			if err := validateEngine(p.Engine); err != nil {
+				bad("%v", err)
+			}
+		}
 		if err := validateModels(p.Models); err != nil {
 			bad("%v", err)
 		}

@@ -18,7 +18,8 @@ import (
 // NewURL returns a source with a single pod: the server at an http or https
 // URL, which serves [regions.AnyModel]. A host name is resolved by the system,
 // and counts as one pod even if it has several addresses. The URL's path, without a final /v1, becomes the pod's Path,
-// and its user and password the pod's BasicAuth. The pod's ID is HOST:PORT.
+// and its user and password the pod's BasicAuth. The pod's ID is HOST:PORT. A fragment such as
+// #engine=vllm&serve_as=llama sets its Engine and ServeAs.
 func NewURL(raw string) (Source, error) {
 	pod, err := ParseURL(raw)
 	if err != nil {
@@ -41,8 +42,8 @@ func ParseURL(raw string) (regions.Pod, error) {
 		return regions.Pod{}, errors.New("the URL is not valid; percent-encode special characters in its user and password")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return regions.Pod{}, errors.New("want an http or https URL, like http://localhost:8000")
-	case u.RawQuery != "" || u.Fragment != "":
-		return regions.Pod{}, errors.New("the URL must not have a query or fragment; put a key in a file, and percent-encode a password")
+	case u.RawQuery != "":
+		return regions.Pod{}, errors.New("the URL must not have a query; put a key in a file, and percent-encode a password")
 	case strings.Contains(u.Path, "@"):
 		return regions.Pod{}, errors.New("the URL has @ in its path; write a slash in a password as %2F")
 	}
@@ -58,6 +59,9 @@ func ParseURL(raw string) (regions.Pod, error) {
 	id := net.JoinHostPort(u.Hostname(), number)
 	pod := regions.Pod{ID: regions.PodID(id), TLS: u.Scheme == "https", Path: path, Models: []regions.PodModel{{Name: regions.AnyModel}}}
 	pod.FindPorts = true
+	if err := applyFragment(&pod, u.Fragment); err != nil {
+		return regions.Pod{}, err
+	}
 	if u.User != nil {
 		password, _ := u.User.Password()
 		pod.BasicAuth = base64.StdEncoding.EncodeToString([]byte(u.User.Username() + ":" + password))

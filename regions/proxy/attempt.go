@@ -109,7 +109,8 @@ type attempt struct {
 }
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
-	a := &attempt{x: x, dest: to, begun: x.proxy.opts.Now(), sent: body}
+	a := &attempt{x: x, dest: to, begun: x.proxy.opts.Now()}
+	a.sent = a.withOwnName(body)
 	a.kind = a.destinationKind()
 	a.scheme, a.host = to.Address(x.req.Frontend)
 	a.resuming = x.stream != nil && x.stream.begun.Load()
@@ -185,6 +186,7 @@ func (a *attempt) send() (*http.Response, error) {
 	}
 	a.askUsage()
 	req := a.request()
+	a.renameInPath(req.URL)
 	if a.x.duplex() {
 		// The transport does not notice cancellation while it is blocked reading from the client.
 		context.AfterFunc(a.ctx, func() { _ = req.Body.Close() })

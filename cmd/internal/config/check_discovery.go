@@ -28,11 +28,13 @@ func (c *checker) discovery(a *Agent) {
 		c.failWith("agent.backends", err, "correct that URL")
 	}
 	_, known := a.slots()
+	c.expectedModels(a.ExpectedModels, known)
 	names := map[string]string{}
 	for i := range a.Discovery {
 		d, at := &a.Discovery[i], index("agent.discovery", i)
 		c.oneOf(at+".type", d.Type, "static", "file", "dns", "kubernetes")
 		c.inapplicableKeys(at, d.Type)
+		c.stated(at, d, known)
 		switch d.Type {
 		case "file":
 			c.podFile(at+".file", d, names)
@@ -46,6 +48,17 @@ func (c *checker) discovery(a *Agent) {
 			c.staticSource(at, d, known, names)
 		}
 	}
+}
+
+// expectedModels checks agent.expected_models. Pods would never serve one that agent.models leaves out.
+func (c *checker) expectedModels(expected, known []string) {
+	const at = "agent.expected_models"
+	for i, name := range expected {
+		if c.modelName(index(at, i), name) && len(known) > 0 && !slices.Contains(known, name) {
+			c.fail(index(at, i), fmt.Sprintf("there is no model %q", name), "list it under agent.models instead")
+		}
+	}
+	c.distinct(at, expected)
 }
 
 // podFile checks that a pods file exists and is listed only once. Its contents are checked later, by
@@ -143,7 +156,8 @@ func isServiceName(name string) bool {
 
 // service checks the Service, namespace and port names of a Kubernetes source.
 func (c *checker) service(at string, d *Discovery, names map[string]string) {
-	name := "service " + d.Namespace + "/" + d.Name
+	// A pod may have a server on each of the Service's ports.
+	name := fmt.Sprintln("service", d.Namespace, d.Name, d.HTTPPort, d.OpenAIPort, d.PortNames.HTTP, d.PortNames.OpenAI)
 	switch first, duplicate := names[name]; {
 	case d.InferencePool != "":
 		c.inferencePool(at, d, names)

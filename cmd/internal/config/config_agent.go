@@ -15,8 +15,10 @@ type Agent struct {
 	Location Location `mapstructure:"location"`
 	// Required in a fleet. Where clients reach the region.
 	Endpoints []Endpoint `mapstructure:"endpoints" reload:"live"`
-	// Models to serve. Empty serves those that the pods list.
+	// Models to serve. Empty serves those that the pods list, as `backends` always do.
 	Models []Model `mapstructure:"models" reload:"live"`
+	// Models whose requests wait for a first pod, and count as demand. Unlike `models`, this excludes no others.
+	ExpectedModels []string `mapstructure:"expected_models" reload:"live"`
 	// Aliases, weighted splits and fallbacks for model names; see docs/models.md.
 	Routes []Route `mapstructure:"routes" reload:"live"`
 	// Hosted providers that serve the keys that list them when the fleet has no room; see docs/models.md.
@@ -159,6 +161,12 @@ type Discovery struct {
 	Models []string `mapstructure:"models"`
 	// Overrides the models' slots.
 	Slots int `mapstructure:"slots"`
+	// The pods' engine, if it is not detected; see docs/engines.md.
+	Engine string `mapstructure:"engine" case:"lower"`
+	// A prefix for the path of every HTTP request to the pods, such as /llm.
+	Path string `mapstructure:"path"`
+	// The name under which clients know the pods' model. If a pod has several, write `OWN=NAME`; see docs/models.md.
+	ServeAs string `mapstructure:"serve_as"`
 }
 
 // PortNames holds the names of a Kubernetes Service's ports.

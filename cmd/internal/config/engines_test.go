@@ -1,10 +1,15 @@
 package config
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestEngineSettings(t *testing.T) {
@@ -26,6 +31,15 @@ func TestEngineSettings(t *testing.T) {
 		{"", "{type: kubernetes, inference_pool: a, name: a}", "together with inference_pool"},
 		{"", "{type: kubernetes, inference_pool: a, port_names: {http: web}}", "ports have no names"},
 		{"", "{type: dns, name: a., inference_pool: a}", "no effect with type dns"},
+		{"", "{type: kubernetes, name: a, engine: vLLM, path: /llm/v1, serve_as: ensemble=llama}", ""},
+		{"", "{type: kubernetes, name: a, http_port: 1}\n    - {type: kubernetes, name: a, http_port: 2}", ""},
+		{"", "{type: kubernetes, name: a}\n    - {type: kubernetes, name: a}", "already watched"},
+		{"", "{type: dns, name: a., engine: tgi}", "must be one of triton, vllm"},
+		{"", "{type: dns, name: a., path: /a/../b}", ".path"},
+		{"", "{type: dns, name: a., serve_as: a=}", ".serve_as"},
+		{"models: [{name: ensemble}]", "{type: dns, name: a., serve_as: llama}", "not among the source's models"},
+		{"expected_models: [a]", pod, ""},
+		{"expected_models: [a b]", pod, "not a valid model name"},
 		{"extra_paths: [score]", pod, "agent.extra_paths[0]"},
 		{"upstream: {header: X-Key}", pod, "without credential_file"},
 		{"upstream: {header: Host, credential_file: k}", pod, "agent.upstream.header"},
@@ -41,6 +55,30 @@ func TestEngineSettings(t *testing.T) {
 		if (err == nil) != (tt.problem == "") || err != nil && !strings.Contains(err.Error(), tt.problem) {
 			t.Errorf("%+v: %v", tt, err)
 		}
+	}
+}
+
+func TestStatedSettingsReachThePods(t *testing.T) {
+	cfg, err := Parse("rhumb.yaml", []byte(`agent: {listen: [":8400"], expected_models: [llama], discovery: [{type: static, engine: vllm, path: /llm, serve_as: a=llama,
+  pods: [{name: p, http: "10.0.0.1:80"}, {name: q, http: "http://10.0.0.2/own#engine=sglang&serve_as=qwen"}]}]}`), Source{SkipFiles: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, err := cfg.AgentOptions(time.Time{})
+	if err != nil || len(o.Models) != 1 || o.Models[0].Name != "llama" {
+		t.Fatalf("got the models %v, %v", o.Models, err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var got []string
+	err = o.Sources[0].Run(ctx, func(pods []regions.Pod) {
+		for _, p := range pods {
+			got = append(got, fmt.Sprintf("%s %s %s=%s %s", p.Engine, p.Path, p.OwnName, p.ServeAs, p.Models[0].Name))
+		}
+		stop()
+	})
+	if err != nil || strings.Join(got, ", ") != "vllm /llm a=llama *, sglang /own =qwen *" {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

@@ -65,6 +65,11 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 			NewestFirst: m.QueueOrder == "newest",
 		})
 	}
+	for _, name := range a.ExpectedModels {
+		if !a.lists(name) {
+			o.Models = append(o.Models, agent.Model{Name: regions.ModelName(name)})
+		}
+	}
 	if o.Sources, err = a.sources(); err != nil {
 		return o, err
 	}
@@ -222,6 +227,9 @@ func (a *Agent) sources() ([]discovery.Source, error) {
 	}
 	for i, d := range a.Discovery {
 		s, err := d.source(a)
+		if err == nil {
+			s, err = d.withStated(s)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", index("agent.discovery", i), err)
 		}

@@ -36,6 +36,8 @@ type Engine struct {
 	// Router is set if the server is the frontend of a pool of workers.
 	Router *Router
 
+	// APIPrefix precedes the paths that begin with /v1.
+	APIPrefix string
 	// HealthPath is the HTTP path that responds with 200 while the engine can serve. If it is
 	// empty, only the model list is probed.
 	HealthPath string
@@ -112,6 +114,7 @@ const (
 	SGLang   = "sglang"
 	TRTLLM   = "trtllm-serve"
 	NIM      = "nim"
+	KServe   = "kserve"
 	LlamaCPP = "llama.cpp"
 	Ollama   = "ollama"
 
@@ -162,6 +165,7 @@ var engines = []Engine{
 		HealthPath: "/health", SendsEveryToken: true,
 		Metrics: Metrics{
 			Path: "/prometheus/metrics", Running: "trtllm_num_requests_running", Waiting: "trtllm_num_requests_waiting", KVCache: "trtllm_kv_cache_utilization",
+			Scheduled: "trtllm_num_scheduled_requests", Parallelism: "trtllm_parallel_config_info", Lagging: true,
 		},
 		Chat:       Generation{Continues: Never},
 		Completion: Generation{Continues: Always},
@@ -173,6 +177,11 @@ var engines = []Engine{
 		Metrics:    Metrics{Path: "/v1/metrics", Running: "num_requests_running", Waiting: "num_requests_waiting", KVCache: "gpu_cache_usage_perc"},
 		Completion: Generation{Continues: Always},
 		Usage:      UsageOnRequest,
+	},
+	{
+		// KServe's Python server with a generative model. Its /v2 runs no inference.
+		Name: KServe, APIPrefix: "/openai",
+		HealthPath: "/v2/health/ready",
 	},
 	{
 		Name: LlamaCPP, Owners: []string{"llamacpp"}, SendsFinishReasons: true,
@@ -265,12 +274,26 @@ func Named(name string) Engine {
 	if worker, ok := strings.CutPrefix(name, llmdPrefix); ok {
 		return Named(LLMD).withWorkers(Named(worker))
 	}
+	if inner, ok := strings.CutPrefix(name, nimPrefix); ok {
+		return nimAround(Named(inner))
+	}
 	for i := range engines {
 		if engines[i].Name == name {
 			return engines[i]
 		}
 	}
 	return Engine{}
+}
+
+// Statable returns the names of the engines that an operator can state. A router is of no use without the pages by which
+// it is detected.
+func Statable() (names []string) {
+	for i := range engines {
+		if engines[i].Router == nil {
+			names = append(names, engines[i].Name)
+		}
+	}
+	return names
 }
 
 // MayBeInterrupted reports whether a request for the model list, or a canary, might end a running request. That must be

@@ -19,6 +19,12 @@ type Metrics struct {
 	Running string `json:"running,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 	KVCache string `json:"kv_cache,omitempty"`
+	// Scheduled counts the requests in the latest step. It is for an engine whose Running includes those that wait for memory.
+	Scheduled string `json:"scheduled,omitempty"`
+	// Parallelism has the label pipeline_parallel_size. With several stages, a step has only some of the running requests.
+	Parallelism string `json:"-"`
+	// Lagging reports that the gauges are updated only when a response completes, and not when a client leaves.
+	Lagging bool `json:"-"`
 	// Generated is a counter that rises with every token while a request runs, and not only when it ends.
 	Generated string `json:"generated,omitempty"`
 	// CacheQueries counts the prompt tokens that were looked up in the prefix cache, and CacheHits those that were found.
@@ -53,6 +59,16 @@ type Label struct{ Name, Value string }
 type Gauges struct {
 	Running, Waiting float64
 	KVCache          float64 // utilization from 0 to 1
+}
+
+// AtMost returns the gauges without the requests beyond a total. It removes waiting ones first.
+func (g Gauges) AtMost(total float64) Gauges {
+	if g.Running > total && g.KVCache > 0 {
+		g.KVCache *= total / g.Running
+	}
+	g.Running = min(g.Running, total)
+	g.Waiting = min(g.Waiting, total-g.Running)
+	return g
 }
 
 // Page is what an engine's metrics say.
@@ -92,6 +108,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	}
 	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
 	caches := map[regions.ModelName]float64{}
+	scheduled, isPipelined := map[regions.ModelName]float64{}, false
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
 		if page.addCounter(&m, name, value) {
@@ -101,6 +118,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 			if s.Metric["method"] == "POST" { // not probes, or this scrape
 				page.Open += int(value)
 			}
+			continue
+		}
+		if name == m.Parallelism {
+			isPipelined = cmp.Or(s.Metric["pipeline_parallel_size"], "1") != "1"
 			continue
 		}
 		if name == m.Sleep {
@@ -123,13 +144,33 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 			g.Running = max(0, g.Running) + value
 		case m.Waiting:
 			g.Waiting = max(0, g.Waiting) + value
+		case m.Scheduled:
+			scheduled[of] += value
 		case m.KVCache:
 			caches[of]++
 			g.KVCache = max(0, g.KVCache) + (min(1, value)-max(0, g.KVCache))/caches[of]
 		}
 		page.Models[of] = g
 	}
+	if !isPipelined {
+		page.countUnscheduledAsWaiting(scheduled)
+	}
 	return page, nil
+}
+
+// AreOn reports whether a metrics page has the engine's gauges.
+func (m Metrics) AreOn(text []byte) bool {
+	page, _ := m.Parse(text) // an invalid page has none
+	return len(page.Models) > 0
+}
+
+// countUnscheduledAsWaiting applies the values of [Metrics.Scheduled].
+func (p *Page) countUnscheduledAsWaiting(scheduled map[regions.ModelName]float64) {
+	for name, running := range scheduled {
+		if g := p.Models[name]; running > 0 && running < g.Running {
+			p.Models[name] = Gauges{Running: running, Waiting: max(0, g.Waiting) + g.Running - running, KVCache: g.KVCache}
+		}
+	}
 }
 
 // addCounter records a sample if it is of a counter, and reports whether it is.
@@ -171,7 +212,10 @@ func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of regions.ModelName) b
 // samples returns the samples of the engine's gauges.
 func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
-	names := [...]string{m.Running, m.Waiting, m.KVCache, m.Sleep, m.Generated, m.Open, m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits}
+	names := [...]string{
+		m.Running, m.Waiting, m.Scheduled, m.Parallelism, m.KVCache, m.Sleep, m.Generated, m.Open,
+		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits,
+	}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
 			if slices.Contains(names[:], string(line[:end])) {

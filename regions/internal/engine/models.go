@@ -109,6 +109,19 @@ func ParseModels(body []byte) (List, error) {
 	return list, nil
 }
 
+// As returns the list as that of the given engine.
+func (l *List) As(e Engine) List {
+	list := *l
+	list.Engine = e
+	if e.AdapterSelector != "" && l.Engine.AdapterSelector == "" {
+		list.Models = slices.Clone(l.Models)
+		for i, m := range l.Models {
+			list.Models[i].Name = e.requestName(m.Name, m.Base)
+		}
+	}
+	return list
+}
+
 // Misses counts, for each model, the consecutive lists that have lacked it.
 type Misses map[regions.ModelName]int
 

@@ -87,10 +87,14 @@ func (v *Inventory) dialPod(ctx context.Context, network string, pod *regions.Po
 func (v *Inventory) Prepare(r *http.Request) {
 	at, _ := netip.ParseAddrPort(r.URL.Host)
 	access, pod := v.access.Load(), v.podAt(at)
-	if hasPrefix := pod.Path != "" && (at == pod.HTTP || at == pod.OpenAI); hasPrefix {
-		r.URL.Path = pod.Path + r.URL.Path
+	prefix := pod.Path
+	if strings.HasPrefix(r.URL.Path, "/v1/") {
+		prefix += v.apiPrefix(at)
+	}
+	if hasPrefix := prefix != "" && (at == pod.HTTP || at == pod.OpenAI); hasPrefix {
+		r.URL.Path = prefix + r.URL.Path
 		if r.URL.RawPath != "" {
-			r.URL.RawPath = pod.Path + r.URL.RawPath
+			r.URL.RawPath = prefix + r.URL.RawPath
 		}
 	}
 	secure, host := access.encrypts(&pod, at), pod.Host

@@ -47,7 +47,7 @@ func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last 
 	v.mu.RLock()
 	states := make([]state, len(v.entries))
 	for i, e := range v.entries {
-		states[i] = e.state
+		states[i] = e.underServedName()
 	}
 	v.mu.RUnlock()
 	return resolve(states, bases, last.Discovered)
@@ -65,9 +65,12 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 	for _, s := range states {
 		pod := s.addresses()
 		pod.Models = s.withAdapterNames(pod.Models)
+		if s.server.lacksAPI {
+			pod.Models = nil
+		}
 		if slots, ok := wildcard(pod); ok {
 			pod.Models = nil
-			if s.server.unlisted {
+			if s.server.unlisted && pod.ServeAs == "" {
 				c.Unlisted = append(c.Unlisted, pod.ID)
 			}
 			for _, m := range s.server.Models {

@@ -45,6 +45,8 @@ type Server struct {
 	rejectsKey bool
 	// unlisted reports that the server has no model list.
 	unlisted bool
+	// lacksAPI reports that such a server has no path for inference either.
+	lacksAPI bool
 	// sleeping reports that the engine has unloaded its model until the next request.
 	sleeping bool
 }
@@ -97,6 +99,7 @@ func (v *Inventory) update(ctx context.Context, e *entry) state {
 		return s
 	}
 	v.report(e, inspection, err)
+	v.report(e, "serve_as", checkServeAs(&s.pod, &found))
 	switch {
 	case !s.pod.FindPorts:
 	case found.KServe:
@@ -134,15 +137,24 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 	pod := last.pod
 	first, cancel := v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerCheck)
 	defer cancel()
-	if settled && last.listIsFresh && last.server.identified() && !last.server.KServe && pod.Addr() == cmp.Or(pod.OpenAI, pod.HTTP) {
+	servesOnlyOpenAI := last.server.identified() && !last.server.KServe && !last.server.lacksAPI
+	if settled && last.listIsFresh && servesOnlyOpenAI && pod.Addr() == cmp.Or(pod.OpenAI, pod.HTTP) {
 		return v.addInfo(first, pod.Addr(), last.server)
 	}
-	kserve, kserveErr := v.hasKServe(first, pod, last.server.KServe)
+	var liveness bytes.Buffer
+	kserve, kserveErr := v.hasKServe(first, pod, last.server.KServe, &liveness)
 	if kserve && kserveErr != nil {
 		return Server{}, kserveErr
 	}
 	ctx, cancel = v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerInspection) // the first step has shown the distance
 	defer cancel()
+	isKServesOwn := kserve && bytes.Contains(liveness.Bytes(), []byte(`"live"`)) // Triton's response is empty
+	isKnownToInfer := settled && last.server.KServe
+	if mayGenerate := isKServesOwn && !isKnownToInfer; mayGenerate || pod.Engine == engine.KServe {
+		if s, err := v.inspectGenerative(ctx, &pod); s.identified() || err != nil {
+			return s, err
+		}
+	}
 	if !kserve {
 		pod.OpenAI = cmp.Or(pod.OpenAI, pod.HTTP)
 	}
@@ -156,7 +168,7 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		list, err = v.readListAgain(ctx, last, pod.OpenAI)
 	}
 	if !kserve && lacksList(err) {
-		return v.inspectUnlisted(ctx, pod.OpenAI, errors.Join(err, kserveErr))
+		return v.inspectUnlisted(ctx, &pod, errors.Join(err, kserveErr))
 	}
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)
@@ -182,8 +194,11 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		s.Engine, s.Slots = router, 0
 		return s, nil
 	}
-	if s.Engine, err = v.findHealth(ctx, pod.OpenAI, s.Engine); err != nil {
+	if s.Engine, err = v.findHealth(ctx, &pod, s.Engine); err != nil {
 		return Server{}, err
+	}
+	if s.Engine.Name == engine.NIM {
+		return v.inspectNIM(ctx, pod.OpenAI, s, &list)
 	}
 	return v.addInfo(ctx, pod.OpenAI, s)
 }
@@ -209,13 +224,16 @@ func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (S
 // check. hadKServe is the previous result. A pod with a single port is taken to serve KServe unless
 // its liveness path returns a 4xx status, or it is an OpenAI server that gives every path that status.
 // If the pod has an HTTP port separate from its OpenAI port, that port is assumed to serve KServe
-// unless it refuses the connection and hadKServe is false.
-func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bool) (bool, error) {
+// unless it refuses the connection and hadKServe is false. liveness receives the body of the response, if any.
+func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bool, liveness *bytes.Buffer) (bool, error) {
+	if pod.Engine != "" && pod.Engine != engine.Triton {
+		return false, nil
+	}
 	separate := pod.OpenAI.IsValid() && pod.OpenAI != pod.HTTP
 	if !pod.HTTP.IsValid() || separate && hadKServe {
 		return pod.HTTP.IsValid(), nil
 	}
-	_, err := v.get(ctx, pod.HTTP, livePath)
+	err := v.getInto(ctx, v.client, pod.HTTP, livePath, liveness)
 	switch {
 	case !separate && statusOf(err)/100 == 4:
 		return false, err
@@ -241,8 +259,9 @@ func (v *Inventory) isOpenAICatchAll(ctx context.Context, at netip.AddrPort, sta
 }
 
 // findHealth returns e if the server implements its health path, and otherwise the first of e's candidates that
-// identifies itself at its own. If none does, findHealth returns e with an empty HealthPath.
-func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.Engine) (engine.Engine, error) {
+// identifies itself at its own. If none does, or e is stated, findHealth returns e with an empty HealthPath.
+func (v *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.Engine) (engine.Engine, error) {
+	at := pod.OpenAI
 	if e.HealthPath != "" {
 		_, err := v.get(ctx, at, e.HealthPath)
 		switch status := responseStatus(err); {
@@ -251,6 +270,10 @@ func (v *Inventory) findHealth(ctx context.Context, at netip.AddrPort, e engine.
 		case status == http.StatusOK, status >= 500, status == e.UnreadyStatus:
 			return e, nil
 		}
+	}
+	if pod.Engine != "" {
+		e.HealthPath = ""
+		return e, nil
 	}
 	_, err := v.get(ctx, at, engine.AbsentPath)
 	absent := responseStatus(err)
@@ -322,7 +345,7 @@ var listBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 func (v *Inventory) readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
 	body := listBuffers.Get().(*bytes.Buffer)
 	defer listBuffers.Put(body)
-	if err := v.getInto(ctx, c, at, engine.ModelsPath, body); err != nil {
+	if err := v.getInto(ctx, c, at, v.apiPrefix(at)+engine.ModelsPath, body); err != nil {
 		return engine.List{}, err
 	}
 	return v.parseList(at, body.Bytes())
@@ -330,12 +353,17 @@ func (v *Inventory) readList(ctx context.Context, c *triton.Client, at netip.Add
 
 // parseList returns the model list in a response from the pod at an address. The result must not be modified.
 func (v *Inventory) parseList(at netip.AddrPort, body []byte) (engine.List, error) {
-	lists, err := v.at(at).lists.Update(body)
+	s := v.at(at)
+	lists, err := s.lists.Update(body)
 	if err != nil {
 		return engine.List{}, err
 	}
 	v.updateAt(at, func(s *state) { s.lists = lists })
-	return lists.List(), nil
+	list := lists.List()
+	if s.pod.Engine != "" {
+		list = list.As(engine.Named(s.pod.Engine))
+	}
+	return list, nil
 }
 
 // info reads the engine's description of itself at path, which may be empty.

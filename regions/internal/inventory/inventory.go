@@ -45,6 +45,8 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 type Inventory struct {
 	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
 	OnCacheUse func(regions.ModelName, hitrate.Tokens)
+	// ExtraPaths, if set before the first round, returns the further paths that clients may request.
+	ExtraPaths func() []string
 
 	dial     DialFunc
 	requests func(regions.PodID) int
@@ -87,7 +89,8 @@ type state struct {
 	kept   *keptConns
 	survey survey
 
-	cacheCounters *hitrate.Tokens // from its last metrics; nil before the first
+	cacheCounters *hitrate.Tokens                     // from its last metrics; nil before the first
+	gauges        map[regions.ModelName]engine.Gauges // from its last metrics, if those lag; never modified
 
 	distance     adaptive.Distance
 	indexDue     time.Time         // see indexRest
@@ -133,13 +136,19 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 		if e != nil && e.pod.FindPorts && p.FindPorts && e.pod.HTTP == p.HTTP {
 			p.GRPC, p.Metrics = e.pod.GRPC, e.pod.Metrics
 		}
-		if e == nil || e.pod.FindPorts != p.FindPorts || e.pod.HTTP != p.HTTP || e.pod.OpenAI != p.OpenAI || e.pod.GRPC != p.GRPC {
+		if e == nil || !isInspectedAlike(&e.pod, &p) {
 			e = newEntry(&p, e)
 		}
 		e.pod = p
 		v.entries, v.byID[p.ID] = append(v.entries, e), e
 	}
 	v.indexLocked()
+}
+
+// isInspectedAlike reports whether the findings on one pod hold for the other.
+func isInspectedAlike(p, q *regions.Pod) bool {
+	hasSamePorts := p.FindPorts == q.FindPorts && p.HTTP == q.HTTP && p.OpenAI == q.OpenAI && p.GRPC == q.GRPC
+	return hasSamePorts && p.Engine == q.Engine
 }
 
 // newEntry returns the entry of a pod. last is that of an earlier pod with its ID, or nil.

@@ -32,5 +32,8 @@ func (v *Inventory) Loaded(ctx context.Context, pod regions.PodID) (models []reg
 			models = append(models, configured.Name)
 		}
 	}
+	if m, has := e.Find(s.listed, s.ownName(s.pod.ServeAs)); has && slices.Contains(models, m.Name) {
+		models = append(models, s.pod.ServeAs)
+	}
 	return models, true
 }

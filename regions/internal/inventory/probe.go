@@ -18,7 +18,8 @@ func (v *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, r
 	switch {
 	case errors.Is(err, errCanaryInterrupts):
 	case pod.OpenAI.IsValid():
-		body, _, err = v.client.Fetch(ctx, pod.OpenAI, p.Path, p.Body())
+		p.Model = string(s.ownName(regions.ModelName(p.Model)))
+		body, _, err = v.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+p.Path, p.Body())
 	case pod.HTTP.IsValid():
 		var sight regions.Sight
 		if sight, err = v.Canary(ctx, pod, regions.ModelName(p.Model), backends.Prompt); sight == 0 {

@@ -27,7 +27,9 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 	s := v.at(at)
 	e := s.server.Engine
 	if s.addresses().HTTP.IsValid() || e.Metrics.Running == "" {
-		return v.client.Metrics(ctx, at)
+		page, err := v.client.Metrics(ctx, at)
+		page.Models = withServedKey(&s, page.Models)
+		return page, err
 	}
 	if s.scrapeMayWake(v.requests(s.pod.ID)) {
 		return triton.Metrics{}, nil
@@ -47,8 +49,11 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", podaddr.Plain(at), e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
+	if e.Metrics.Lagging {
+		models = v.withoutAbandoned(at, &s, models)
+	}
 	if len(models) == 1 && e.Metrics.ModelLabel == "" { // a server may list one model under several names
-		v.reportCacheUse(at, s.server.Models, gauges.Cache)
+		v.reportCacheUse(at, s.underServedName().server.Models, gauges.Cache)
 		only := slices.Collect(maps.Values(models))[0]
 		clear(models)
 		for _, m := range s.server.Models {
@@ -69,7 +74,20 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 		}
 		out.Models[name] = m
 	}
+	out.Models = withServedKey(&s, out.Models)
 	return out, nil
+}
+
+// withoutAbandoned limits gauges that have not moved since the last scrape to the requests that agents have on the pod.
+func (v *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[regions.ModelName]engine.Gauges) map[regions.ModelName]engine.Gauges {
+	v.updateAt(at, func(s *state) { s.gauges = gauges })
+	current := maps.Clone(gauges)
+	for name, g := range gauges {
+		if g == last.gauges[name] {
+			current[name] = g.AtMost(float64(v.requests(last.pod.ID)))
+		}
+	}
+	return current
 }
 
 // Fingerprint identifies a model on the pod at the given address. It uses nothing older than the pod's last model
@@ -81,7 +99,7 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 	if s.addresses().HTTP.IsValid() {
 		return v.client.Fingerprint(ctx, at, s.kserveName(model))
 	}
-	m, listed := s.server.Engine.Find(s.listed, model)
+	m, listed := s.server.Engine.Find(s.listed, s.ownName(model))
 	if !listed {
 		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", podaddr.Plain(at), model)
 	}
@@ -138,11 +156,11 @@ func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.M
 	if err := s.canaryHarm(v.requests(pod.ID)); err != nil {
 		return 0, err
 	}
-	request, err := json.Marshal(map[string]any{"model": model, "prompt": text, "max_tokens": 1})
+	request, err := json.Marshal(map[string]any{"model": s.ownName(model), "prompt": text, "max_tokens": 1})
 	if err != nil {
 		return 0, err
 	}
-	body, sight, err := v.client.Fetch(ctx, pod.OpenAI, "/v1/completions", string(request))
+	body, sight, err := v.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+"/v1/completions", string(request))
 	switch status := statusOf(err); {
 	case status != 0 && status < 500, status == http.StatusNotImplemented:
 		return 0, err // the model does not generate text, or the server limits its rate

@@ -49,10 +49,15 @@ func (v *Inventory) readRepository(ctx context.Context, pod regions.Pod) (reposi
 }
 
 // addRepository reads the index of a KServe pod into s. The index is the list of models of a pod that is configured
-// with [regions.AnyModel] and has no OpenAI model list. Other pods need none, and are asked only if they have many models.
+// with [regions.AnyModel], or whose model to rename must be found, and has no OpenAI model list.
+// Other pods need none, and are asked only if they have many models.
 func (v *Inventory) addRepository(ctx context.Context, last *state, s *Server) (err error) {
 	pod := last.pod
-	if _, ok := wildcard(pod); ok && s.Engine.Name == "" {
+	_, needsList := wildcard(pod)
+	if pod.ServeAs != "" && pod.OwnName == "" {
+		needsList = true
+	}
+	if needsList && s.Engine.Name == "" {
 		s.index, s.Models, err = v.readRepository(ctx, pod)
 		s.Unread = max(0, len(s.Models)-engine.MaxListed)
 		s.Models = s.Models[:len(s.Models)-s.Unread]

@@ -36,6 +36,7 @@ func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regi
 	if e == nil {
 		return
 	}
+	pod, report = underOwnName(pod, report)
 	var passed []regions.ModelName
 	if pod.HTTP.IsValid() {
 		passed = v.checkKServe(ctx, e, pod, report)
@@ -66,7 +67,7 @@ func (v *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regi
 	}
 	s.kept.close()
 	for _, m := range pod.Models {
-		_, has := s.server.Engine.Find(s.served, m.Name)
+		_, has := s.server.Engine.Find(s.served, s.ownName(m.Name))
 		mayHave := has || s.server.KServe || s.server.unlisted
 		if mayHave && !s.server.rejectsKey {
 			report(m.Name, regions.SawReady)
@@ -92,9 +93,9 @@ func (v *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.
 }
 
 // kserveName returns the model name to use on the KServe port: the base model for an adapter, and
-// otherwise name itself.
+// otherwise the pod's own name for the model.
 func (s *state) kserveName(name regions.ModelName) regions.ModelName {
-	return cmp.Or(s.served.BaseOf(name), name)
+	return cmp.Or(s.served.BaseOf(name), s.ownName(name))
 }
 
 // checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
@@ -184,7 +185,7 @@ func missingModel(name regions.ModelName, listed []engine.Model) error {
 		names = append(names, m.Name)
 	}
 	return fmt.Errorf("the pod does not list the model: want %q, found %q; "+
-		"use the engine's name for the model, or set the pod's models", name, names)
+		"use the engine's name for the model, or set the pod's models or serve_as", name, names)
 }
 
 // identify returns a pod's state, after an inspection if none has succeeded yet.
@@ -201,7 +202,7 @@ func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) 
 	if !s.server.identified() {
 		return 0
 	}
-	if s.server.rejectsKey {
+	if s.server.rejectsKey || s.server.lacksAPI {
 		return regions.SawNotReady
 	}
 	if path := s.server.Engine.HealthPath; path != "" {

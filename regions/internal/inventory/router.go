@@ -59,6 +59,9 @@ func (v *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.
 // findRouter returns the router that a pod is, or the zero Engine. last is the one found before, which stays while
 // it cannot be asked.
 func (v *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engine.List, last *engine.Engine) (engine.Engine, error) {
+	if pod.Engine != "" {
+		return engine.Engine{}, nil
+	}
 	for _, row := range list.Routers(hasMetricsAddress(pod)) {
 		is, err := v.detect(ctx, pod, &row)
 		switch {
@@ -90,7 +93,7 @@ func hasMetricsAddress(pod *regions.Pod) bool {
 
 // noticeRouter has a pod inspected again if a router answers at its metrics address, having been down before.
 func (v *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
-	if s.server.Engine.Router != nil || !hasMetricsAddress(&s.pod) {
+	if s.server.Engine.Router != nil || s.pod.Engine != "" || !hasMetricsAddress(&s.pod) {
 		return
 	}
 	get := func(string) (int, []byte, error) { return http.StatusOK, page, nil }
@@ -125,7 +128,7 @@ func (v *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions
 		}
 		all[name] = w
 	}
-	return all, true
+	return withServedKey(&s, all), true
 }
 
 // askWorkers runs a survey. If it fails, the previous workers stay.

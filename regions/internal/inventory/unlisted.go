@@ -1,9 +1,12 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/netip"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
@@ -25,7 +28,8 @@ func showsLife(status int) bool {
 }
 
 // inspectUnlisted identifies a server whose model list has failed with listErr.
-func (v *Inventory) inspectUnlisted(ctx context.Context, at netip.AddrPort, listErr error) (Server, error) {
+func (v *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listErr error) (Server, error) {
+	at := pod.OpenAI
 	_, err := v.get(ctx, at, engine.AbsentPath)
 	absent := responseStatus(err)
 	if absent == 0 {
@@ -37,12 +41,43 @@ func (v *Inventory) inspectUnlisted(ctx context.Context, at netip.AddrPort, list
 		case status == 0, status >= http.StatusInternalServerError:
 			return Server{}, err
 		case status != absent && showsLife(status):
-			s := Server{Engine: engine.Named(engine.Generic), unlisted: true}
+			s := Server{Engine: engine.Named(cmp.Or(pod.Engine, engine.Generic)), unlisted: true}
 			s.Engine.HealthPath = path
-			return s, nil
+			if slices.Contains(inferencePaths, path) {
+				return s, nil
+			}
+			return v.findAPI(ctx, at, s)
 		}
 	}
 	return Server{}, listErr
+}
+
+// inferencePaths are the paths at which the gateway may ask an OpenAI port for inference.
+var inferencePaths = []string{
+	"/v1/embeddings", "/v1/chat/completions", "/v1/completions", "/v1/responses", "/v1/messages", "/rerank", "/v1/rerank", "/v2/rerank",
+	"/v1/audio/transcriptions", "/v1/audio/translations", "/v1/audio/speech",
+}
+
+var errNoAPI = errors.New("it has /health, but responds with 404 to every request for inference; " +
+	"if it is a worker of a multi-node server, select only the leaders, and otherwise check its port and path")
+
+// findAPI sets s.lacksAPI. Some servers give 404 for a wrong method or model, so it sends a POST that is no request.
+func (v *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
+	paths := inferencePaths
+	if v.ExtraPaths != nil {
+		paths = slices.Concat(paths, v.ExtraPaths())
+	}
+	for _, path := range paths {
+		_, sight, err := v.client.Fetch(ctx, at, path, "[]")
+		if mayOnlyBeBusy(sight) {
+			return Server{}, err
+		}
+		if responseStatus(err) != http.StatusNotFound { // a server may also fail on that request
+			return s, nil
+		}
+	}
+	s.lacksAPI = true
+	return s, errNoAPI
 }
 
 // recordSignOfLife returns the health that a request for a pod's sign of life has shown. After a failure, every round

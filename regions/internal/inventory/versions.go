@@ -42,6 +42,9 @@ func (v *Inventory) readVersions(ctx context.Context, last *state, found *Server
 
 // kserveModels returns the names that a pod may serve, other than those of adapters. listed is its list of models.
 func kserveModels(pod regions.Pod, listed []engine.Model) (names []regions.ModelName) {
+	if own := renamedModel(&pod, &Server{Models: listed}); own != "" {
+		return []regions.ModelName{own}
+	}
 	if _, ok := wildcard(pod); ok {
 		for _, m := range listed {
 			if m.Base == "" {

@@ -21,7 +21,8 @@ type Addresses struct{ HTTP, GRPC, OpenAI, Metrics string }
 // TritonPorts is a hint for errors about mixed-up ports.
 const TritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics and 9000 for OpenAI"
 
-// Parse sets the addresses, Host, TLS, Path and BasicAuth of p, and calls fail for each key that is wrong. An address with a host name gets
+// Parse sets the addresses, Host, TLS, Path, BasicAuth, Engine and names of p, and
+// calls fail for each key that is wrong. An address with a host name gets
 // only its port; package discovery resolves the name. Parse returns the key and the HOST:PORT/PATH that identify the server.
 func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (key, server string) {
 	keys, scheme := map[string]string{}, ""
@@ -35,6 +36,8 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 		at, ok := parseAddress(x.text, x.path)
 		other, duplicate := keys[at.String()]
 		switch {
+		case !ok && strings.Contains(x.text, "#"):
+			fail(x.key, "is not a valid URL, or has a wrong fragment", "write it like http://HOST:8000#engine=vllm&serve_as=llama")
 		case !ok && strings.ContainsAny(x.text, "@?"): // not quoted, because it may hold a secret
 			fail(x.key, "has a query, or is not a valid URL", "write it like https://USER:PASSWORD@HOST with the password percent-encoded, or use agent.upstream.credential_file")
 		case !ok:
@@ -47,12 +50,17 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 			fail(x.key, "the pod has both http and https URLs", "write HOST:PORT, and list the encrypted ports in agent.upstream.tls.ports")
 		case at.basicAuth != "" && p.BasicAuth != "" && at.basicAuth != p.BasicAuth:
 			fail(x.key, "the pod's URLs have different users or passwords", "write them in only one; they apply to all of the pod's ports")
+		case at.stated != (stated{}) && (stated{p.Engine, p.OwnName, p.ServeAs}) != (stated{}):
+			fail(x.key, "the pod has two URLs with a fragment", "write it in only one; it applies to all of the pod's ports")
 		case x.path == apiPath && server != "" && at.prefix != p.Path:
 			fail(x.key, "the http and openai addresses have different paths", "give both the same path, or only one of them")
 		default:
 			*x.into, keys[at.String()] = at.AddrPort, x.key
 			p.Host, scheme = cmp.Or(p.Host, at.name), cmp.Or(scheme, at.scheme)
 			p.BasicAuth = cmp.Or(p.BasicAuth, at.basicAuth)
+			if at.stated != (stated{}) {
+				p.Engine, p.OwnName, p.ServeAs = at.stated.engine, at.stated.ownName, at.stated.serveAs
+			}
 			if server == "" && (x.key == "http" || x.key == "openai") {
 				key, server, p.Path = x.key, at.String()+at.prefix, at.prefix
 			}
@@ -69,6 +77,13 @@ type address struct {
 	scheme, name string
 	prefix       string // see [regions.Pod.Path]
 	basicAuth    string // see [regions.Pod.BasicAuth]
+	stated       stated
+}
+
+// stated holds the settings in a URL's fragment.
+type stated struct {
+	engine           string
+	ownName, serveAs regions.ModelName
 }
 
 // String returns HOST:PORT.
@@ -100,6 +115,7 @@ func parseAddress(text, path string) (a address, ok bool) {
 			return a, false
 		}
 		a.scheme, a.basicAuth, text = u.Scheme, pod.BasicAuth, string(pod.ID)
+		a.stated = stated{pod.Engine, pod.OwnName, pod.ServeAs}
 	}
 	host, number, _ := net.SplitHostPort(text) // an error leaves number empty
 	port, err := strconv.ParseUint(number, 10, 16)

@@ -13,7 +13,7 @@ import (
 
 // live lists the reloadable settings. All others need a restart.
 var live = []string{
-	"log.level", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies", "proxy_protocol",
+	"log.level", "admin.metrics_listen", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies", "proxy_protocol",
 	"gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 	"zone.serial", "zone.ns", "zone.names", "zone.policies", "zone.ttl", "zone.static", "zone.file", "zone.dnssec.key_dir", "zone.dnssec.withdraw",
 	"director.dns.why", "director.dns.cookie_file", "director.dns.update_keys_file", "director.dns.proxies", "director.dns.rate.answers", "director.dns.rate.denials", "director.dns.rate.slip",
@@ -24,7 +24,7 @@ var live = []string{
 	"agent.limits.low_share", "agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
 	"agent.auth.issuers", "agent.auth.issuer_cache", "agent.auth.share_responses", "agent.routes", "agent.providers", "cors_origins",
-	"director.redirect.tickets", "agent.endpoints", "agent.models", "agent.backends", "agent.discovery", "agent.extra_paths",
+	"director.redirect.tickets", "agent.endpoints", "agent.models", "agent.expected_models", "agent.backends", "agent.discovery", "agent.extra_paths",
 	"agent.allow_controls", "agent.upstream.header", "agent.upstream.tls.server_name",
 	"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 }

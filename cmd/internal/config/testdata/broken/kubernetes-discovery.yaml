@@ -10,7 +10,7 @@ agent:
   discovery:
     - {type: kubernetes}
     - {type: kubernetes, name: triton-llama.inference, namespace: In_ference}
-    - {type: kubernetes, name: triton, namespace: inference, srv: true, family: ip4, pods: []}
+    - {type: kubernetes, name: triton, namespace: inference, http_port: 8000, srv: true, family: ip4, pods: []}
     - {type: kubernetes, name: triton, namespace: inference, http_port: 8000, grpc_port: 8000}
     - type: kubernetes
       name: other
