@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -134,6 +135,31 @@ func TestChartSuitsGitOps(t *testing.T) {
 		}
 		if strings.Contains(first, "kind: Secret") || strings.Count(first, "secretName: ") != strings.Count(first, "secretName: own-") {
 			t.Errorf("%v: a Secret is not the user's own:\n%s", values, first)
+		}
+	}
+}
+
+func TestChartNamesTheModelsThatScaleToZero(t *testing.T) {
+	expected := regexp.MustCompile(`expected_models:\s+- llama`)
+	for set, want := range map[string]bool{
+		"autoscaling.targets[0].minReplicas=0":    true,
+		"autoscaling.targets[0].minReplicas=1":    false,
+		"agent.config.agent.models[0].name=llama": false,
+	} {
+		out, err := helmTemplate(t, append(oneCluster(set), "-f", "chart/examples/keda.yaml")...)
+		if err != nil || expected.MatchString(out) != want {
+			t.Errorf("--set %s: error %v in:\n%s", set, err, out)
+		}
+	}
+}
+
+func TestChartCanLeaveTheUserToThePlatform(t *testing.T) {
+	const set = "platformAssignsUser=true"
+	fixedID := regexp.MustCompile(`runAsUser|runAsGroup|fsGroup`)
+	for _, values := range [][]string{oneCluster(set), newFleet(t).values("us-east", "--set", set+",triton.enabled=true,check.enabled=true")} {
+		out, err := helmTemplate(t, values...)
+		if err != nil || fixedID.MatchString(out) || !strings.Contains(out, "runAsNonRoot: true") {
+			t.Errorf("%v: error %v in:\n%s", values, err, out)
 		}
 	}
 }

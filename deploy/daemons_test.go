@@ -700,6 +700,9 @@ func checkScaling(w *fixture) problems {
 		want := "^" + name + `(\{| )`
 		if labels != nil {
 			for k, v := range labels.MatchLabels {
+				if k == "job" && v == "rhumb-agent" { // Prometheus adds it
+					continue
+				}
 				want += ".*" + regexp.QuoteMeta(fmt.Sprintf("%s=%q", k, v))
 			}
 		}

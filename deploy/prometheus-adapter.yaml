@@ -2,14 +2,16 @@
 rules:
   external:
     # The demand of a region is the sum over its agents. A partial sum would understate it, so the
-    # query returns nothing while any agent's value is missing.
+    # query returns nothing while any agent's value is missing, unless the HPA's selector names the job.
+    # absent() turns that selector into labels.
     - seriesQuery: rhumb_scale_demand_pods{namespace!=""}
       resources: {overrides: {namespace: {resource: namespace}}}
       metricsQuery: >-
         sum by (model) (
           sum by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
-          and (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
-            >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"}))
+          and on (namespace, model) (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
+            >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"})
+            or (absent(no_such_series{<<.LabelMatchers>>}) and on (job) up{job="rhumb-agent"}))
         )
     # Needed only with autoscaling.ignoreLow. An HPA always keeps one pod.
     - seriesQuery: rhumb_scale_low_pods{namespace!=""}
@@ -18,8 +20,9 @@ rules:
       metricsQuery: >-
         sum by (model) (
           sum by (namespace, model) (rhumb_scale_demand_pods{<<.LabelMatchers>>} - <<.Series>>{<<.LabelMatchers>>})
-          and (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
-            >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"}))
+          and on (namespace, model) (count by (namespace, model) (<<.Series>>{<<.LabelMatchers>>})
+            >= on (namespace) group_left () count by (namespace) (up{job="rhumb-agent"})
+            or (absent(no_such_series{<<.LabelMatchers>>}) and on (job) up{job="rhumb-agent"}))
         )
     # Needed only with autoscaling.failover. Each agent reports the figure of its whole region.
     - seriesQuery: rhumb_scale_failover_pods{namespace!=""}

@@ -15,6 +15,9 @@ image:
 
 clusterDomain: cluster.local
 
+# Leave the user and group IDs of all pods to the platform, as OpenShift requires.
+platformAssignsUser: false
+
 # PEM certificates that the daemons trust, besides the public CAs, when they connect to other regions.
 trustedCAs: ""
 

@@ -2,7 +2,8 @@
 
 # Scales on the highest of its metrics. Demand is the number of pods that the running and queued
 # requests would fill. The adapter's rule returns no value while any agent's demand is unknown,
-# which prevents scaling down.
+# which prevents scaling down. With the job in the selector, it returns the other agents' demand,
+# which still scales up.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -22,6 +23,13 @@ spec:
           name: rhumb_scale_demand_pods
           selector:
             matchLabels: {model: llama}
+        target: {type: AverageValue, averageValue: 700m}
+    - type: External
+      external:
+        metric:
+          name: rhumb_scale_demand_pods
+          selector:
+            matchLabels: {model: llama, job: rhumb-agent}
         target: {type: AverageValue, averageValue: 700m}
     - type: Resource
       resource:

@@ -32,6 +32,11 @@ agent:
   {{- with .Values.service }}
   discovery: [{type: kubernetes, name: {{ base . | quote }}, namespace: {{ include "rhumb.serviceNamespace" $ | quote }}}]
   {{- end }}
+  {{- $fromZero := list }}
+  {{- range .Values.autoscaling.targets }}{{ if not .minReplicas }}{{ $fromZero = append $fromZero .model }}{{ end }}{{ end }}
+  {{- if and $fromZero (eq .Values.autoscaling.kind "keda") (not $config.agent.models) }}
+  expected_models: {{ uniq $fromZero | toJson }}
+  {{- end }}
   {{- if .Values.expose.loadBalancer.enabled }}
   tls: {cert_file: /etc/rhumb/tls/tls.crt, key_file: /etc/rhumb/tls/tls.key}
   {{- end }}
@@ -95,7 +100,7 @@ settings.
 */}}
 {{- define "rhumb.agentChecksum" -}}
 {{- $config := include "rhumb.agentConfig" . | fromYaml -}}
-{{- $agent := omit $config.agent "endpoints" "models" "discovery" "auth" "linger" "extra_paths" -}}
+{{- $agent := omit $config.agent "endpoints" "models" "expected_models" "discovery" "auth" "linger" "extra_paths" -}}
 {{- list (omit $config "agent" "trusted_proxies") $agent .Values.trustedCAs | toJson | sha256sum -}}
 {{- end }}
 

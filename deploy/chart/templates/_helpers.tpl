@@ -45,9 +45,11 @@ imagePullPolicy: {{ . }}
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
+  {{- if not .Values.platformAssignsUser }}
   runAsUser: 65532
   runAsGroup: 65532
   fsGroup: 65532   # grants access to the Secrets and volumes
+  {{- end }}
   seccompProfile: {type: RuntimeDefault}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:

@@ -12,7 +12,8 @@
 ---
 # Scales on the highest of its metrics. Demand is the number of pods that the running and queued
 # requests would fill. The adapter's rule returns no value while any agent's demand is unknown,
-# which prevents scaling down.
+# which prevents scaling down. With the job in the selector, it returns the other agents' demand,
+# which still scales up.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -26,13 +27,15 @@ spec:
   minReplicas: {{ .minReplicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:
+    {{- range list "" ", job: rhumb-agent" }}
     - type: External
       external:
         metric:
           name: {{ if $scaling.ignoreLow }}demand_pods_without_low{{ else }}rhumb_scale_demand_pods{{ end }}
           selector:
-            matchLabels: {model: {{ toYaml .model }}}
+            matchLabels: {model: {{ toYaml $model }}{{ . }}}
         target: {type: AverageValue, averageValue: {{ round (mulf $scaling.demand 1000) 0 }}m}
+    {{- end }}
     {{- with $scaling.failover }}
     # The pods that this region needs so that the loss of any one region still fits.
     - type: External

@@ -42,6 +42,8 @@ spec:
     {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" $scaling.demand) | nindent 4 }}
         # The query is empty while any agent's demand is unknown. That must not count as zero.
         ignoreNullValues: "false"
+    # The demand of the agents that do report still scales up, also from zero.
+    {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $pods "threshold" $scaling.demand) | nindent 4 }}
     {{- if $scaling.failover }}
     {{- $query = printf "max(rhumb_scale_failover_pods{namespace=%q,model=%q})" $namespace .model }}
     {{- include "rhumb.prometheusTrigger" (dict "keda" $scaling.keda "query" $query "threshold" $scaling.failover) | nindent 4 }}

@@ -45,9 +45,11 @@ spec:
       terminationGracePeriodSeconds: 630
       securityContext:
         runAsNonRoot: true
+        {{- if not $.Values.platformAssignsUser }}
         runAsUser: 1000   # triton-server in NVIDIA's image
         runAsGroup: 1000
         fsGroup: 1000
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       {{- with $triton.podSpec }}{{ toYaml . | nindent 6 }}{{ end }}
       containers:
