@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
+
 	appsv1 "k8s.io/api/apps/v1"
 )
 
@@ -84,4 +86,57 @@ func testFailover(t *testing.T, monitor prometheus, idle, busy, third *cluster) 
 	if t.Log(rescales); !strings.Contains(rescales, "New size: 4; reason: external metric rhumb_scale_failover_pods") {
 		t.Error("the failover metric did not cause the scale-up")
 	}
+}
+
+// testPartialDemand evaluates the demand queries of both autoscalers. One of two agents cannot be scraped at first.
+func testPartialDemand(t *testing.T) {
+	const render = `helm template deploy/chart -n inference -f deploy/chart/examples/keda.yaml -s templates/$2.yaml \
+		--set service=triton,autoscaling.targets[0].minReplicas=1,autoscaling.kind=$1,autoscaling.ignoreLow=$3 > $1.yaml`
+	var adapter struct {
+		Rules struct {
+			External []struct{ SeriesQuery, MetricsQuery string }
+		}
+	}
+	readYAML(t, "deploy/prometheus-adapter.yaml", &adapter)
+	for i, ignoreLow := range []string{"false", "true"} {
+		sh(t, render, "keda", "scaledobject", ignoreLow)
+		var keda struct {
+			Spec struct {
+				Triggers [2]struct{ Metadata struct{ Query string } }
+			}
+		}
+		readYAML(t, "keda.yaml", &keda)
+		expectDemand(t, keda.Spec.Triggers[0].Metadata.Query, keda.Spec.Triggers[1].Metadata.Query)
+
+		sh(t, render, "hpa", "hpa", ignoreLow)
+		var hpa autoscalingv2.HorizontalPodAutoscaler
+		readYAML(t, "hpa.yaml", &hpa)
+		rule := adapter.Rules.External[i]
+		series, _, _ := strings.Cut(rule.SeriesQuery, "{")
+		query := func(metric int) string {
+			return adapterQuery(rule.MetricsQuery, series, "inference", hpa.Spec.Metrics[metric].External.Metric.Selector.MatchLabels)
+		}
+		expectDemand(t, query(0), query(1))
+	}
+}
+
+// expectDemand checks a query that needs all agents, and one that does not.
+func expectDemand(t *testing.T, complete, partial string) {
+	t.Helper()
+	writeFile(t, "demand.yaml", fmt.Sprintf(`tests:
+- interval: 1m
+  input_series:
+  - {series: 'up{%[1]s,pod="a"}', values: 1 1}
+  - {series: 'up{%[1]s,pod="b"}', values: 0 1}
+  - {series: 'rhumb_scale_demand_pods{%[1]s,pod="a",model="llama"}', values: 3 3}
+  - {series: 'rhumb_scale_demand_pods{%[1]s,pod="b",model="llama"}', values: _ 2}
+  - {series: 'rhumb_scale_low_pods{%[1]s,pod="a",model="llama"}', values: 0 0}
+  - {series: 'rhumb_scale_low_pods{%[1]s,pod="b",model="llama"}', values: _ 0}
+  promql_expr_test:
+  - {expr: %[2]q, eval_time: 0m, exp_samples: []}
+  - {expr: %[3]q, eval_time: 0m, exp_samples: [{labels: "{}", value: 3}]}
+  - {expr: %[2]q, eval_time: 1m, exp_samples: [{labels: "{}", value: 5}]}
+  - {expr: %[3]q, eval_time: 1m, exp_samples: [{labels: "{}", value: 5}]}
+`, `job="rhumb-agent",namespace="inference"`, "sum("+complete+")", "sum("+partial+")"))
+	sh(t, "promtool test rules demand.yaml")
 }

@@ -4,6 +4,7 @@ package kube
 
 import (
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -42,6 +43,8 @@ func TestOneCluster(t *testing.T) {
 	t.Run("limits", o.testLimits)
 	t.Run("rollout", o.testRollout)
 	t.Run("no-pods", o.testNoPods)
+	t.Run("kserve", o.testKServe)
+	t.Run("partial-demand", testPartialDemand)
 	t.Run("grow", o.testGrow)
 }
 
@@ -132,6 +135,23 @@ func (o *oneCluster) testNoPods(t *testing.T) {
 	awaitScript(t, time.Minute, rhumbInPod+"status | tee logs/no-pods.log | grep 'Service models/tritn: it was not found'")
 	run(t, upgradeRelease+"--set service=models/triton\n")
 	awaitScript(t, time.Minute, rhumbInPod+"status > status; ! grep -e tritn -e 'no pods' -e 'no model' status")
+}
+
+// testKServe gives the chart nothing but the Service of a generative KServe model.
+func (o *oneCluster) testKServe(t *testing.T) {
+	sh(t, `kubectl create -f testdata/kserve.yaml
+		kubectl -n models rollout status deployment parrot-predictor --timeout 5m`)
+	run(t, upgradeRelease+"--set service=models/parrot-predictor\n")
+	c := o.createKey(t, "chat")
+	curl := fmt.Sprintf("curl -fsS -m 30 -H 'Authorization: Bearer %s' %s", c.key, c.address)
+	onEachAgent := func(command string) string { return "for _ in {1..20}; do " + command + "; done" }
+	const chat = `/v1/chat/completions --json '{"model":"parrot","stream":%t,"messages":[{"role":"user","content":"ahoy"}]}'`
+	awaitScript(t, time.Minute, onEachAgent(curl+fmt.Sprintf(chat, false)+` | grep '"content":"ahoy"'`))
+	expectText(t, sh(t, curl+fmt.Sprintf(chat, true)), `"content":"ahoy"`, "[DONE]")
+
+	run(t, upgradeRelease+"--set service=models/triton\n")
+	sh(t, "kubectl delete -f testdata/kserve.yaml")
+	awaitScript(t, time.Minute, onEachAgent(curl+"/v2/models/echo/ready"))
 }
 
 // testGrow makes the cluster a fleet's first region, under load.

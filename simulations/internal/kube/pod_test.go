@@ -53,15 +53,18 @@ func (p *pod) container() *corev1.Container { return &p.Spec.Containers[0] }
 // tritonStandIn is the rhumb command that runs in place of Triton, on the same ports.
 const tritonStandIn = "pod --listen :8000 --grpc :8001 --openai :9000 --metrics-listen :8002 --slots 8 --inter-token 100ms --load-delay 3s"
 
-// realTriton is an image that stands for the host's Triton, which sees the host's files.
-const realTriton = "real-triton"
+// These images stand for the host's Triton, and its Python with KServe. They see the host's files.
+const (
+	realTriton = "real-triton"
+	realKServe = "real-kserve"
+)
 
 // command returns the image and the arguments with which to run the container, or no image if there is none of that tag.
 // A simulated pod replaces NVIDIA's Triton.
 func (p *pod) command() (image string, args []string) {
 	c := p.container()
 	switch _, tag, _ := strings.Cut(c.Image, ":"); {
-	case c.Image == realTriton:
+	case c.Image == realTriton, c.Image == realKServe:
 		return current, c.Args
 	case strings.Contains(c.Image, "tritonserver"):
 		return current, strings.Fields(tritonStandIn)
@@ -118,7 +121,10 @@ func (p *pod) prepare(ctx context.Context) error {
 		"chroot", fmt.Sprintf("--userspec=%d:%d", *security.RunAsUser, *security.RunAsGroup),
 		fmt.Sprintf("--groups=%d", *security.FSGroup), filepath.Join("pods", p.addr, "root"), "/rhumb",
 	}
-	if p.container().Image == realTriton {
+	switch p.container().Image {
+	case realKServe:
+		program = []string{filepath.Join(*tools, "kserve", "bin", "python")}
+	case realTriton:
 		program = []string{filepath.Join(*triton, "tritonserver"), "--backend-config=python,shm-region-prefix-name=" + p.Name}
 	}
 	p.enter = slices.Concat([]string{"-i", "PATH=" + os.Getenv("PATH")}, env, []string{"nsenter", "--net=/run/netns/" + p.addr}, program)

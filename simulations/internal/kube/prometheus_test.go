@@ -198,17 +198,22 @@ func (c *cluster) startAdapter(t *testing.T, p prometheus) {
 				insecureSkipTLSVerify: true, service: {namespace: default, name: adapter}}}]}`, c.gateway, c.serveTLS(mux)))
 }
 
+// adapterQuery fills in a rule's metricsQuery.
+func adapterQuery(template, series, namespace string, selector map[string]string) string {
+	matchers := fmt.Sprintf("namespace=%q", namespace)
+	for name, value := range selector {
+		matchers += fmt.Sprintf(",%s=%q", name, value)
+	}
+	return strings.NewReplacer("<<.Series>>", series, "<<.LabelMatchers>>", matchers).Replace(template)
+}
+
 // externalMetric runs the adapter's query for a request of the HPA controller, and returns the values as JSON objects.
 func externalMetric(r *http.Request, p prometheus, template string) (items []string, err error) {
 	selector, err := labels.ConvertSelectorToLabelsMap(r.FormValue("labelSelector"))
 	if err != nil {
 		return nil, err
 	}
-	matchers := fmt.Sprintf("namespace=%q", r.PathValue("namespace"))
-	for name, value := range selector {
-		matchers += fmt.Sprintf(",%s=%q", name, value)
-	}
-	samples, err := p.query(r.Context(), strings.NewReplacer("<<.Series>>", r.PathValue("metric"), "<<.LabelMatchers>>", matchers).Replace(template))
+	samples, err := p.query(r.Context(), adapterQuery(template, r.PathValue("metric"), r.PathValue("namespace"), selector))
 	if err != nil {
 		return nil, err
 	}
