@@ -86,7 +86,8 @@ class Scenario:
 
 
 def evict(site: Installation, checks: Checks) -> str:
-    site.operate("keygen", "revoke", "eu-west" if isinstance(site, Tutorial) else "fleet/keys/eu-west.pem")
+    files = ("--fleet=fleet/keys/fleet.pem", "--fleet-key=fleet/keys/fleet.key", "--list=fleet/keys/revoked.pem")
+    site.operate("keygen", "revoke", "eu-west", *files)  # the working directory has another CA, from the harness
     site.operate("gossip", "revoke", "fleet/keys/revoked.pem")
     checks.soon(lambda: checks.expect_answers(f"{EVERYWHERE}.{ZONE}", *site.gateways.keys() - {"eu-west"}))
     return "a region with a revoked certificate leaves the answers"
