@@ -73,13 +73,12 @@ agent:
   # are served. The DNS label is the lower-case name with other characters replaced by
   # hyphens, unless host is set. slots caps the concurrent sequences per pod. It is rarely needed,
   # because the agent finds how many fit (docs/engines.md).
-  # Resuming streams on Triton's KServe ports requires a profile (docs/resume.md).
   models:
     - name: llama
       # slots: 64  (for example)
       # With Triton, streams resume only if config.pbtxt names the weights in a "model" parameter,
       # or with "resume: on". See "Weights" in docs/engines.md.
-      profile: vllm
+      # profile: vllm                  (for example; by default derived from the model, see docs/resume.md)
       # balance: hash                  (for example)
       # affinity: header:X-Session     (for example; or cookie:NAME, key, uri, client, prompt)
       # queue_wait: 5s                 (for example; wait for a free slot in any region; 1ms rejects at once)

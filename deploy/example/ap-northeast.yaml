@@ -23,10 +23,10 @@ agent:
   location: {lat: 35.68, lon: 139.69}
   endpoints:
     - {url: "http://127.0.3.1:8080", addresses: [127.0.3.1]}
-  # With Triton and the vllm profile, streams resume only if config.pbtxt names the weights in a
+  # With Triton's vLLM backend, streams resume only if config.pbtxt names the weights in a
   # "model" parameter, or with "resume: on". See "Weights" in docs/engines.md.
   models:
-    - {name: llama, profile: vllm}
+    - {name: llama}
   discovery:
     - type: static
       pods:

@@ -23,11 +23,11 @@ agent:
   location: {lat: 38.94, lon: -77.45}
   endpoints:
     - {url: "http://127.0.1.1:8080", addresses: [127.0.1.1]}
-  # With Triton and the vllm profile, streams resume only if config.pbtxt names the weights in a
+  # With Triton's vLLM backend, streams resume only if config.pbtxt names the weights in a
   # "model" parameter, or with "resume: on". See "Weights" in docs/engines.md.
   models:
-    - {name: llama, profile: vllm}
-    - {name: mistral, profile: vllm}
+    - {name: llama}
+    - {name: mistral}
   discovery:
     - type: static
       pods:

@@ -107,6 +107,7 @@ type Agent struct {
 	facts atomic.Pointer[scale.Facts] // inputs of the autoscaling metric; nil until first collected
 
 	inventory     *inventory.Inventory
+	profiles      *profileBook
 	cacheHits     hitrate.Meter
 	catalog       atomic.Pointer[catalog] // replaced under podsMu
 	names         fleetNames
@@ -114,13 +115,14 @@ type Agent struct {
 	sourcesKey    string                  // current Options.SourcesKey; used only by Reload
 	sourceMetrics *discovery.Metrics
 
-	podsMu   sync.Mutex
-	removed  map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
-	retired  []regions.ModelName        // by operators, sorted; written under podsMu
-	pods     *discovery.Union           // guarded by podsMu
-	sources  []discovery.Source         // those that run; guarded by podsMu
-	podNames map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
-	peers    map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
+	podsMu       sync.Mutex
+	removed      map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
+	retired      []regions.ModelName        // by operators, sorted; written under podsMu
+	pods         *discovery.Union           // guarded by podsMu
+	sources      []discovery.Source         // those that run; guarded by podsMu
+	podsBySource map[int][]regions.Pod      // guarded by podsMu
+	podNames     map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
+	peers        map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
 }
 
 // New creates an agent and binds its listeners, so that address conflicts are

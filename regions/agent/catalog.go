@@ -13,7 +13,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
-	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // catalog lists the models and pods of the region, combining the configuration with the results of
@@ -117,14 +116,12 @@ func (a *Agent) applyLocked(configured []Model) {
 			a.log.Warn("pod is left out", "pod", id, "why", noModelList)
 		}
 	}
-	routes := map[regions.ModelName]proxy.Route{}
 	for name, m := range c.settings {
-		routes[name] = m.Route
 		if old, ok := last.settings[name]; !ok || old.Balance != m.Balance {
 			a.pool.AddModel(name, newSelector(cmp.Or(m.Balance, *a.balance.Load())))
 		}
 	}
-	a.proxy.SetRoutes(routes)
+	a.profiles.setCatalog(c)
 	a.pool.SetPods(now, c.Pods)
 	engines := a.enginesOf(c.Pods)
 	a.pool.SetEngines(engines)
@@ -193,7 +190,7 @@ func (a *Agent) cacheAware(name regions.ModelName) bool {
 
 // generates reports whether a model is known to generate text.
 func (a *Agent) generates(name regions.ModelName) bool {
-	return a.catalog.Load().model(name).Route.Profile.Name != ""
+	return a.proxy.RouteOf(cmp.Or(a.catalog.Load().Adapters[name].Base, name)).Profile.Name != ""
 }
 
 // Ready returns a model that currently accepts requests and an API that serves

@@ -78,6 +78,7 @@ func (f *outcomes) sendRequests(t *testing.T, s *site, id string, streams bool) 
 func TestCrashUnderLoad(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
+	m.custom = true
 	s := m.start(m.options("eu-west", "llama"))
 	f := &outcomes{began: map[string]bool{}, failed: map[string]error{}, whole: map[string]bool{}}
 	for _, p := range s.pods {

@@ -60,6 +60,7 @@ func TestUnusedModelDoesNotEndItsStream(t *testing.T) {
 	for _, profile := range []bool{false, true} {
 		inVirtualTime(t, func(m *members) {
 			m.count = 1
+			m.custom = true
 			o, pods := m.options("eu-west", "llama", "mistral")
 			if o.Standalone = true; profile {
 				o.resumes(m.t)

@@ -43,7 +43,7 @@ func (m *members) script(o *Options, serve http.HandlerFunc) []*tritontest.Pod {
 		server.CloseClientConnections()
 		server.Close()
 	})
-	m.count = 1
+	m.count, m.custom = 1, true
 	pods, found := m.pods("scripted", "llama")
 	found[0].GRPC = netip.MustParseAddrPort(server.Listener.Addr().String())
 	source, err := discovery.NewStatic(found)

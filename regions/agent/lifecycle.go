@@ -53,6 +53,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.watchdog.Run(parts, a.log) })
 	g.Go(func() error { return a.guard.Run(parts) })
 	g.Go(func() error { return a.tokens.Run(parts) })
+	g.Go(func() error { return a.watchVariants(parts) })
 	g.Go(func() error { return a.followInventory(parts) })
 	g.Go(func() error { return a.discover(parts) })
 	g.Go(func() error { return a.maintainTotals(parts) })

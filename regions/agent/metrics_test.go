@@ -16,6 +16,7 @@ import (
 func TestMetricsForAlerts(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
+	m.custom = true
 	s := m.start(m.options("eu-west", "llama"))
 	expect := func(lines ...string) {
 		t.Helper()

@@ -28,6 +28,7 @@ func TestOpenAIThroughARegion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := newMembers(t)
+			m.custom = true
 			o, pods := m.options("eu-west", "llama")
 			if c.profile {
 				o.resumes(t)

@@ -27,8 +27,10 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
@@ -66,6 +68,7 @@ type members struct {
 	count      int           // of pods of a region
 	token      time.Duration // inter-token delay
 	checkpoint string        // weights of newly started pods; empty for the default
+	custom     bool          // newly started agents do not recognize the models, so only a configured profile applies
 	coupled    bool          // newly started pods serve infer, and do not stream
 
 	dial func(ctx context.Context, network, addr string) (net.Conn, error) // for Options.Dial
@@ -233,6 +236,11 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 	a, err := New(o)
 	if err != nil {
 		m.t.Fatal(err)
+	}
+	if m.custom {
+		a.profiles.choose = func(configured resume.Profile, _ []modelconfig.Format) (resume.Profile, string) {
+			return configured, ""
+		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &site{

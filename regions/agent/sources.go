@@ -42,6 +42,7 @@ func (a *Agent) discover(ctx context.Context) error {
 		a.podsMu.Lock()
 		a.sources = sources
 		a.pods.Reset(len(sources))
+		clear(a.podsBySource)
 		a.podsMu.Unlock()
 	}
 }
@@ -65,6 +66,7 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
 	a.pods.Set(source, pods)
+	a.podsBySource[source] = pods
 	a.inventory.SetPods(a.pods.Pods())
 	a.applyLocked(a.catalog.Load().configured)
 }

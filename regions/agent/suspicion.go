@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton"
@@ -59,7 +60,7 @@ func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
 	if ctx.Err() != nil {
 		return // the result reflects the agent's shutdown
 	}
-	if refused, ok := errors.AsType[*triton.StatusError](err); ok && resume.NewPodError(refused.Message).Retryable {
+	if refused, ok := errors.AsType[*triton.StatusError](err); ok && resume.NewPodError(refused.Message).Retryable && !engine.SaysFull(refused.Message) {
 		sight = regions.SawNotReady // Triton reports a dead engine with status 400
 	}
 	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", sight, "error", err)

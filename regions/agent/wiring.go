@@ -24,6 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/profiles"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/probe"
@@ -88,7 +89,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
-	a.sources = o.Sources
+	a.sources, a.podsBySource = o.Sources, map[int][]regions.Pod{}
 	a.instrument(o.Sources)
 	a.assembleProbes()
 }
@@ -126,11 +127,16 @@ func (a *Agent) assembleProbes() {
 	scrapes.RouterSlots = a.routerSlots
 	scrapes.Timeout = time.Minute // the inventory sets a shorter one, by the pod's distance
 	scrapes.Pause = a.scrapePause
-	a.signals = signals.New(scrapes, podReader{a.inventory, a.catalog.Load})
+	a.profiles = &profileBook{
+		log: a.log, choose: profiles.Choose, asksEngine: o.Usage.AskEngine, conflicts: map[regions.ModelName]string{},
+		publish: func(routes map[regions.ModelName]proxy.Route) { a.proxy.SetRoutes(routes) },
+	}
+	reader := podReader{a.inventory, a.catalog.Load, a.profiles}
+	a.signals = signals.New(scrapes, reader)
 
 	probes := probe.DefaultOptions()
 	probes.Policy.Every = cmp.Or(o.Probe.Interval, probes.Policy.Every)
-	probes.Round = a.inventory.Check
+	probes.Round = reader.check
 	probes.Activity = func(pod regions.PodID) (int, time.Duration) { return a.pool.Activity(o.Now(), pod) }
 	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers, a.surveyLoaded)
 	probes.Policy.Canary = o.Canary.Every
@@ -305,12 +311,16 @@ func (a *Agent) scrapePause(pod regions.PodID) time.Duration {
 // a fingerprint could let a stream resume on a pod with different weights.
 type podReader struct {
 	*inventory.Inventory
-	catalog func() *catalog
+	catalog  func() *catalog
+	profiles *profileBook
 }
 
 // Fingerprint implements signals.Asker.
 func (r podReader) Fingerprint(ctx context.Context, at netip.AddrPort, name regions.ModelName) (regions.Fingerprint, error) {
 	if m := r.catalog().model(name); !m.TrustVersion && !m.Route.NoResume {
+		if f, _ := r.profiles.format(at, name); f.HidesWeights && m.Route.Profile.Name != string(f.Family) {
+			return regions.Fingerprint{}, errHiddenWeights
+		}
 		if err := r.CheckWeights(ctx, at, name); err != nil {
 			return regions.Fingerprint{}, err
 		}

@@ -76,7 +76,7 @@ func strictest(routes []proxy.Route) (common proxy.Route) {
 	for i, r := range routes {
 		if i == 0 {
 			common.Profile = r.Profile
-		} else if r.Profile != common.Profile {
+		} else if profileName(r.Profile) != profileName(common.Profile) {
 			common.Profile = resume.Profile{}
 		}
 		common.NoReplay = common.NoReplay || r.NoReplay
@@ -87,6 +87,10 @@ func strictest(routes []proxy.Route) (common proxy.Route) {
 
 // profileName returns the name that [resume.NewProfile] accepts for p, or "".
 func profileName(p resume.Profile) string {
+	if p.Coupled && p.Name == "vllm" { // the caller would ask the model for streams
+		return ""
+	}
+	p.Counted, p.Coupled, p.OmitsPrompt = false, false, false
 	for _, name := range resume.Names() {
 		if named, _ := resume.NewProfile(name); named == p {
 			return name

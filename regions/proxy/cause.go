@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -105,7 +104,7 @@ func (a *attempt) hasUnloadedModel(res *http.Response) bool {
 	var message string
 	switch {
 	case a.x.unaryCall():
-		message, _ = url.PathUnescape(res.Header.Get(rpc.MessageHeader)) // an invalid one matches nothing
+		message = statusMessage(res.Header)
 	case a.x.req.Frontend == regions.HTTP && slices.Contains(unloadedStatuses, res.StatusCode):
 		text, _ := peekError(res) // a partial body does not parse
 		if podErr := resume.ParsePodError(text); podErr != nil {
@@ -155,9 +154,9 @@ const (
 	queueTimeoutMessage = "Request timeout expired"
 )
 
-// isBusy reports whether an error message is a rejection by Triton's queue.
+// isBusy reports whether an error message is a rejection by the queue of Triton or of its backend.
 func isBusy(message string) bool {
-	return strings.Contains(message, queueFullMessage) || strings.Contains(message, queueTimeoutMessage)
+	return strings.Contains(message, queueFullMessage) || strings.Contains(message, queueTimeoutMessage) || engine.SaysFull(message)
 }
 
 // maxBusy bounds how many bytes of an error response are inspected.
@@ -168,7 +167,9 @@ const maxBusy = 4 << 10
 func (a *attempt) refusal(res *http.Response) retry.Cause {
 	x := a.x
 	if a.cause == retry.Busy { // see checkGRPCResponse
-		if a.status == http.StatusServiceUnavailable && strings.Contains(res.Header.Get(rpc.MessageHeader), queueFullMessage) {
+		message := statusMessage(res.Header)
+		byScheduler := a.status == http.StatusServiceUnavailable && strings.Contains(message, queueFullMessage)
+		if byScheduler || engine.SaysFull(message) {
 			return retry.QueueFull
 		}
 		return retry.Busy
@@ -180,13 +181,16 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 		a.restoreStatus(res)
 	}
 	full := engine.MeansFull(res.StatusCode)
-	mayHideRefusal := res.StatusCode == http.StatusBadRequest && x.generates()
+	mayHideRefusal := res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusInternalServerError
 	if !full && !mayHideRefusal {
 		return retry.Final
 	}
-	start, _ := peekError(res) // a part may be enough
+	start, _ := peekError(res)                              // a part may be enough
+	needsWords := !full || x.req.Frontend != regions.OpenAI // an OpenAI server's own status says enough
 	switch text := string(start); {
-	case !full && isBusy(text):
+	case needsWords && !x.req.Aside && engine.BodySaysFull(start):
+		return retry.QueueFull
+	case res.StatusCode == http.StatusBadRequest && x.generates() && isBusy(text):
 		return retry.BusyTold
 	case !full:
 		return retry.Final
@@ -223,4 +227,17 @@ func (a *attempt) asErrorResponse(res *http.Response, podErr *resume.PodError) *
 	a.status, a.bodyErr = podErr.Code, io.EOF
 	a.streamed, a.told = false, toldNothing
 	return withJSONBytes(res, podErr.Code, []byte(podErr.JSON))
+}
+
+// asRefusedCall turns a gRPC stream that began with an engine's refusal into a response with only a status.
+func (a *attempt) asRefusedCall(res *http.Response, podErr *resume.PodError) *http.Response {
+	a.reading.Store(readingBody)
+	a.status, a.bodyErr = http.StatusServiceUnavailable, io.EOF
+	a.cause, a.told = retry.Busy, toldNothing
+	own := *res
+	own.Header, own.Trailer = rpc.Trailer(rpc.Unavailable, podErr.Text), nil
+	own.Header.Set("Content-Type", rpc.ContentType)
+	shortenStatus(own.Header)
+	own.Body, own.ContentLength = &gatheredBody{http.NoBody, res.Body}, 0
+	return &own
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
@@ -60,6 +61,7 @@ type exchange struct {
 
 	// These fields are for the request's record; see usage.go.
 	account  *meter.Account
+	echo     tensors.Echo
 	adopted  *stream       // a stream that the request did not ask for, or nil
 	written  bool          // an attempt may have sent part of the request
 	probed   bool          // a pod has read the prompt for a caller's handover
@@ -91,6 +93,10 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	if x.stream = x.newStream(); x.stream != nil {
 		body = x.stream
 	}
+	counts, asking := x.prepareCounting()
+	if counts != nil {
+		body = asking
+	}
 	defer x.body.Forget()
 	if x.req.Same != (regions.Fingerprint{}) {
 		// The caller continues a stream, and can try another region instead of waiting for these weights.
@@ -107,6 +113,8 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	}
 	if err != nil || res.StatusCode >= http.StatusBadRequest {
 		x.rememberKill()
+	} else if counts != nil {
+		x.hideCounts(res, counts)
 	}
 	return res, err
 }

@@ -26,7 +26,7 @@ func (a *attempt) checkGRPCResponse(res *http.Response) error {
 	if !ok || a.dest.Pod == nil {
 		return nil
 	}
-	message := res.Header.Get(rpc.MessageHeader)
+	message := statusMessage(res.Header)
 	if a.status = codeStatus(code); isBusy(message) {
 		a.cause = retry.Busy
 	}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -78,4 +79,13 @@ var headErrors = [...]string{
 // headTooLong reports whether a round trip may have failed because the response's headers were too long.
 func headTooLong(err error) bool {
 	return err != nil && slices.ContainsFunc(headErrors[:], func(message string) bool { return strings.Contains(err.Error(), message) })
+}
+
+// statusMessage returns a status message, decoded if its encoding is valid.
+func statusMessage(h http.Header) string {
+	message := h.Get(rpc.MessageHeader)
+	if decoded, err := url.PathUnescape(message); err == nil {
+		return decoded
+	}
+	return message
 }

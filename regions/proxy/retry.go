@@ -169,7 +169,9 @@ func (a *attempt) rerun() retry.Rerun {
 		return retry.Always
 	case !a.sent.Whole() && !x.body.Intact():
 		return retry.Never
-	case !x.route.NoReplay && x.req.Frontend == regions.OpenAI: // elsewhere, part of a Triton ensemble may have run
+	case x.route.NoReplay:
+		return retry.IfUnsent
+	case x.req.Frontend == regions.OpenAI, x.isForTextModel() && !pool.Pinned(x.req): // elsewhere, a step that has run may have had effects
 		return retry.IfRefused
 	default:
 		return retry.IfUnsent

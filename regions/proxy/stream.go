@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -166,7 +167,12 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.noteEngine()
 	s.from, s.cut = res.Body, nil
 	s.awaitFirstEvent(res)
-	if podErr, ok := errors.AsType[*resume.PodError](s.cut); ok && !s.gotEvent && podErr.ByServer() {
+	switch podErr, ok := errors.AsType[*resume.PodError](s.cut); {
+	case !ok:
+	case s.calls != nil && len(s.out) == 0 && engine.SaysFull(podErr.Text):
+		s.cut = nil
+		return s.x.current.asRefusedCall(res, podErr), nil
+	case !s.gotEvent && podErr.ByServer():
 		s.cut, s.out = nil, nil
 		return s.x.current.asErrorResponse(res, podErr), nil
 	}

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // timeoutHeaders are where the SDKs of OpenAI and Anthropic state their timeouts, in seconds.
@@ -40,8 +42,11 @@ func (x *exchange) reportWait() {
 		return
 	}
 	var ran time.Duration
+	assembled := x.stream != nil && x.stream.object != nil // its client gets no output before the end
 	switch a := x.current; {
-	case x.produced:
+	case assembled && x.end == regions.EndServed:
+		x.proxy.admission.Ended(&x.req, queued+a.took, a.took, false)
+	case x.produced && !assembled:
 		waited := time.Duration(x.account.TTFT)
 		x.proxy.admission.Ended(&x.req, waited, max(0, waited-queued), false)
 	case x.cause() != nil:

@@ -52,6 +52,7 @@ func (a *attempt) request() *http.Request {
 	if a.dest.Pod != nil && x.proxy.opts.Load != nil && x.req.Replayable && x.req.Frontend == regions.HTTP && x.proxy.opts.ReportsLoad(a.dest.PodID(), x.req.Model) {
 		req.Header.Set(loadFormatHeader, "text")
 	}
+	a.describeInfer(req.Header)
 	if x.duplex() {
 		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
 	}

@@ -7,16 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -122,7 +118,7 @@ func (a *attempt) resendWithoutUsage(to link.Target, req *http.Request) (*http.R
 	return res, err
 }
 
-// maxMeteredCall is the size of the largest unary gRPC response whose tokens are counted.
+// maxMeteredCall is the size of the largest request or response whose tensors are read.
 const maxMeteredCall = 1 << 20
 
 // meterBody counts the tokens in the next bytes of a response that is not streamed.
@@ -141,6 +137,9 @@ func (a *attempt) meterBody(p []byte) {
 		}
 	case x.req.Frontend == regions.OpenAI || x.readsText():
 		a.meter.Body(p)
+		if x.infersText() && a.read <= maxMeteredCall {
+			a.message = append(a.message, p...)
+		}
 	}
 }
 
@@ -153,7 +152,7 @@ func (x *exchange) readsText() bool {
 		return !hasType(x.in.Header, "multipart/form-data") // the size of a file says little about its tokens
 	default:
 		// Only a profile shows that the tensors of an infer request are text.
-		return x.generates() || x.route.Profile.Name != "" && x.route.Profile.Name != resume.OpenAI().Name
+		return x.generates() || x.isForTextModel()
 	}
 }
 
@@ -168,18 +167,14 @@ func (x *exchange) isOpaque() bool {
 // reportedTokens returns the tokens counted in the response. Input is 0 unless the engine reported it.
 func (x *exchange) reportedTokens() usage.Tokens {
 	a, s := x.current, cmp.Or(x.adopted, x.stream)
-	if len(a.message) > 5 { // the first five bytes are gRPC's message header
-		if m := new(inferencepb.ModelInferResponse); proto.Unmarshal(a.message[5:], m) == nil {
-			a.meter.Tensors(m)
-		}
-	}
+	a.meterMessage()
 	t := a.meter.Tokens()
 	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
 		if streamed, ok := s.Answer.(interface{ Usage() usage.Tokens }); ok {
 			t = streamed.Usage()
 		}
 	}
-	return t
+	return x.echo.Deduct(t)
 }
 
 // tokens returns the tokens of a request that a pod has worked on.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
@@ -77,6 +78,9 @@ func classifyCanary(got response) (regions.Sight, error) {
 	case got.status == http.StatusOK:
 		return regions.SawNotReady, errors.New("response is not valid JSON")
 	case got.status < http.StatusInternalServerError, got.status == http.StatusNotImplemented:
+		return 0, got.statusError()
+	}
+	if engine.BodySaysFull(got.body) {
 		return 0, got.statusError()
 	}
 	for _, words := range queueErrors {

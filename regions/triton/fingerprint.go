@@ -15,6 +15,7 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
 )
 
@@ -59,30 +60,47 @@ func (m *metadata) version() (uint32, error) {
 // parameters, which holds the backend's engine and options. Different weights
 // under the same version and configuration are not detected.
 //
+// The hash includes the versions and configurations of an ensemble's steps, and
+// of the engine that TensorRT-LLM's BLS model calls.
+//
 // The hash is never 0. A status other than 200 yields a [*StatusError].
 func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
-	mark, err := c.fingerprint(ctx, at, "/v2/models/"+url.PathEscape(string(model)))
+	mark, err := c.fingerprint(ctx, at, model)
 	if err != nil {
 		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
 	}
 	return mark, nil
 }
 
-func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, path string) (regions.Fingerprint, error) {
+func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (mark regions.Fingerprint, err error) {
+	_, err = modelconfig.Resolve(model, func(name regions.ModelName) ([]byte, error) {
+		version, config, err := c.describe(ctx, at, "/v2/models/"+url.PathEscape(string(name)))
+		if err != nil {
+			return nil, err
+		}
+		isStep := mark.ConfigHash != 0
+		hash, err := hashConfig(config, isStep)
+		if isStep {
+			mark.ConfigHash = hashOf(fmt.Append(nil, mark.ConfigHash, version, hash))
+		} else {
+			mark = regions.Fingerprint{Version: version, ConfigHash: hash}
+		}
+		return config, err
+	})
+	return mark, err
+}
+
+// describe fetches a model's highest version and its configuration.
+func (c *Client) describe(ctx context.Context, at netip.AddrPort, path string) (version uint32, config []byte, err error) {
 	meta, err := c.metadata(ctx, at, path)
 	if err != nil {
-		return regions.Fingerprint{}, err
+		return 0, nil, err
 	}
-	version, err := meta.version()
-	if err != nil {
-		return regions.Fingerprint{}, err
+	if version, err = meta.version(); err != nil {
+		return 0, nil, err
 	}
-	body, err := c.fetch(ctx, at, call{method: http.MethodGet, path: path + "/config"})
-	if err != nil {
-		return regions.Fingerprint{}, err
-	}
-	hash, err := hashConfig(body)
-	return regions.Fingerprint{Version: version, ConfigHash: hash}, err
+	config, err = c.fetch(ctx, at, call{method: http.MethodGet, path: path + "/config"})
+	return version, config, err
 }
 
 // metadata fetches a model's metadata.
@@ -102,9 +120,12 @@ func (c *Client) metadata(ctx context.Context, at netip.AddrPort, path string) (
 // model.
 var placement = []string{"instance_group", "dynamic_batching", "model_warmup", "response_cache", "optimization", "version_policy"}
 
+// enginePaths lists the parameters that name a TensorRT-LLM engine's weights. Its others tune it for a machine.
+var enginePaths = []string{"gpt_model_path", "encoder_model_path", "tokenizer_dir"}
+
 // hashConfig returns the FNV-1a hash of a configuration's JSON, with sorted
 // keys and no whitespace. It is not cryptographic.
-func hashConfig(text []byte) (uint64, error) {
+func hashConfig(text []byte, isStep bool) (uint64, error) {
 	var config map[string]any
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // hash numbers as written, without float64 rounding
@@ -119,14 +140,24 @@ func hashConfig(text []byte) (uint64, error) {
 	}
 	if parameters, ok := config["parameters"].(map[string]any); ok {
 		delete(parameters, "gpu_device_ids")
+		if isStep && parameters["gpt_model_path"] != nil {
+			maps.DeleteFunc(parameters, func(name string, _ any) bool { return !slices.Contains(enginePaths, name) })
+		}
+	}
+	if isStep {
+		delete(config, "max_batch_size")
 	}
 	canonical, err := json.Marshal(withoutDefaults(config))
 	if err != nil {
 		return 0, err
 	}
+	return hashOf(canonical), nil
+}
+
+func hashOf(text []byte) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write(canonical) // never fails
-	return max(1, h.Sum64()), nil
+	_, _ = h.Write(text) // never fails
+	return max(1, h.Sum64())
 }
 
 // withoutDefaults removes object members that have their proto3 default value.

@@ -148,3 +148,34 @@ func FuzzFingerprint(f *testing.F) {
 		}
 	})
 }
+
+func TestFingerprintIncludesSteps(t *testing.T) {
+	for _, outer := range []string{
+		`"ensemble_scheduling":{"step":[{"model_name":"engine"}]}`, `"parameters":{"tensorrt_llm_model_name":{"string_value":"engine"}}`,
+	} {
+		of := func(version, path, tuning string) regions.Fingerprint {
+			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.WriteString(w, map[string]string{
+					"llama":        aboutLlama,
+					"llama/config": `{"name":"llama",` + outer + `}`,
+					"engine":       `{"versions":["` + version + `"]}`,
+					"engine/config": `{"name":"engine","max_batch_size":` + tuning + `,"parameters":{"gpt_model_path":{"string_value":"` + path +
+						`"},"max_tokens_in_paged_kv_cache":{"string_value":"` + tuning + `"}}}`,
+				}[strings.TrimPrefix(r.URL.Path, "/v2/models/")])
+			}))
+			defer s.Close()
+			got, err := triton.New(triton.DefaultOptions()).Fingerprint(t.Context(), netip.MustParseAddrPort(s.Listener.Addr().String()), "llama")
+			if err != nil {
+				t.Fatal(err)
+			}
+			return got
+		}
+		base := of("1", "/llama", "8")
+		if of("1", "/mistral", "8") == base || of("2", "/llama", "8") == base {
+			t.Errorf("%s: other weights have the same fingerprint", outer)
+		}
+		if of("1", "/llama", "64") != base {
+			t.Errorf("%s: tuning changes the fingerprint", outer)
+		}
+	}
+}

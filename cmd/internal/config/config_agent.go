@@ -110,7 +110,7 @@ type Model struct {
 	Balance string `mapstructure:"balance" case:"lower"`
 	// Key for `balance: hash`: header:NAME, cookie:NAME, key, uri, client or prompt.
 	Affinity string `mapstructure:"affinity"`
-	// Request format, required to resume streams on Triton's KServe ports; see docs/resume.md.
+	// Request format on Triton's KServe ports. By default it is derived from the model's configuration; see docs/resume.md.
 	Profile string `mapstructure:"profile" case:"lower"`
 	// Retries a request whose pod is lost before the first event: on (the default) or off.
 	Replay string `mapstructure:"replay" case:"lower"`

@@ -17,7 +17,7 @@ var pure = []string{
 	"internal/budget", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry", "internal/roster",
 	"internal/listing", "internal/names", "internal/remotequeue",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/verdict",
-	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/sender",
+	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/variants", "regions/internal/sender",
 	"internal/pricing", "regions/internal/podqueue",
 	"regions/outlier", "regions/override",
 	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",

@@ -136,7 +136,7 @@ func parseModel(text string) (m Model, err error) {
 	m.Name, err = parseFields(text, map[string]any{
 		"service": &m.Service, "namespace": &m.Namespace, "port": &m.Port, "profile": &m.Profile, "host": &m.Host,
 	})
-	m.Service, m.Profile = cmp.Or(m.Service, "triton-"+regions.ModelName(m.Name).Label()), cmp.Or(m.Profile, "vllm")
+	m.Service = cmp.Or(m.Service, "triton-"+regions.ModelName(m.Name).Label())
 	return m, err
 }
 

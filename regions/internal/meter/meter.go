@@ -25,6 +25,9 @@ type Meter struct {
 	choices []tally // nil while only the first choice has been seen
 	shape   Shape
 	scanner scanner
+
+	cumulative bool // see Accumulate
+	longest    int  // the size of the longest event since then
 }
 
 // tally holds the counts of one choice.
@@ -49,12 +52,21 @@ const (
 // output. Call it before passing on any count from the same event.
 func (m *Meter) Event(size int) {
 	if size > 0 {
+		if m.cumulative {
+			size, m.longest = max(1, size-m.longest), max(size, m.longest)
+		}
 		m.readRunning()
 		m.events++
 		m.allEvents++
 		m.text += int64(size)
 	}
 }
+
+// Accumulate tells the meter that a stream begins in which each event repeats all of the stream's text so far.
+func (m *Meter) Accumulate() { m.cumulative, m.longest = true, 0 }
+
+// Reset discards the counts so far. A stream may go on.
+func (m *Meter) Reset() { *m = Meter{cumulative: m.cumulative, longest: m.longest} }
 
 // Counts reads the object that is the value of a member.
 func (m *Meter) Counts(in Member, object []byte) {

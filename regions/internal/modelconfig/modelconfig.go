@@ -1,4 +1,5 @@
-// Package modelconfig derives from Triton's model configurations how a server schedules a model's requests.
+// Package modelconfig derives from Triton's model configurations how a server schedules a model's requests, and
+// what format they have.
 package modelconfig
 
 import (
@@ -30,6 +31,7 @@ type Layout struct {
 	Sequences bool
 	// OwnQueue means that the queue of a step has priorities, a timeout or a maximum length.
 	OwnQueue bool
+	Format   Format
 
 	// A Python model can call others (business logic scripting, or BLS), which its configuration does not list.
 	mentions  []regions.ModelName // the values of its parameters
@@ -50,19 +52,18 @@ func (l *Layout) Calls(engines []regions.ModelName) regions.ModelName {
 	return named[0]
 }
 
-// Resolve returns the layout of a model. fetch returns the JSON configuration of that model or of one of its steps.
+// Resolve returns the layout of a model. fetch returns the JSON configuration of that model or of one that it uses.
+// It is called first for the model itself, and then for the others in a fixed order.
 func Resolve(model regions.ModelName, fetch func(regions.ModelName) ([]byte, error)) (Layout, error) {
 	l := Layout{Steps: []regions.ModelName{model}}
+	var configs []*config
 	for i := 0; i < len(l.Steps); i++ {
 		name := l.Steps[i]
-		text, err := fetch(name)
+		c, err := load(name, fetch)
 		if err != nil {
 			return Layout{}, err
 		}
-		var c config
-		if err := json.Unmarshal(text, &c); err != nil {
-			return Layout{}, fmt.Errorf("decode the configuration of model %q: %w", string(name), err)
-		}
+		configs = append(configs, c)
 		for _, step := range c.Ensemble.Step {
 			if !slices.Contains(l.Steps, step.Model) {
 				l.Steps = append(l.Steps, step.Model)
@@ -72,10 +73,30 @@ func Resolve(model regions.ModelName, fetch func(regions.ModelName) ([]byte, err
 			}
 		}
 		if len(c.Ensemble.Step) == 0 {
-			l.addStep(name, &c)
+			l.addStep(name, c)
 		}
 	}
+	if name := configs[0].callee(); name != "" {
+		c, err := load(name, fetch)
+		if err != nil {
+			return Layout{}, err
+		}
+		configs = append(configs, c)
+	}
+	l.Format = formatOf(configs[0], configs[1:])
 	return l, nil
+}
+
+func load(name regions.ModelName, fetch func(regions.ModelName) ([]byte, error)) (*config, error) {
+	text, err := fetch(name)
+	if err != nil {
+		return nil, err
+	}
+	c := new(config)
+	if err := json.Unmarshal(text, c); err != nil {
+		return nil, fmt.Errorf("decode the configuration of model %q: %w", string(name), err)
+	}
+	return c, nil
 }
 
 func (l *Layout) addStep(name regions.ModelName, c *config) {
@@ -84,6 +105,9 @@ func (l *Layout) addStep(name regions.ModelName, c *config) {
 		l.Engine, l.Batch = name, batch
 	}
 	l.Sequences = l.Sequences || c.Sequence != nil
+	if c.Dynamic != nil && c.isTensorRTLLM() {
+		c.Dynamic.Policy.Length = 0 // it limits a queue inside the engine, which no gauge shows
+	}
 	l.OwnQueue = l.OwnQueue || c.Dynamic.hasPolicy()
 	if c.Backend != "python" {
 		return
@@ -124,6 +148,11 @@ type config struct {
 	Parameters map[string]struct {
 		Value regions.ModelName `json:"string_value"`
 	} `json:"parameters"`
+}
+
+// isTensorRTLLM reports whether the model is a TensorRT-LLM engine, on its own backend or on Python's.
+func (c *config) isTensorRTLLM() bool {
+	return c.Backend == "tensorrtllm" || c.Parameters["gpt_model_path"].Value != ""
 }
 
 // batcher is the configuration of the dynamic batcher. Triton writes some 64-bit numbers as strings.

@@ -89,3 +89,14 @@ func TestOwnQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestQueueLimitOfTensorRTLLMIsNotTritons(t *testing.T) {
+	for backend, want := range map[string]bool{"tensorrtllm": false, "onnxruntime": true} {
+		got, err := Resolve("m", func(regions.ModelName) ([]byte, error) {
+			return []byte(`{"backend":"` + backend + `","dynamic_batching":{"default_queue_policy":{"max_queue_size":4}}}`), nil
+		})
+		if err != nil || got.OwnQueue != want {
+			t.Errorf("%s: got %+v, %v", backend, got, err)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
@@ -58,8 +59,9 @@ type Calls struct {
 	finished       atomic.Bool // see Finished
 
 	// Parser state for the current pod's response.
-	in   []byte // incomplete message
-	pass int    // remaining bytes of a message that is relayed unparsed
+	in    []byte // incomplete message
+	heard int    // number of messages that were parsed
+	pass  int    // remaining bytes of a message that is relayed unparsed
 }
 
 // CallOptions configures [Calls].
@@ -80,6 +82,9 @@ type CallOptions struct {
 func NewCalls(client Payload, o CallOptions) *Calls {
 	c := &Calls{opts: o, from: client.Open(func() {}), failed: map[string]struct{}{}, slots: Unbounded()}
 	c.change.L = &c.mu
+	if o.Profile.Cumulative {
+		c.untracked.Accumulate()
+	}
 	return c
 }
 
@@ -172,6 +177,7 @@ func (c *Calls) Hear(p []byte) (h Heard) {
 // messageLocked processes one response message.
 func (c *Calls) messageLocked(h *Heard, frame []byte) {
 	h.Some = true
+	c.heard++
 	m := new(inferencepb.ModelStreamInferResponse)
 	if err := proto.Unmarshal(frame[prefix:], m); err != nil {
 		c.stopTrackingLocked()
@@ -240,7 +246,9 @@ func (c *Calls) failLocked(h *Heard, t *streamRequest, podErr *resume.PodError, 
 	// An invalid request fails before any output, so an error after output is the pod's fault.
 	h.Sick = h.Sick || t.responded
 	alone := !slices.ContainsFunc(c.requests, func(other *streamRequest) bool { return other != t && !other.complete })
-	if podErr.Retryable && alone && c.opts.Resume && !c.opaque && t.text.Refusal() == "" {
+	canResume := podErr.Retryable && c.opts.Resume && t.text.Refusal() == ""
+	canQueue := c.heard == 1 && c.opts.Replay && engine.SaysFull(podErr.Text)
+	if canMove := canResume || canQueue; canMove && alone && !c.opaque {
 		h.Cut, t.podError = podErr, encoded
 		return
 	}

@@ -25,9 +25,9 @@ func (c *Calls) Open(onProgress func()) io.ReadCloser {
 		c.body.closed = true
 	}
 	for _, t := range c.requests {
-		t.sent = false
+		t.sent, t.podError = false, nil
 	}
-	c.in, c.pass, c.draining = nil, 0, false
+	c.in, c.pass, c.heard, c.draining = nil, 0, 0, false
 	clear(c.failed)
 	c.body = &podBody{calls: c, onProgress: onProgress}
 	if c.pumped == nil {

@@ -150,7 +150,8 @@ func (c *Calls) takeUsageLocked(all bool) usage.Tokens {
 	// Untracked responses cannot be told apart by request, so any input count in them is of no use.
 	if output := c.untracked.Tokens().Output; output >= untrackedBatch || all && output > 0 {
 		c.used = c.used.Plus(meter.WithInput(usage.Tokens{Output: output, Estimated: true}, c.untrackedBytes))
-		c.untracked, c.untrackedBytes = meter.Meter{}, 0
+		c.untracked.Reset()
+		c.untrackedBytes = 0
 	}
 	used := c.used
 	c.used = usage.Tokens{}

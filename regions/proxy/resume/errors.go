@@ -87,15 +87,19 @@ func podError(o object) *PodError {
 	if raw == nil || string(raw) == "null" {
 		return nil
 	}
+	var e *PodError
 	if text, ok := asString(raw); ok {
-		return NewPodError(text)
+		e = NewPodError(text)
+	} else {
+		inner, _ := parseObject(raw)
+		if text, ok = asString(inner.value("message")); !ok {
+			text = string(raw)
+		}
+		e = classifyError(text, inner, statusOf(inner))
 	}
-	inner, _ := parseObject(raw)
-	text, ok := asString(inner.value("message"))
-	if !ok {
-		text = string(raw)
+	if engine.SaysFull(e.Text) {
+		e.Code = http.StatusServiceUnavailable
 	}
-	e := classifyError(text, inner, statusOf(inner))
 	if e.Code != 0 {
 		e.JSON = string(o.text)
 	}
@@ -157,7 +161,7 @@ func statusOf(detail object) int {
 // NewPodError classifies a pod's error message.
 func NewPodError(text string) *PodError {
 	retryable := slices.ContainsFunc(retryableMessages, func(part string) bool { return strings.Contains(text, part) })
-	return &PodError{Text: text, Retryable: retryable}
+	return &PodError{Text: text, Retryable: retryable || engine.SaysFull(text)}
 }
 
 // ErrAborted is the error for a response that the engine has dropped, although it ended it in good order.

@@ -34,7 +34,7 @@ type Gathering struct {
 func Gather(p Profile, l Limits, body []byte) (*Gathering, Reason) {
 	s := open(p, l, true, body)
 	switch {
-	case s.request.dialect == nil || !s.request.dialect.folds:
+	case s.request.dialect == nil || !s.request.dialect.folds || p.Coupled:
 		return nil, ReasonOff
 	case s.request.opaque:
 		return nil, s.reason

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
@@ -149,7 +150,7 @@ func (i *Inference) Done() bool { return i.final }
 // Request returns the request for the first pod: the original, or a copy that also asks for
 // token counts and the final marker. Only the marker signals the end of a response.
 func (i *Inference) Request() *inferencepb.ModelInferRequest {
-	if i.session.request.reason != "" {
+	if i.session.request.reason != "" && len(i.session.strip) == 0 {
 		if i.wantsMarker {
 			return i.in
 		}
@@ -274,6 +275,9 @@ func (i *Inference) Response(r *inferencepb.ModelStreamInferResponse) (out *infe
 		i.marked = i.marked || mark
 		if mark && len(in.GetOutputs()) == 0 && !i.wantsMarker {
 			return nil, nil
+		}
+		if len(s.strip) > 0 && len(in.GetOutputs()) > 0 {
+			r = &inferencepb.ModelStreamInferResponse{InferResponse: tensors.Counts(s.strip).HideInCall(in)}
 		}
 		return r, nil
 	}

@@ -60,8 +60,8 @@ var parameters = []Parameter{
 	{Name: "end_id", Profiles: []string{trtllm}},
 	{Name: "pad_id", Profiles: []string{trtllm}},
 	{Name: "return_finish_reason", Profiles: []string{vllm, llmapi}},
-	{Name: "return_num_input_tokens", Profiles: []string{vllm}},
-	{Name: "return_num_output_tokens", Profiles: []string{vllm}},
+	{Name: "return_num_input_tokens", Profiles: generates},
+	{Name: "return_num_output_tokens", Profiles: generates},
 
 	{Name: "stream", Profiles: all, Reason: ReasonUnary, Unless: []string{"true"}},
 	{Name: "echo", Profiles: []string{openai}, Reason: ReasonEcho, Unless: []string{"false"}},

@@ -16,6 +16,13 @@ type Profile struct {
 	// Uncounted means that token counts must not be requested: an older vLLM backend treats those
 	// inputs as sampling parameters. Its streams cannot be resumed once they have text.
 	Uncounted bool
+	// Counted means that the model is known to report token counts. They are then requested even if resumption does
+	// not need them.
+	Counted bool
+	// Coupled means that the model cannot stream.
+	Coupled bool
+	// OmitsPrompt means that a whole response does not begin with the prompt by default.
+	OmitsPrompt bool
 
 	dialect *dialect
 }
@@ -88,7 +95,7 @@ type dialect struct {
 	exclude         string // flag that omits the prompt from the output
 	nested          string // object whose keys act like top-level ones
 	sampling        string // JSON string that holds limit and stops
-	hasReturnInputs bool   // supports the return_* inputs
+	hasReturnInputs bool   // resumption needs the return_* inputs
 	folds           bool   // a generate response can be assembled from events
 	// These are the names of fields in a response event.
 	text, finish, tokens, input string
@@ -122,7 +129,7 @@ var dialects = [...]dialect{
 	},
 	{
 		prompt: "text_input", limit: "max_tokens", stops: "stop_words", kept: true, exclude: "exclude_input_in_output",
-		nested: "parameters", stream: "stream", text: "text_output", stepwise: true,
+		nested: "parameters", stream: "stream", text: "text_output", tokens: "num_output_tokens", input: "num_input_tokens", stepwise: true,
 	},
 	{
 		prompt: "prompt", limit: "max_tokens", stream: "stream", stops: "stop",

@@ -291,13 +291,17 @@ func asStrings(raw []byte) ([]string, bool) {
 	return list, true
 }
 
-// missingFields returns the event fields that resumption needs and the client did not request.
+// missingFields returns the event fields that resumption or billing needs and the client did not request.
 func (r *request) missingFields() []string {
-	if r.reason != "" || r.profile.Uncounted || !r.dialect.hasReturnInputs {
-		return nil
+	var needed, missing []string
+	switch d := r.dialect; {
+	case d == nil, r.profile.Uncounted:
+	case r.reason == "" && d.hasReturnInputs:
+		needed = []string{d.finish, d.tokens, d.input}
+	case r.profile.Counted && !r.many:
+		needed = []string{d.tokens, d.input}
 	}
-	var missing []string
-	for _, field := range []string{r.dialect.finish, r.dialect.tokens, r.dialect.input} {
+	for _, field := range needed {
 		if field != "" && string(r.value(returnPrefix+field)) != "true" {
 			missing = append(missing, field)
 		}

@@ -31,6 +31,7 @@ type Session struct {
 	kept     kept   // values that later pods' events must repeat
 	prefix   string // with Profile.Cumulative, the text from earlier pods
 	pod      string // with Profile.Cumulative, the current pod's text so far
+	previous string // without a profile, the text of the latest event
 	sent     int    // bytes of the current pod's text that were delivered
 
 	blocks     blocks
@@ -87,6 +88,9 @@ func open(p Profile, l Limits, unary bool, body []byte) *Session {
 	s.limits, s.limit, s.many, s.stops = l, r.limit, r.many, r.stops
 	s.reason, s.detail = r.reason, label(r.detail)
 	s.strip = r.missingFields()
+	if p.Cumulative {
+		s.meter.Accumulate()
+	}
 	return s
 }
 
@@ -178,14 +182,14 @@ func (s *Session) Event(event []byte) (out []byte, err error) {
 	}
 	s.mayHaveEnded = s.mayHaveEnded || !ok || a.finish != ""
 	if !ok || d == nil {
-		if s.meterEvent(o, outputSize(o)); s.queue.calls {
+		if s.meterEvent(o, outputSize(o)-s.repeatedText(o)); s.queue.calls {
 			return s.hold(event)
 		}
 		return s.convertUnknown(event, e, o), nil
 	}
 	s.meterDecoded(o, &a)
 	switch {
-	case isAborted(a.finish) && (d.choices || s.reason == "" || len(s.strip) > 0):
+	case isAborted(a.finish) && (d.choices || s.reason == "" || s.addedInputs()):
 		return nil, ErrAborted
 	case s.queue.calls, s.holdsCalls && a.other == ReasonTools:
 		return s.holdChunk(event, o, a)
@@ -431,6 +435,7 @@ func (s *Session) Continue(now time.Time) ([]byte, error) {
 	}
 	if s.request.profile.Cumulative {
 		s.prefix, s.pod, s.sent = string(s.delivered), "", 0
+		s.meter.Accumulate()
 	}
 	return s.request.continued(prefill{text: s.delivered, answers: len(s.delivered) > 0}, left), nil
 }
@@ -464,6 +469,11 @@ func (s *Session) Finish() ([]byte, error) {
 	return out, nil
 }
 
+// addedInputs reports whether the request was changed to get the fields, including the finish reason, that resumption needs.
+func (s *Session) addedInputs() bool {
+	return len(s.strip) > 0 && s.request.reason == "" && s.request.dialect.hasReturnInputs
+}
+
 // lacksUsage reports whether the client asked for usage and has not received it.
 func (s *Session) lacksUsage() bool { return s.request.usage && !s.counted }
 
@@ -485,7 +495,7 @@ func (s *Session) incomplete() bool {
 	case s.reason != "":
 		return false // unknown format, so trust the clean end
 	default:
-		return len(s.strip) > 0 || s.request.wantsFinish
+		return s.addedInputs() || s.request.wantsFinish
 	}
 }
 

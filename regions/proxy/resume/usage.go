@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -70,7 +73,11 @@ func (i *Inference) Usage() usage.Tokens {
 			size = max(size, len(text))
 		}
 	}
-	return meter.WithInput(i.session.Usage(), size) // the prompt is taken to be the largest input
+	t := i.session.Usage()
+	if r := i.session.request; r.dialect != nil {
+		t = tensors.FromCall(i.in).Echo(modelconfig.Family(r.profile.Name), r.profile.OmitsPrompt).Deduct(t)
+	}
+	return meter.WithInput(t, size) // the prompt is taken to be the largest input
 }
 
 // meterEvent counts an event that carries size bytes of output.
@@ -143,6 +150,21 @@ func outputSize(o object) int {
 		return max(1, meter.TextSize(o.text))
 	}
 	return len(o.value("text_output")) - len(`""`)
+}
+
+// repeatedText returns how many bytes of an event repeat the previous one, if no profile tells. That is so for a model
+// that only another region has. It leaves one byte, so that the event still counts.
+func (s *Session) repeatedText(o object) int {
+	raw := o.value("text_output")
+	if s.request.dialect != nil || len(raw) <= len(`""`) {
+		return 0
+	}
+	text, previous := string(raw[1:len(raw)-1]), s.previous
+	s.previous = strings.TrimRight(text, "\uFFFD") // a partial character is replaced later
+	if !strings.HasPrefix(text, previous) {
+		return 0
+	}
+	return min(len(previous), len(text)-1)
 }
 
 // LacksUsage reports whether this is an OpenAI stream that will have no token counts unless the pod is

@@ -81,7 +81,14 @@ agent:
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("timeout", "--foreground", "300", rhumb, "agent", "--config", file)
+	runGateway(t, gateway, rhumb, "agent", "--config", file)
+	return gateway
+}
+
+// runGateway runs a command until the test ends, and waits until its gateway is ready.
+func runGateway(t *testing.T, gateway string, command ...string) {
+	t.Helper()
+	cmd := exec.Command("timeout", append([]string{"--foreground", "300"}, command...)...)
 	var log bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -101,5 +108,4 @@ agent:
 		}
 	})
 	await(t, target{http: gateway, exited: exited})
-	return gateway
 }

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -28,6 +29,8 @@ type target struct {
 	// terminate sends SIGTERM; exited is then closed when the server is gone.
 	terminate func()
 	exited    <-chan struct{}
+	// kill ends a real server at once.
+	kill func()
 	// failInBand makes streams fail after the given number of responses, until the returned
 	// function is called. On a real server, the request itself triggers the failure.
 	failInBand func(responses int) (undo func())
@@ -102,19 +105,25 @@ func simulate(t *testing.T, exitTimeout time.Duration) target {
 // minutes by itself.
 func launch(t *testing.T, exitTimeout time.Duration) target {
 	t.Helper()
+	return launchWith(t, exitTimeout, repository(t), "llama", "streamed", "slow", "trt", "counted", "queue")
+}
+
+// launchWith is like launch for the given models of a repository.
+func launchWith(t *testing.T, exitTimeout time.Duration, root string, models ...string) target {
+	t.Helper()
 	ports := freePorts(t, 3)
 	memory := "conformance_" + ports[0] + "_" // prefix of shared memory files, which a killed server leaks
 	tg := target{http: "127.0.0.1:" + ports[0], metrics: "127.0.0.1:" + ports[1], grpc: "127.0.0.1:" + ports[2]}
 	args := []string{
 		"--foreground", "--kill-after=60", "600", filepath.Join(*tritonDir, "tritonserver"),
-		"--model-repository=" + repository(t), "--model-control-mode=explicit", "--disable-auto-complete-config",
+		"--model-repository=" + root, "--model-control-mode=explicit", "--disable-auto-complete-config",
 		"--http-address=127.0.0.1", "--http-port=" + ports[0],
 		"--metrics-address=127.0.0.1", "--metrics-port=" + ports[1],
 		"--grpc-address=127.0.0.1", "--grpc-port=" + ports[2],
 		fmt.Sprintf("--exit-timeout-secs=%d", int(exitTimeout.Seconds())),
 		"--backend-config=python,shm-region-prefix-name=" + memory,
 	}
-	for _, name := range []string{"llama", "streamed", "slow", "trt", "counted", "queue"} {
+	for _, name := range models {
 		args = append(args, "--load-model="+name)
 	}
 	cmd := exec.Command("timeout", args...)
@@ -129,9 +138,12 @@ func launch(t *testing.T, exitTimeout time.Duration) target {
 		defer close(exited)
 		_ = cmd.Wait() // ProcessState has the exit status
 	}()
-	t.Cleanup(func() {
+	tg.kill = sync.OnceFunc(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // may have exited already
 		<-exited
+	})
+	t.Cleanup(func() {
+		tg.kill()
 		left, _ := filepath.Glob("/dev/shm/" + memory + "*") // the pattern is well formed
 		for _, file := range left {
 			_ = os.Remove(file)

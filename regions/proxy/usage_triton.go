@@ -1,0 +1,207 @@
+package proxy
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+)
+
+// This file counts the responses of Triton's text models that arrive in one piece.
+
+const (
+	// grpcPrefix is the size of a gRPC message's compression flag and length.
+	grpcPrefix = 5
+	// maxEdited is how many bytes of a response are held to remove token counts from it.
+	maxEdited = 4 << 20
+
+	jsonSizeHeader = "Inference-Header-Content-Length"
+)
+
+// isForTextModel reports whether the request is an inference on a KServe port, for a model with a profile.
+func (x *exchange) isForTextModel() bool {
+	name := x.route.Profile.Name
+	return name != "" && name != resume.OpenAI().Name && x.req.Frontend != regions.OpenAI && !x.req.Aside
+}
+
+// infersText reports whether it is such a request to the infer path.
+func (x *exchange) infersText() bool {
+	return x.isForTextModel() && strings.HasSuffix(x.in.URL.Path, "/infer")
+}
+
+// prepareCounting notes whether the response will begin with the prompt. If the model offers token counts that nothing
+// else asks for, it returns those, and a body that asks for them.
+func (x *exchange) prepareCounting() (tensors.Counts, payload) {
+	if !x.isForTextModel() || x.fleet != nil || x.duplex() || !x.body.Whole() || x.body.Length() > maxMeteredCall {
+		return nil, nil
+	}
+	if s := x.stream; s != nil && (s.object != nil || s.Refusal() == "") {
+		return nil, nil // the pod streams, which leaves the prompt out
+	}
+	body, err := io.ReadAll(x.body.Content())
+	if err != nil {
+		return nil, nil // sending it fails too
+	}
+	var values tensors.Values
+	call := new(inferencepb.ModelInferRequest)
+	switch {
+	case x.unaryCall() && decodeMessage(body, call):
+		values = tensors.FromCall(call)
+	case x.infersText():
+		values = tensors.FromInfer(body, jsonSize(x.in.Header), "inputs")
+	case x.generates():
+		values = tensors.FromGenerate(body)
+	}
+	profile := x.route.Profile
+	if x.echo = values.Echo(modelconfig.Family(profile.Name), profile.OmitsPrompt); x.unary() {
+		x.echo = x.echo.Escaped()
+	}
+	switch missing := values.MissingCounts(); {
+	case !profile.Counted, missing == nil:
+	case x.unary():
+		return missing, &countingBody{data: missing.AskGenerate(body)}
+	case x.unaryCall():
+		missing.AskCall(call)
+		return missing, &countingBody{data: encodeMessage(call)}
+	case x.infersText():
+		asking, size := missing.AskInfer(body, jsonSize(x.in.Header))
+		return missing, &countingBody{asking, size}
+	}
+	return nil, nil
+}
+
+// hideCounts removes the counts that the client did not ask for from a response.
+func (x *exchange) hideCounts(res *http.Response, counts tensors.Counts) {
+	if res.StatusCode != http.StatusOK {
+		return
+	}
+	edited := &editedBody{ReadCloser: res.Body}
+	if res.Body = edited; x.unaryCall() { // it is read after its headers are sent, which must not announce its trailers
+		edited.edit = func(body []byte) []byte {
+			if m := new(inferencepb.ModelInferResponse); decodeMessage(body, m) {
+				return encodeMessage(counts.HideInCall(m))
+			}
+			return body
+		}
+		return
+	}
+	edited.edit = func(body []byte) (out []byte) {
+		if x.unary() {
+			out = counts.HideInGenerate(body)
+		} else {
+			x.current.meterMessage() // while the header still describes it
+			var size int
+			out, size = counts.HideInInfer(body, jsonSize(res.Header))
+			updateJSONSize(res.Header, size)
+		}
+		if res.ContentLength > 0 {
+			res.ContentLength -= int64(len(body) - len(out))
+			res.Header.Set("Content-Length", strconv.FormatInt(res.ContentLength, 10))
+		}
+		return out
+	}
+	edited.load()
+}
+
+// meterMessage counts the infer response or the gRPC message that meterBody has kept.
+func (a *attempt) meterMessage() {
+	message := a.message
+	if a.message = nil; len(message) == 0 {
+		return
+	}
+	if m := new(inferencepb.ModelInferResponse); a.x.req.Frontend == regions.GRPC {
+		if decodeMessage(message, m) {
+			a.meter.Tensors(m)
+		}
+	} else if size, input, output := tensors.FromInfer(message, jsonSize(a.res.Header), "outputs").Output(); size > 0 {
+		a.meter.Reset() // it has scanned only the JSON, in case the response is too long to keep
+		a.meter.Event(size)
+		a.meter.Step(input, output)
+	}
+}
+
+// jsonSize returns the length of the JSON that precedes the binary data of an infer body, or 0.
+func jsonSize(h http.Header) int {
+	n, _ := strconv.Atoi(h.Get(jsonSizeHeader))
+	return n
+}
+
+// updateJSONSize replaces that length, if the message has one.
+func updateJSONSize(h http.Header, n int) {
+	if jsonSize(h) > 0 {
+		h.Set(jsonSizeHeader, strconv.Itoa(n))
+	}
+}
+
+// describeInfer adjusts the headers of an infer request whose response is to be counted.
+func (a *attempt) describeInfer(h http.Header) {
+	if !a.x.infersText() {
+		return
+	}
+	h.Set("Accept-Encoding", "identity")
+	if b, ok := a.sent.(*countingBody); ok {
+		updateJSONSize(h, b.jsonSize)
+	}
+}
+
+// decodeMessage decodes a body that is one uncompressed gRPC message.
+func decodeMessage(body []byte, m proto.Message) bool {
+	isOne := len(body) > grpcPrefix && body[0] == 0 && int(binary.BigEndian.Uint32(body[1:])) == len(body)-grpcPrefix
+	return isOne && proto.Unmarshal(body[grpcPrefix:], m) == nil
+}
+
+func encodeMessage(m proto.Message) []byte {
+	body, _ := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcPrefix), m) // it was decoded, so it is valid
+	binary.BigEndian.PutUint32(body[1:], uint32(len(body)-grpcPrefix))
+	return body
+}
+
+// countingBody is a request body that asks for token counts.
+type countingBody struct {
+	data     []byte
+	jsonSize int // of an infer request
+}
+
+func (b *countingBody) Open(func()) io.ReadCloser { return io.NopCloser(bytes.NewReader(b.data)) }
+func (b *countingBody) Length() int64             { return int64(len(b.data)) }
+func (b *countingBody) Whole() bool               { return true }
+
+// editedBody passes the first maxEdited bytes of a body through a function.
+type editedBody struct {
+	io.ReadCloser
+	edit  func([]byte) []byte // nil once it has run
+	start []byte              // the unread part of its result
+	err   error               // what ended the body, if it has ended
+}
+
+func (b *editedBody) load() {
+	if b.edit != nil {
+		if b.start, b.err = io.ReadAll(io.LimitReader(b.ReadCloser, maxEdited)); b.err == nil && len(b.start) < maxEdited {
+			b.err = io.EOF
+		}
+		b.start, b.edit = b.edit(b.start), nil
+	}
+}
+
+func (b *editedBody) Read(p []byte) (int, error) {
+	switch b.load(); {
+	case len(b.start) > 0:
+		n := copy(p, b.start)
+		b.start = b.start[n:]
+		return n, nil
+	case b.err != nil:
+		return 0, b.err
+	default:
+		return b.ReadCloser.Read(p)
+	}
+}
