@@ -137,10 +137,10 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 		return
 	}
 	load := s.streamLoad(now)
-	s.doubt = s.doubt.after(now, s.compareQueue(now, load, f.Waiting, o))
+	s.judgeGauges(now, s.compareQueue(now, load, f.Waiting, o))
 	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
 	if s.doubt.holds(now) {
-		load.Running, load.Waiting, s.gauged = -1, -1, time.Time{} // inferQueue takes over
+		load.Running, load.Waiting = -1, -1
 	}
 	if e.Reported(now, s.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
 		s.gauged = now
@@ -191,7 +191,7 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
 		s.estimator.Filled(now, s.running(now))
 		load.Running = max(capacity.MinInferred, load.Running-load.Running/10)
-	case load.Waiting >= max(minOverdue, load.Running/8):
+	case isBacklog(load):
 		s.estimator.Backlogged(now, s.running(now))
 		return
 	case load.Waiting > 0:
@@ -202,6 +202,9 @@ func (s *backend) inferQueue(now time.Time, o *Options) {
 	}
 	s.estimator.Queue = s.estimator.Queue.Queue(load, now)
 }
+
+// isBacklog reports whether too many streams are overdue for each to have a reason of its own.
+func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverdue, streams.Running/8) }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.

@@ -147,6 +147,24 @@ func TestLateFirstTokensOverruleGaugesThatClaimRoom(t *testing.T) {
 	}
 }
 
+// In a long queue, the prompts ahead of each stream could explain its wait.
+func TestHiddenBacklogProvesNoSize(t *testing.T) {
+	p := inferring("a=llama")
+	runStreams(t, p, 40)
+	var queue []*pool.Lease
+	for range 40 {
+		queue = append(queue, openStream(t, p, epoch))
+	}
+	for _, l := range queue[:30] {
+		l.Began(epoch, 3*time.Second, 1000)
+	}
+	for d := time.Second; d <= 4*time.Second; d += time.Second {
+		p.Learn(at(d), "a", "llama", regions.Facts{Active: 80, Generated: int64(d), At: at(d)})
+		p.Tick(at(d))
+	}
+	wantShow(t, p, "a/llama ready 80/70")
+}
+
 // The pod with the fewest requests must not get a whole burst, since it reads one prompt at a time.
 func TestBurstIsSpread(t *testing.T) {
 	p := ready("a=llama:64 b=llama:64 c=llama:64")

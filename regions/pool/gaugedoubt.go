@@ -3,6 +3,7 @@ package pool
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
@@ -29,14 +30,27 @@ const (
 // compareQueue compares the reported length of the pod's queue with the result of [backend.streamLoad].
 func (s *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
 	isGenerating := s.streaming > 0 && s.stall.silent < silentAfter && !s.mayAwaitLoad(now)
+	showsQueue := streams.Stalled || isBacklog(streams)
 	isRouter := s.workers != nil // one worker's queue does not fill the pool
 	switch {
-	case !o.Infer, !streams.Stalled, !isGenerating, isRouter, reported < 0:
+	case !o.Infer, !showsQueue, !isGenerating, isRouter, reported < 0:
 		return noQueueSeen
 	case streams.Waiting > hiddenFactor*reported:
 		return queueHidden
 	default:
 		return queueReported
+	}
+}
+
+// judgeGauges records that evidence. When doubt begins, the pod is full at what it runs, whatever size the gauges
+// had seemed to prove.
+func (s *backend) judgeGauges(now time.Time, evidence queueEvidence) {
+	wereBelieved := !s.doubt.holds(now)
+	if s.doubt = s.doubt.after(now, evidence); wereBelieved && s.doubt.holds(now) {
+		s.gauged = time.Time{} // inferQueue takes over
+		s.estimator.Queue = slots.Limit{}
+		s.estimator.Restore(now, capacity.Proof{})
+		s.estimator.Filled(now, s.running(now))
 	}
 }
 
