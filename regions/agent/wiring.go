@@ -25,6 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
 	"github.com/rhumb-lb/rhumb/regions/internal/profiles"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/probe"
@@ -209,7 +210,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Region = o.Region
 	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months
 	a.providers = a.newProviders(parts)
-	a.providers.TrackSubjects(series.SweeperOf(o.Registry))
+	provider.TrackSubjects(a.providers, series.SweeperOf(o.Registry))
 	gw.Providers = a.providers
 	gw.Fields = &a.fields
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/provider"
 )
 
 // trackSubjects tells the sweeper which models and keys exist, for the metrics of all components.
@@ -19,7 +20,7 @@ func (g *Gateway) trackSubjects(sweeper *series.Sweeper) {
 // modelExists reports whether a label names a route, or a model of any region or provider, with or without pods.
 func (g *Gateway) modelExists(label string) bool {
 	name, table := regions.ModelName(label), g.namesUnder(g.policy.Load())
-	isHosted := g.opts.Providers != nil && g.opts.Providers.Lists(name)
+	isHosted := g.opts.Providers != nil && provider.Lists(g.opts.Providers, name)
 	return label == otherModel || isHosted || table.Resolve(name) != nil || table.Routes()[name] != nil
 }
 

@@ -26,7 +26,7 @@ func newMetrics(reg prometheus.Registerer) (m metrics) {
 }
 
 // TrackSubjects makes the sweeper delete the series of removed providers.
-func (s *Set) TrackSubjects(sweeper *series.Sweeper) {
+func TrackSubjects(s *Set, sweeper *series.Sweeper) {
 	sweeper.Define("provider", func(name string) bool { return (*s.byName.Load())[name] != nil })
 	sweeper.Track(s.metrics.requests, s.metrics.tokens)
 }

@@ -92,7 +92,7 @@ func (s *Set) Models(names []string, residency regions.Residency) (all []regions
 }
 
 // Lists reports whether any provider has a model.
-func (s *Set) Lists(model regions.ModelName) bool {
+func Lists(s *Set, model regions.ModelName) bool {
 	for _, p := range *s.byName.Load() {
 		if _, listed := p.Models[model]; listed {
 			return true
