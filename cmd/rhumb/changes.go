@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
@@ -40,6 +41,11 @@ func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*co
 		c.Keep = c.keepOrWarn
 		if f.as != "" {
 			c.KeysFile = scaffold.KeysOf(f.as).APIKeys()
+		}
+		if member := home.FindMember(); member != "" && home.IsAbsent(c.KeysFile) && !namesAdmin(cmd) {
+			if keys := scaffold.Keys(member); home.SameFile(keys.Path(scaffold.AdminTokenFile), f.daemon.TokenFile) {
+				c.KeysFile = keys.APIKeys() // the daemon is this joined machine's own
+			}
 		}
 		if signs := cmd.Flag("wait") != nil; signs {
 			if err := c.loadSigner(); err != nil {

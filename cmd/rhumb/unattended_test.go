@@ -74,7 +74,8 @@ func joinLine(inviter *testProcess, m *testMachine) string {
 }
 
 func TestUntouchedFleetWorksAfterTwentyYears(t *testing.T) {
-	withTutorialFleet(t, func(l *lifecycle, us, _, _ *testMachine) {
+	withTutorialFleet(t, func(l *lifecycle, us, eu, _ *testMachine) {
+		l.expectOutput(eu, "keys list", exitOK, "default")
 		token := l.newToken(us, "app")
 		l.stop(l.machines...)
 		<-time.After(7300 * day)

@@ -19,7 +19,7 @@ import (
 // Recover makes change create a fleet from the files of this joined machine, and returns their directory.
 func Recover(change *scaffold.Change) (dir string, err error) {
 	if dir = home.FindMember(); dir == "" {
-		return "", fmt.Errorf("this machine has joined no fleet; run this with sudo, or with the member's $%s", home.Variable)
+		return "", fmt.Errorf("found no files of rhumb join; use sudo or the member's $%s, or see docs/recovery.md for Helm and copied files", home.Variable)
 	}
 	files := home.ChangesOfMember(dir)
 	if len(files) == 0 {
@@ -37,7 +37,7 @@ func Recover(change *scaffold.Change) (dir string, err error) {
 }
 
 // CheckSeed returns an error if the joined machine in dir holds changes that the seed of a recovered fleet lacks. It then writes
-// those to a file for the operator, since nobody else may sign them.
+// those to a file for the operator, who alone can sign them.
 func CheckSeed(dir string, seed *gossip.ChangeBatch) error {
 	own, err := gossip.ReadChanges(home.ChangesOfMember(dir)...)
 	if err != nil {
