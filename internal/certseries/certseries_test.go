@@ -15,10 +15,10 @@ const day = 24 * time.Hour
 
 var start = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func issue(t testing.TB, seed byte, days time.Duration) (certificates [][]byte, keyPEM []byte) {
+func issue(t testing.TB, seed byte, days int) (certificates [][]byte, keyPEM []byte) {
 	t.Helper()
 	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
-	for _, p := range Plan(start, start.Add(days*day)) {
+	for _, p := range Plan(start, start.AddDate(0, 0, days)) {
 		template := &x509.Certificate{NotBefore: p.NotBefore, NotAfter: p.NotAfter}
 		der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 		if err != nil {

@@ -63,7 +63,7 @@ func specOfConfigs(dir string) (*Spec, error) {
 	}
 	if cfg, err := config.Load(filepath.Join(dir, "director.yaml"), config.Source{SkipFiles: true}); err == nil {
 		s.Zone = hostName(cfg.Zone.Name)
-		s.Serial = uint32(cfg.Zone.Serial)
+		s.Serial = cfg.Zone.Serial
 	}
 	return &s, nil
 }

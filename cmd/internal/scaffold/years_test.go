@@ -35,8 +35,8 @@ func TestDefaultCertificatesLastForDecades(t *testing.T) {
 	endpoint, err := regions.ParseEndpoint("http://rhumb-agent:8000")
 	d.must(err)
 	d.must(WriteClusterKeys(d.file("cluster"), fleet.Grant{Endpoints: []regions.Endpoint{endpoint}}, start))
-	for _, days := range []time.Duration{0, 366, 821, 3660, 7300, 36000} {
-		now := start.Add(days * day)
+	for _, days := range []int{0, 366, 821, 3660, 7300, 36000} {
+		now := start.AddDate(0, 0, days)
 		for _, name := range []string{"keys/us-east", "keys/ns1", "keys/operator", "cluster/local", "cluster/ns1", "cluster/operator"} {
 			d.must(checkMember(d.file(filepath.Dir(name)), filepath.Base(name), now))
 		}
