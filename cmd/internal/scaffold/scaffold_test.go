@@ -106,8 +106,8 @@ func TestMachinesAreValidAndSafe(t *testing.T) {
 	for _, name := range []string{"us-east/agent", "no/agent", "ns1/director", "ns2/director"} {
 		cfg, err := config.Load(d.file("machines/"+name+".yaml"), config.Source{Now: func() time.Time { return start }})
 		d.must(err)
-		if a := cfg.Agent; a != nil && (a.Auth.Mode != "keys" || a.Models[0].Resume != "on" || a.TLS.CertFile == "" || len(cfg.Gossip.Links) != 2) {
-			t.Errorf("%s lacks API keys, resume, TLS or links: %+v, %+v", name, a, cfg.Gossip)
+		if a := cfg.Agent; a != nil && (a.Auth.Mode != "keys" || a.TLS.CertFile == "" || len(cfg.Gossip.Links) != 2) {
+			t.Errorf("%s lacks API keys, TLS or links: %+v, %+v", name, a, cfg.Gossip)
 		}
 		if cfg.Director != nil && (!cfg.Director.Redirect.Tickets || len(cfg.Gossip.Seeds) != 1) {
 			t.Errorf("%s lacks tickets or its peer: %+v, %+v", name, cfg.Director.Redirect, cfg.Gossip)
@@ -392,6 +392,19 @@ func TestLatencyRecords(t *testing.T) {
 		got := strings.Join(strings.Fields(d.files()["dns/route53-latency/regions/"+region+".json"]), "")
 		if got = strings.ReplaceAll(got, "inference.example.com", "ZONE"); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %s, want %s", region, got, want)
+		}
+	}
+}
+
+// Stock models keep version 1 when their weights change. Earlier releases saved a profile for every model, and their
+// fleets must go on resuming.
+func TestVersionIsTrustedOnlyWithAProfile(t *testing.T) {
+	files := newDirectory(t).files()
+	for _, name := range []string{"machines/us-east/agent.yaml", "us-east/values.yaml"} {
+		for _, want := range []string{`- {name: "llama"}`, `profile: "openai", resume: "on"}`} {
+			if !strings.Contains(files[name], want) {
+				t.Errorf("%s lacks %s:\n%s", name, want, files[name])
+			}
 		}
 	}
 }
