@@ -115,21 +115,23 @@ func (m *Meter) Tensors(r *inferencepb.ModelInferResponse) {
 			}
 			m.Event(size)
 		case "num_input_tokens":
-			input = firstNumber(raw, out.GetContents())
+			input = sumOf(raw, out.GetContents())
 		case "num_output_tokens":
-			output = firstNumber(raw, out.GetContents())
+			output = sumOf(raw, out.GetContents())
 		}
 	}
 	m.Step(input, output)
 }
 
-// firstNumber returns the first element of a UINT32 tensor, or 0 if it is not a plausible count.
-func firstNumber(raw []byte, typed *inferencepb.InferTensorContents) int {
-	var n uint32
-	if list := typed.GetUintContents(); len(list) > 0 {
-		n = list[0]
-	} else if len(raw) >= 4 {
-		n = binary.LittleEndian.Uint32(raw)
+// sumOf returns the total of a UINT32 tensor, which has an element for each prompt or choice. It returns 0 if that is
+// not a plausible count.
+func sumOf(raw []byte, typed *inferencepb.InferTensorContents) int {
+	var n uint64
+	for _, element := range typed.GetUintContents() {
+		n += uint64(element)
+	}
+	for ; len(raw) >= 4; raw = raw[4:] {
+		n += uint64(binary.LittleEndian.Uint32(raw))
 	}
 	if n > maxCount {
 		return 0

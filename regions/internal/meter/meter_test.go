@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -142,4 +143,15 @@ func FuzzAttachments(f *testing.F) {
 			t.Fatalf("%d bytes count and %d were passed on, want %d", got.Size, counted.Len(), len(want))
 		}
 	})
+}
+
+func TestTensorsCountEveryChoice(t *testing.T) {
+	var m Meter
+	m.Tensors(&inferencepb.ModelInferResponse{
+		Outputs:           []*inferencepb.ModelInferResponse_InferOutputTensor{{Name: "num_input_tokens"}, {Name: "num_output_tokens"}},
+		RawOutputContents: [][]byte{{5, 0, 0, 0}, {7, 0, 0, 0, 9, 0, 0, 0}},
+	})
+	if got := m.Tokens(); got != (usage.Tokens{Input: 5, Output: 16}) {
+		t.Errorf("got %+v", got)
+	}
 }
