@@ -110,6 +110,9 @@ type attempt struct {
 
 func newAttempt(x *exchange, to place.Place, body payload) *attempt {
 	a := &attempt{x: x, dest: to, begun: x.proxy.opts.Now()}
+	if x.counting != nil && to.Pod != nil { // a peer's model may lack the inputs, so the peer adds them
+		body = x.counting
+	}
 	a.sent = a.withOwnName(body)
 	a.kind = a.destinationKind()
 	a.scheme, a.host = to.Address(x.req.Frontend)

@@ -144,7 +144,7 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 	y := &exchange{
 		proxy: x.proxy, limits: x.limits, in: x.in, path: x.path, w: x.w, req: x.req, route: x.route, body: x.body,
 		prompt: x.prompt, begun: x.begun, continued: x.continued, known: true, produced: x.produced, final: true,
-		account: &meter.Account{Shape: x.account.Shape, Arrived: x.account.Arrived},
+		account: &meter.Account{Shape: x.account.Shape, Arrived: x.account.Arrived}, counting: x.counting,
 	}
 	y.modelSeries = x.modelSeries // x may take over the attempt, and must lower the same gauge
 	y.policy = x.policy.Fork(&y.search)

@@ -62,6 +62,7 @@ type exchange struct {
 	// These fields are for the request's record; see usage.go.
 	account  *meter.Account
 	echo     tensors.Echo
+	counting *countingBody // what pods get in place of body, or nil
 	adopted  *stream       // a stream that the request did not ask for, or nil
 	written  bool          // an attempt may have sent part of the request
 	probed   bool          // a pod has read the prompt for a caller's handover
@@ -73,7 +74,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
-	x.account.Delegated = req.From != "" && in.Header.Get(usageHeader) == delegatedUsage
+	x.account.Delegated = x.originAsks(delegatedUsage)
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
@@ -93,10 +94,7 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	if x.stream = x.newStream(); x.stream != nil {
 		body = x.stream
 	}
-	counts, asking := x.prepareCounting()
-	if counts != nil {
-		body = asking
-	}
+	x.prepareCounting()
 	defer x.body.Forget()
 	if x.req.Same != (regions.Fingerprint{}) {
 		// The caller continues a stream, and can try another region instead of waiting for these weights.
@@ -113,8 +111,9 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	}
 	if err != nil || res.StatusCode >= http.StatusBadRequest {
 		x.rememberKill()
-	} else if counts != nil {
-		x.hideCounts(res, counts)
+	} else {
+		x.learnEcho(res.Header)
+		x.hideCounts(res)
 	}
 	return res, err
 }

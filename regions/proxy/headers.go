@@ -136,6 +136,7 @@ func (x *exchange) editResponse(res *http.Response) {
 			}
 		}
 		x.reportLoad(a, res.Header)
+		x.shareEcho(res)
 		res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
 		if x.proxy.opts.ExposePod {
 			res.Header.Set(PodHeader, string(a.dest.PodID()))

@@ -58,6 +58,7 @@ func (a *attempt) request() *http.Request {
 	}
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(a.slots())
+		x.stream.calls.DelegateCounts(a.dest.Pod == nil)
 	}
 	// A chunked body has been stored by now, and is sent with its length.
 	req.Body, req.ContentLength = a.openBody(), body.Length()

@@ -16,10 +16,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// usageHeader asks a peer region to end an OpenAI stream with its token counts. The peer knows how to
-// get them from its engine, whereas this region does not know what the engine is.
-// With the value runningUsage, it also asks for running counts. With delegatedUsage, it asks the peer to record the tokens.
-const usageHeader, runningUsage, delegatedUsage = "Rhumb-Usage", "running", "record"
+// usageHeader asks a peer region for help with counting tokens. The peer knows how to get counts from its engine, whereas
+// this region does not know what the engine is. With any value, the peer ends an OpenAI stream with its counts.
+const usageHeader = "Rhumb-Usage"
+
+// The values of usageHeader in a request, with what they ask of the peer.
+const (
+	runningUsage   = "running" // send running counts too
+	delegatedUsage = "record"  // record the tokens
+	tensorUsage    = "tensors" // leave the counts of Triton's model in the response
+	echoUsage      = "echo"    // say how Triton's model repeats prompts; see shareEcho
+)
+
+// originAsks reports whether the request has spilled over from a region that sent this value of usageHeader.
+func (x *exchange) originAsks(value string) bool {
+	return x.req.From != "" && x.in.Header.Get(usageHeader) == value
+}
 
 // askPeerForUsage adds usageHeader to a request that spills over. Tensors can be counted only with the model's
 // profile, which the peer may have although this region does not.
@@ -29,6 +41,10 @@ func (a *attempt) askPeerForUsage(h http.Header) {
 		h.Set(usageHeader, runningUsage)
 	case x.req.Frontend != regions.OpenAI && x.stream == nil && !x.readsText():
 		h.Set(usageHeader, delegatedUsage)
+	case x.counting != nil:
+		h.Set(usageHeader, tensorUsage)
+	case x.lacksEchoRule():
+		h.Set(usageHeader, echoUsage)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
@@ -40,21 +41,19 @@ func (x *exchange) infersText() bool {
 }
 
 // prepareCounting notes whether the response will begin with the prompt. If the model offers token counts that nothing
-// else asks for, it returns those, and a body that asks for them.
-func (x *exchange) prepareCounting() (tensors.Counts, payload) {
-	if !x.isForTextModel() || x.fleet != nil || x.duplex() || !x.body.Whole() || x.body.Length() > maxMeteredCall {
-		return nil, nil
+// else asks for, it prepares a body that asks for them.
+func (x *exchange) prepareCounting() {
+	if !x.isForTextModel() || x.fleet != nil || x.duplex() {
+		return
 	}
 	if s := x.stream; s != nil && (s.object != nil || s.Refusal() == "") {
-		return nil, nil // the pod streams, which leaves the prompt out
+		return // the pod streams, which leaves the prompt out
 	}
-	body, err := io.ReadAll(x.body.Content())
-	if err != nil {
-		return nil, nil // sending it fails too
-	}
+	body := x.meteredBody()
 	var values tensors.Values
 	call := new(inferencepb.ModelInferRequest)
 	switch {
+	case body == nil:
 	case x.unaryCall() && decodeMessage(body, call):
 		values = tensors.FromCall(call)
 	case x.infersText():
@@ -63,28 +62,74 @@ func (x *exchange) prepareCounting() (tensors.Counts, payload) {
 		values = tensors.FromGenerate(body)
 	}
 	profile := x.route.Profile
-	if x.echo = values.Echo(modelconfig.Family(profile.Name), profile.OmitsPrompt); x.unary() {
-		x.echo = x.echo.Escaped()
-	}
+	x.expectEcho(values.Echo(modelconfig.Family(profile.Name), profile.OmitsPrompt))
 	switch missing := values.MissingCounts(); {
 	case !profile.Counted, missing == nil:
 	case x.unary():
-		return missing, &countingBody{data: missing.AskGenerate(body)}
+		x.counting = &countingBody{added: missing, data: missing.AskGenerate(body)}
 	case x.unaryCall():
 		missing.AskCall(call)
-		return missing, &countingBody{data: encodeMessage(call)}
+		x.counting = &countingBody{added: missing, data: encodeMessage(call)}
 	case x.infersText():
 		asking, size := missing.AskInfer(body, jsonSize(x.in.Header))
-		return missing, &countingBody{asking, size}
+		x.counting = &countingBody{added: missing, data: asking, jsonSize: size}
 	}
-	return nil, nil
+}
+
+// meteredBody returns the request's body, or nil if it is too long or cannot be read.
+func (x *exchange) meteredBody() []byte {
+	if !x.body.Whole() || x.body.Length() > maxMeteredCall {
+		return nil
+	}
+	body, err := io.ReadAll(x.body.Content())
+	if err != nil {
+		return nil // sending it fails too
+	}
+	return body
+}
+
+// expectEcho sets what is deducted from the response's output.
+func (x *exchange) expectEcho(e tensors.Echo) {
+	if x.echo = e; x.unary() {
+		x.echo = e.Escaped()
+	}
+}
+
+// lacksEchoRule reports whether this region bills a response that may begin with the prompt, and has no profile to tell.
+func (x *exchange) lacksEchoRule() bool { return x.generates() && x.route.Profile.Name == "" }
+
+// omitsPromptSuffix follows the family in a response's usageHeader if the model does not repeat prompts by default.
+const omitsPromptSuffix = ";omits-prompt"
+
+// shareEcho describes the model to a region that has asked for that.
+func (x *exchange) shareEcho(res *http.Response) {
+	if !x.originAsks(echoUsage) || !x.isForTextModel() || res.StatusCode != http.StatusOK {
+		return
+	}
+	rule := x.route.Profile.Name
+	if x.route.Profile.OmitsPrompt {
+		rule += omitsPromptSuffix
+	}
+	res.Header.Set(usageHeader, rule)
+}
+
+// learnEcho takes that description out of a peer's response.
+func (x *exchange) learnEcho(h http.Header) {
+	if !x.lacksEchoRule() || x.current.kind != retry.Peer {
+		return
+	}
+	if family, omitsPrompt := strings.CutSuffix(h.Get(usageHeader), omitsPromptSuffix); family != "" {
+		h.Del(usageHeader)
+		x.expectEcho(tensors.FromGenerate(x.meteredBody()).Echo(modelconfig.Family(family), omitsPrompt))
+	}
 }
 
 // hideCounts removes the counts that the client did not ask for from a response.
-func (x *exchange) hideCounts(res *http.Response, counts tensors.Counts) {
-	if res.StatusCode != http.StatusOK {
+func (x *exchange) hideCounts(res *http.Response) {
+	if x.counting == nil || x.originAsks(tensorUsage) || res.StatusCode != http.StatusOK {
 		return
 	}
+	counts := x.counting.added
 	edited := &editedBody{ReadCloser: res.Body}
 	if res.Body = edited; x.unaryCall() { // it is read after its headers are sent, which must not announce its trailers
 		edited.edit = func(body []byte) []byte {
@@ -168,6 +213,7 @@ func encodeMessage(m proto.Message) []byte {
 
 // countingBody is a request body that asks for token counts.
 type countingBody struct {
+	added    tensors.Counts
 	data     []byte
 	jsonSize int // of an infer request
 }

@@ -51,6 +51,8 @@ type Calls struct {
 	aliases   int
 	clientErr error // error that ended the client's side; io.EOF for a half-close
 
+	delegates bool // see DelegateCounts
+
 	used usage.Tokens // tokens of finished requests that TakeUsage has not returned yet
 	// untracked and untrackedBytes measure the responses and the size of requests that were not parsed.
 	untracked      meter.Meter

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
@@ -26,6 +27,7 @@ type streamRequest struct {
 	podError  []byte // the pod's error, encoded for the client
 	// complete means that the client's response is complete although the pod is still generating.
 	complete bool
+	optional tensors.Counts // see optionalCounts
 
 	target   *streamRequest // the request that this one cancels
 	canceled bool           // set on a cancellation and on its target

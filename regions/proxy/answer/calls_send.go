@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
@@ -172,7 +173,7 @@ func (c *Calls) nextLocked() []byte {
 			c.held++
 		}
 		t.sent = true
-		return t.frame
+		return c.frameLocked(t)
 	}
 	out := c.unparsed
 	c.unparsed = nil
@@ -281,7 +282,12 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 	} else {
 		m.Id = c.aliasLocked(m.GetId())
 	}
-	if t.id = m.GetId(); t.id != t.clientID {
+	delegated := tensors.TakeDelegated(m)
+	if c.opts.Profile.Counted {
+		delegated.AskCall(m)
+	}
+	t.optional = c.optionalCounts(m)
+	if t.id = m.GetId(); t.id != t.clientID || delegated != nil {
 		t.frame = appendMessage(nil, m)
 	}
 	t.text = resume.OpenInference(c.opts.Profile, c.opts.Limits, m)

@@ -119,8 +119,9 @@ func stockConfigs(weights string) map[string]string {
 	return all
 }
 
-// launchStock starts a real server with the stock models, and also returns its repository.
-func launchStock(t *testing.T) (target, string) {
+// launchStock starts the nth real server with the stock models, and also returns its repository. The server has
+// Triton's default ports, on a loopback address that depends on n and on this process.
+func launchStock(t *testing.T, n int) (target, string) {
 	t.Helper()
 	root := t.TempDir()
 	code, err := os.ReadFile("stock.py")
@@ -130,7 +131,8 @@ func launchStock(t *testing.T) (target, string) {
 		must(t, os.WriteFile(filepath.Join(root, name, "1", "model.py"), code, 0o644))
 		must(t, os.WriteFile(filepath.Join(root, name, "config.pbtxt"), []byte(config), 0o644))
 	}
-	return launchWith(t, 0, root, "*"), root
+	host := fmt.Sprintf("127.254.%d.%d", os.Getpid()%256, n)
+	return launchWith(t, listeners{host: host, http: "8000", grpc: "8001", metrics: "8002"}, 0, root, "*"), root
 }
 
 func must(t *testing.T, err error) {

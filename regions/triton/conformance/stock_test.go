@@ -31,15 +31,34 @@ var stockAPIs = []string{"generate", "generate_stream", "infer", "ModelInfer", "
 
 func canStream(api string) bool { return strings.Contains(strings.ToLower(api), "stream") }
 
-// TestStockModels runs rhumb serve, with nothing but addresses, in front of NVIDIA's stock configurations.
+// TestStockModels runs rhumb serve, with nothing but one address for each pod, in front of NVIDIA's stock configurations.
 func TestStockModels(t *testing.T) {
 	if *tritonDir == "" {
 		t.Skip("requires a real Triton; run make test-triton")
 	}
-	doomed, _ := launchStock(t)
-	pod, root := launchStock(t)
+	doomed, _ := launchStock(t, 1)
+	pod, root := launchStock(t, 2)
 	gateway := serveStock(t, doomed, pod)
 	t.Run("responses and bills", func(t *testing.T) { gateway.compareAll(t, pod) })
+	t.Run("counts asked of a model without them", func(t *testing.T) { // as by another region with a newer model
+		m := stockModel{"bls", true}
+		inputs := m.inputs("ahoy", true)
+		q := m.message(inputs)
+		q.Parameters = map[string]*pb.InferParameter{"rhumb_return_num_input_tokens": {ParameterChoice: &pb.InferParameter_BoolParam{BoolParam: true}}}
+		inputs["return_num_input_tokens"] = true
+		body, err := json.Marshal(inputs)
+		must(t, err)
+		for _, to := range []target{pod, gateway.target} {
+			for api, r := range map[string]stockReply{
+				"generate_stream":  sendHTTP(t, http.MethodPost, "http://"+to.http+"/v2/models/"+m.name()+"/generate_stream", nil, body),
+				"ModelStreamInfer": sendGRPC(t, to.grpc, "ModelStreamInfer", q),
+			} {
+				if got, want := r.rest(), m.send(t, pod, api, "ahoy", true).rest(); got != want {
+					t.Errorf("%s:\n got %.400q\nwant %.400q", api, got, want)
+				}
+			}
+		}
+	})
 	t.Run("full queue", func(t *testing.T) {
 		for _, api := range stockAPIs {
 			m := stockModel{"ensemble", canStream(api)}
@@ -66,13 +85,12 @@ func serveStock(t *testing.T, pods ...target) stockGateway {
 	t.Helper()
 	rhumb, home, ports := regionstest.Binary(t), t.TempDir(), freePorts(t, 2)
 	t.Setenv("RHUMB_HOME", home)
-	var list []string
-	for i, p := range pods {
-		list = append(list, fmt.Sprintf("{name: pod-%d, http: %q, metrics: %q, grpc: %q}", i, p.http, p.metrics, p.grpc))
+	address, admin := "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1]
+	command := []string{rhumb, "serve", "--listen", address, "--admin", admin}
+	for _, p := range pods {
+		command = append(command, "--backend", "http://"+p.http)
 	}
-	file, address, admin := filepath.Join(t.TempDir(), "serve.yaml"), "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1]
-	must(t, os.WriteFile(file, []byte("agent: {discovery: [{type: static, pods: ["+strings.Join(list, ", ")+"]}]}"), 0o600))
-	runGateway(t, address, rhumb, "serve", "--config", file, "--listen", address, "--admin", admin)
+	runGateway(t, address, command...)
 	const hidden = 2 // the LLM API models do not show their weights
 	regionstest.Eventually(t, time.Minute, func() bool {
 		page := sendHTTP(t, http.MethodGet, "http://"+admin+"/metrics", nil, nil).rest()

@@ -105,21 +105,25 @@ func simulate(t *testing.T, exitTimeout time.Duration) target {
 // minutes by itself.
 func launch(t *testing.T, exitTimeout time.Duration) target {
 	t.Helper()
-	return launchWith(t, exitTimeout, repository(t), "llama", "streamed", "slow", "trt", "counted", "queue")
+	ports := freePorts(t, 3)
+	at := listeners{host: "127.0.0.1", http: ports[0], grpc: ports[1], metrics: ports[2]}
+	return launchWith(t, at, exitTimeout, repository(t), "llama", "streamed", "slow", "trt", "counted", "queue")
 }
 
+// listeners is a server's address and ports.
+type listeners struct{ host, http, grpc, metrics string }
+
 // launchWith is like launch for the given models of a repository.
-func launchWith(t *testing.T, exitTimeout time.Duration, root string, models ...string) target {
+func launchWith(t *testing.T, at listeners, exitTimeout time.Duration, root string, models ...string) target {
 	t.Helper()
-	ports := freePorts(t, 3)
-	memory := "conformance_" + ports[0] + "_" // prefix of shared memory files, which a killed server leaks
-	tg := target{http: "127.0.0.1:" + ports[0], metrics: "127.0.0.1:" + ports[1], grpc: "127.0.0.1:" + ports[2]}
+	memory := "conformance_" + at.host + "_" + at.http + "_" // prefix of shared memory files, which a killed server leaks
+	tg := target{http: at.host + ":" + at.http, metrics: at.host + ":" + at.metrics, grpc: at.host + ":" + at.grpc}
 	args := []string{
 		"--foreground", "--kill-after=60", "600", filepath.Join(*tritonDir, "tritonserver"),
 		"--model-repository=" + root, "--model-control-mode=explicit", "--disable-auto-complete-config",
-		"--http-address=127.0.0.1", "--http-port=" + ports[0],
-		"--metrics-address=127.0.0.1", "--metrics-port=" + ports[1],
-		"--grpc-address=127.0.0.1", "--grpc-port=" + ports[2],
+		"--http-address=" + at.host, "--http-port=" + at.http,
+		"--metrics-address=" + at.host, "--metrics-port=" + at.metrics,
+		"--grpc-address=" + at.host, "--grpc-port=" + at.grpc,
 		fmt.Sprintf("--exit-timeout-secs=%d", int(exitTimeout.Seconds())),
 		"--backend-config=python,shm-region-prefix-name=" + memory,
 	}

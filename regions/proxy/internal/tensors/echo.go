@@ -15,6 +15,7 @@ type Echo struct {
 	size    int  // in bytes
 	escapes int  // the bytes that JSON adds
 	counted bool // the engine's count of output tokens includes it
+	unknown bool // the request was not read, so that count may include one
 }
 
 // specialToken matches the usual marks of chat templates. TensorRT-LLM decodes the prompt's tokens without them.
@@ -22,6 +23,9 @@ var specialToken = regexp.MustCompile(`<\|\w+\|>|</?s>|<(?:bos|eos|(?:start|end)
 
 // Echo returns the echo that a request gets from a model. omitsPrompt is the model's default.
 func (v Values) Echo(family modelconfig.Family, omitsPrompt bool) Echo {
+	if len(v) == 0 {
+		return Echo{unknown: family != modelconfig.VLLM}
+	}
 	streams, excludes := v[stream], v[exclude]
 	if family == modelconfig.LLMAPI {
 		streams, excludes = v[streamInAPI], v[excludeInAPI]
@@ -54,12 +58,17 @@ func mayBeTrue(elements []any) bool {
 }
 
 // Escaped returns the echo for output that was measured as JSON.
-func (e Echo) Escaped() Echo { return Echo{size: e.size + e.escapes, counted: e.counted} }
+func (e Echo) Escaped() Echo {
+	e.size, e.escapes = e.size+e.escapes, 0
+	return e
+}
 
 // Deduct returns a response's tokens without the echo. Output that is too short to contain the echo stays as it is.
 // t.Input must be the engine's count, or 0.
 func (e Echo) Deduct(t usage.Tokens) usage.Tokens {
 	switch estimate := meter.Estimate(e.size); {
+	case e.unknown && t.Output > 0:
+		t.Estimated = true
 	case e.size == 0, t.Output == 0, !t.Estimated && !e.counted:
 	case !t.Estimated && t.Input > 0:
 		if t.Output >= t.Input {
