@@ -106,7 +106,7 @@ func (a *Admission) timeLeft(t *Ticket) time.Duration {
 func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t, err := a.lines.Offer(now, *req, since, try, nil)
+	t, err := a.lines.offer(now, req, since, try, nil)
 	if t == nil {
 		return nil, nil, err
 	}

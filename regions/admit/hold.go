@@ -31,7 +31,7 @@ func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o
 		wait = l.backlogFor(req.Class).expectedWait(now, ahead)
 	}
 	hasMemory := o.Memory == 0 || memory <= o.Memory/2
-	return hasMemory && length <= o.Bound/2 && o.WaitLimit(*req)/2-wait >= minHoldTime
+	return hasMemory && length <= o.Bound/2 && o.waitLimit(req)/2-wait >= minHoldTime
 }
 
 // mayHold returns [Line.MayHold] for a queued request.

@@ -64,8 +64,10 @@ func DefaultOptions() Options {
 }
 
 // WaitLimit returns how long a request may wait, whatever its pods do.
-func (o *Options) WaitLimit(req regions.Request) time.Duration {
-	if limit, isSet := o.timeout(&req); isSet {
+func (o *Options) WaitLimit(req regions.Request) time.Duration { return o.waitLimit(&req) }
+
+func (o *Options) waitLimit(req *regions.Request) time.Duration {
+	if limit, isSet := o.timeout(req); isSet {
 		return limit
 	}
 	return o.StalledWait

@@ -91,15 +91,20 @@ func NewLines(o Options) *Lines {
 // eviction. It must not call back into the Lines. The caller handles timeouts and cancellation
 // with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
-	l, due := ls.byModel[req.Model], now.Add(ls.opts.WaitLimit(req))
+	return ls.offer(now, &req, since, try, end)
+}
+
+// offer is Offer without a copy of the request. It is on the deepest path of a request, which sets the size of each stream's stack.
+func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+	l, due := ls.byModel[req.Model], now.Add(ls.opts.waitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
 	if l != nil {
-		n = l.lanes.position(req.Class, req.Key, l.lanes.rankOf(now, &req, since, &ls.opts))
+		n = l.lanes.position(req.Class, req.Key, l.lanes.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
 	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
 		line.Ahead = n
-		line.MayHold = l.mayEnterToHold(now, &req, n, &ls.opts)
+		line.MayHold = l.mayEnterToHold(now, req, n, &ls.opts)
 		verdict := try(now, line)
 		if verdict == Done {
 			return nil, nil
@@ -127,7 +132,7 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 		return nil, ls.refuse(Late, wait)
 	}
 	t := &Ticket{
-		queue: l, class: req.Class, key: req.Key, needs: needsOf(&req), rank: l.lanes.rankOf(now, &req, since, &ls.opts),
+		queue: l, class: req.Class, key: req.Key, needs: needsOf(req), rank: l.lanes.rankOf(now, req, since, &ls.opts),
 		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
 		timeout: req.Timeout, streams: req.Streams,
 		try: try, end: end, polls: !l.polled,

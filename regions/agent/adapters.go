@@ -14,7 +14,7 @@ import (
 )
 
 // Forward implements gateway.Forwarder.
-func (p forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model = req.Model, adapter.Base
 		if req.Pods == nil {
@@ -33,7 +33,7 @@ func (a *Agent) podsWith(adapter regions.ModelName) []regions.PodID {
 }
 
 // RouteOf tells the gateway how a model recovers from a lost pod. An adapter has its base model's settings.
-func (p forwarder) RouteOf(name regions.ModelName) proxy.Route {
+func (p *forwarder) RouteOf(name regions.ModelName) proxy.Route {
 	return p.Proxy.RouteOf(cmp.Or(p.agent.catalog.Load().Adapters[name].Base, name))
 }
 

@@ -18,9 +18,9 @@ type forwarder struct {
 	ollama     *ollamaCollector
 }
 
-func (a *Agent) newForwarder() forwarder {
+func (a *Agent) newForwarder() *forwarder {
 	client := triton.New(triton.Options{Dial: a.inventory.Dial, Prepare: a.inventory.Prepare})
-	return forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, a.inventory.Statistics), a.newOllamaCollector(client)}
+	return &forwarder{a.proxy, a, modelstats.NewCollector(a.tritonPods, a.inventory.Statistics), a.newOllamaCollector(client)}
 }
 
 // loading reports whether a model that is unknown now may be that of a pod that is still starting. It is called
@@ -31,10 +31,10 @@ func (a *Agent) loading() bool {
 }
 
 // Loading tells the gateway the result of [Agent.loading].
-func (p forwarder) Loading() bool { return p.agent.loading() }
+func (p *forwarder) Loading() bool { return p.agent.loading() }
 
 // Statistics returns the sum of the Triton pods' statistics.
-func (p forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {
+func (p *forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {
 	return p.statistics.Collect(ctx)
 }
 

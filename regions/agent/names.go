@@ -58,7 +58,7 @@ func (a *Agent) namesUnder(access *access) *names.Table {
 }
 
 // Names tells the gateway the fleet's models.
-func (p forwarder) Names() *names.Table { return p.agent.names.table.Load() }
+func (p *forwarder) Names() *names.Table { return p.agent.names.table.Load() }
 
 // followNames applies what gossip learns of other regions until ctx is done.
 func (a *Agent) followNames(ctx context.Context) error {

@@ -7,7 +7,7 @@ import (
 )
 
 var (
-	_ forwarding.Optional   = forwarder{}
+	_ forwarding.Optional   = &forwarder{}
 	_ spilling.Optional     = spillover{}
 	_ remotequeue.Forwarder = spillover{}
 )
