@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -30,7 +31,7 @@ type renewFlags struct {
 	life, wait        time.Duration
 
 	// A renewal of all members skips these.
-	refused []string // revoked, or not of this fleet
+	revoked []string
 	keyless []string // members whose key is kept elsewhere
 }
 
@@ -150,7 +151,9 @@ func (f *renewFlags) issue(cmd *cobra.Command, names []string, now time.Time) (r
 		r.identity, r.previous, err = authority.Renew(r.oldPEM, roots, orUntilCAExpires(f.life), now)
 		if errors.Is(err, fleet.ErrRefused) && !named { // a revoked member, or a TLS certificate in the same directory
 			fmt.Fprintf(cmd.ErrOrStderr(), "skipping %s: %v\n", r.Cert, err)
-			f.refused = append(f.refused, name)
+			if _, err := readIssued(r.Cert, authority); err == nil {
+				f.revoked = append(f.revoked, name)
+			}
 			continue
 		}
 		if err != nil {
@@ -207,7 +210,7 @@ func (f *renewFlags) findMembers(roots *fleet.Roots) (names []string, err error)
 		if _, err := os.Stat(filepath.Join(f.dir, name+".key")); err == nil {
 			names = append(names, name)
 		} else if x, err := readCertificate(filepath.Join(f.dir, e.Name())); err == nil {
-			if c, err := roots.Verify(x.Raw, x.NotAfter); err == nil && c.Role != fleet.RoleOperator {
+			if c, err := roots.Verify(x.Raw, lastvalid.Time(x.Raw, roots, x.NotAfter)); err == nil && c.Role != fleet.RoleOperator {
 				f.keyless = append(f.keyless, c.Name)
 			}
 		}

@@ -25,7 +25,7 @@ func (f *renewFlags) checkNoneMissed(all renewals, live []operator.Certificate) 
 	var toInvite, others []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(known))) {
 		switch {
-		case slices.Contains(f.refused, name), slices.ContainsFunc(all, func(r renewal) bool { return r.Name == name }):
+		case slices.Contains(f.revoked, name), slices.ContainsFunc(all, func(r renewal) bool { return r.Name == name }):
 		case slices.Contains(joined, name):
 			toInvite = append(toInvite, name)
 		default:
@@ -38,7 +38,7 @@ func (f *renewFlags) checkNoneMissed(all renewals, live []operator.Certificate) 
 			strings.Join(toInvite, ", "), strings.Join(toInvite, " ")))
 	}
 	if len(others) > 0 {
-		problems = append(problems, fmt.Errorf("not renewed: %s, for lack of their files; with each NAME.pem in %s, run rhumb renew %s",
+		problems = append(problems, fmt.Errorf("not renewed: %s, for lack of their certificates from this fleet's CA; with each NAME.pem in %s, run rhumb renew %s",
 			strings.Join(others, ", "), f.dir, strings.Join(others, " ")))
 	}
 	return errors.Join(problems...)

@@ -35,6 +35,7 @@ func TestRenew(t *testing.T) {
 	f.Region("stolen", "us-east", f.Now, configtest.Day, endpoint)
 	f.Director("ns1", "ns1")
 	f.Server("tls", 1, past, f.Now)
+	f.Server("foreign", 2, past, f.Now) // a member's file that is not from the fleet's CA
 	if code, _, stderr := rhumb(t, "keygen", "revoke", f.Path("stolen.pem"), "--fleet", f.Path("fleet.pem"), "--fleet-key", f.Path("fleet.key"), "--list", f.Path("revoked.pem")); code != exitOK {
 		t.Fatal(stderr)
 	}
@@ -53,11 +54,13 @@ func TestRenew(t *testing.T) {
 			{Member: "ns1", Role: "director", Key: loadMemberCert(t, f, "ns1", f.Now).KeyID.String()},
 			{Member: "eu-west/a", Role: "agent", Key: expired.KeyID.String()},
 			{Member: "elsewhere/a", Role: "agent"},
+			{Member: "foreign/a", Role: "agent"},
+			{Member: "stolen/a", Role: "agent"},
 		})
 	}))
 	defer s.Close()
 	code, stdout, stderr := rhumb(t, "renew", "--dir", f.Dir, "--days", "30", "--apply", "echo delivered", "--wait", "1ns", "--admin", strings.TrimPrefix(s.URL, "http://"))
-	if code != exitFailed || !strings.Contains(stderr, "delivered") || !strings.Contains(stderr, "new certificate: eu-west/a\nnot renewed: elsewhere,") || strings.Count(stdout, "\n") != 3 {
+	if code != exitFailed || !strings.Contains(stderr, "delivered") || !strings.Contains(stderr, "new certificate: eu-west/a\nnot renewed: elsewhere, foreign, for") || strings.Count(stdout, "\n") != 3 {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
 	got := loadMemberCert(t, f, "eu", f.Now.Add(29*configtest.Day))
