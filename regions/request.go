@@ -64,6 +64,8 @@ type Request struct {
 	// Key is the ID of the request's API key, or empty without authentication.
 	// The secret itself is never sent to pods or other regions.
 	Key string
+	// User is the name that the client gives its own user, if the key may name users.
+	User string
 	// Team is that key's team, if any.
 	Team string
 	// Controls lists the names of engine controls, in lower case, that the client may send as headers.

@@ -1,6 +1,7 @@
 // Package admit queues requests while no slot is free. Each model has one queue, bounded in
-// length, memory and waiting time. Higher priority classes are served first. Within a class, API keys take
-// turns, and each key's requests are served in order of arrival (see [Options.NewestFirst]).
+// length, memory and waiting time. Higher priority classes are served first. Within a class, a free slot goes to
+// the API key that holds the fewest, and within that key to the user that does (see [Lines.Count]). Each user's requests are
+// served in order of arrival (see [Options.NewestFirst]).
 // A rejected request gets a retry delay based on how fast the queue drains.
 //
 // The caller supplies a function that tries to claim a slot, and signals when one may be free.
@@ -43,6 +44,9 @@ func (a *Admission) forget(ended series.Ended) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.lines.byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
+	for model := range a.lines.shares {
+		a.lines.forgetShares(model)
+	}
 }
 
 // SetLimits replaces Bound, Memory, MaxWait, LongestWait, StalledWait and Waits by those of o, and returns the options

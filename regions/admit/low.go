@@ -6,9 +6,9 @@ import "github.com/rhumb-lb/rhumb/regions"
 func (ls *Lines) WaitingLow() map[regions.ModelName]int {
 	out := map[regions.ModelName]int{}
 	for m, l := range ls.byModel {
-		for _, lane := range l.lanes {
-			if lane.class < regions.ClassNormal {
-				out[m] += len(lane.tickets)
+		for _, c := range *l.classes {
+			if c.priority < regions.ClassNormal && c.queued > 0 {
+				out[m] += c.queued
 			}
 		}
 	}

@@ -39,14 +39,14 @@ func (r rank) compare(other rank) int {
 }
 
 // rankOf returns the rank of a request that arrived at since.
-func (ls lanes) rankOf(now time.Time, req *regions.Request, since time.Time, o *Options) rank {
+func (n *lane) rankOf(now time.Time, req *regions.Request, since time.Time, o *Options) rank {
 	if req.Class == regions.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
 		return rank{inOrder, since}
 	}
 	if len(req.Tried) > 0 || req.Same != (regions.Fingerprint{}) || now.Sub(since) >= standsAfter {
 		return rank{returning, since}
 	}
-	if i, found := ls.find(req.Class, req.Key); found && now.Sub(ls[i].formed) >= standsAfter {
+	if len(n.tickets) > 0 && now.Sub(n.formed) >= standsAfter {
 		return rank{overtaking, since}
 	}
 	return rank{inOrder, since}

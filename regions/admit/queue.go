@@ -8,7 +8,7 @@ import (
 
 // queue holds the waiting requests of one model. It has no clock or lock.
 type queue struct {
-	lanes    lanes
+	classes  *classes
 	length   int    // number of tickets in all lanes
 	resorts  int    // how many of them have a last resort, and so may leave while no slot is free
 	scans    uint64 // number of calls to serve
@@ -36,7 +36,8 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 	if t.class != regions.ClassLow {
 		t.inUrgent = l.urgent.add(now, t)
 	}
-	l.lanes.insert(t)
+	t.user.lane.insert(t)
+	t.user.apply(now, change{queued: 1, memory: t.memory})
 	l.length++
 	l.kinds[t.needs]++
 	l.memory += t.memory
@@ -55,7 +56,8 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 		l.urgent.remove(now, t.inUrgent)
 	}
 	t.inAll, t.inUrgent = nil, nil
-	l.lanes.remove(t)
+	t.user.lane.remove(t)
+	t.user.apply(now, change{queued: -1, memory: -t.memory})
 	l.length--
 	l.kinds.remove(t.needs)
 	l.memory -= t.memory
@@ -67,6 +69,7 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 
 // admit removes a ticket that has been served.
 func (l *queue) admit(now time.Time, t *Ticket) {
+	t.user.endTurn()
 	l.remove(now, t)
 	l.all.drained.serve()
 	if t.class != regions.ClassLow {
@@ -79,9 +82,9 @@ func (l *queue) admit(now time.Time, t *Ticket) {
 func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
 	switch {
 	case l.length >= o.Bound:
-		return l.lanes.victim(t, 1, func(n *lane) int64 { return int64(len(n.tickets)) }), false
+		return l.classes.victim(t, 1, func(s *share) int64 { return int64(s.queued) }), false
 	case o.Memory > 0 && l.memory+t.memory > o.Memory:
-		return l.lanes.victim(t, t.memory, func(n *lane) int64 { return n.memory }), false
+		return l.classes.victim(t, t.memory, func(s *share) int64 { return s.memory }), false
 	default:
 		return nil, true
 	}
@@ -112,20 +115,16 @@ func (l *queue) serve(now time.Time, o *Options) {
 // class than theirs. It reports whether a slot may be free for those.
 func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 	l.scans++
-	s := scan{number: l.scans}
-	lowest := regions.ClassLow
-	for i, more := 0, true; more && i < len(l.lanes) && l.lanes[i].class >= lowest; {
-		lane := l.lanes[i]
-		t := s.next(lane)
+	s := scan{number: l.scans, now: now}
+	if defers {
+		s.timeouts = &l.timeouts
+	}
+	for more := true; more; {
+		t := s.next(*l.classes)
 		if t == nil {
-			i++
-			continue
+			break
 		}
-		if defers && l.timeouts.expires(now, t) {
-			lane.skipped++
-			deferred, lowest = true, lane.class
-			continue
-		}
+		lane := &t.user.lane
 		t.Extend(now)
 		line := l.view(now, t.class, t.due.Sub(t.enqueued), o)
 		if now.Sub(t.enqueued) > o.OverflowAbove {
@@ -135,9 +134,6 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		switch t.try(now, line) {
 		case Done:
 			l.admit(now, t)
-			if len(lane.tickets) > 0 {
-				l.lanes.endTurn(i)
-			}
 		case Hold:
 			lane.skipped++
 			s.held++
@@ -154,5 +150,5 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		}
 	}
 	l.passing = l.length > 0 && !s.full
-	return deferred
+	return s.deferred
 }

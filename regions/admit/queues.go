@@ -73,6 +73,7 @@ func (e *RefusedError) Error() string {
 type Lines struct {
 	opts    Options
 	byModel map[regions.ModelName]*queue
+	shares  map[regions.ModelName]*classes // also of models that have never had a queue
 }
 
 // NewLines returns empty queues. It ignores Options.Now and Options.Registry.
@@ -80,7 +81,7 @@ func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}}
+	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}}
 }
 
 // Offer tries to claim a slot for a request that arrived at since, unless others are queued for the
@@ -99,7 +100,8 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	l, due := ls.byModel[req.Model], now.Add(ls.opts.waitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
 	if l != nil {
-		n = l.lanes.position(req.Class, req.Key, l.lanes.rankOf(now, req, since, &ls.opts))
+		user := l.classes.userOf(req)
+		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
 	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
@@ -123,6 +125,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	}
 	// The try callback has already rejected unknown models, so clients cannot grow the map.
 	ls.byModel[req.Model] = l
+	l.classes = ls.classesOf(req.Model)
 	recedes := false
 	if req.Patience != nil {
 		due, recedes = req.Patience.Extend(now)
@@ -131,8 +134,9 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 		*l.rejected.step(now)++
 		return nil, ls.refuse(Late, wait)
 	}
+	user := l.classes.userOf(req)
 	t := &Ticket{
-		queue: l, class: req.Class, key: req.Key, needs: needsOf(req), rank: l.lanes.rankOf(now, req, since, &ls.opts),
+		queue: l, class: req.Class, user: user, needs: needsOf(req), rank: user.lane.rankOf(now, req, since, &ls.opts),
 		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
 		timeout: req.Timeout, streams: req.Streams,
 		try: try, end: end, polls: !l.polled,

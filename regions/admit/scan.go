@@ -1,6 +1,9 @@
 package admit
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
 // releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
@@ -19,6 +22,10 @@ func (k kindCounts) remove(n needs) {
 // scan is the state of one walk through a queue.
 type scan struct {
 	number     uint64
+	now        time.Time
+	class      int               // index of the class that is being served
+	timeouts   *timeouts         // if not nil, requests that are about to expire are left out
+	deferred   bool              // one has been left out
 	passed     [maxSkipped]needs // those that no free slot meets
 	kinds      int               // used part of passed
 	triedAlone int               // see lane.triedAlone
@@ -38,8 +45,44 @@ func (s *scan) skips(n needs) bool {
 	}
 }
 
-// next returns the lane's next ticket to try, or nil.
-func (s *scan) next(n *lane) *Ticket {
+// next returns the next ticket to try, or nil.
+func (s *scan) next(cs classes) *Ticket {
+	for ; s.class < len(cs); s.class++ {
+		c := cs[s.class]
+		c.settle(s.now)
+		if t := s.nextIn(&c.share); t != nil || s.deferred {
+			return t
+		}
+	}
+	return nil
+}
+
+// nextIn returns the next ticket to try of a settled share, or nil.
+func (s *scan) nextIn(parent *share) (next *Ticket) {
+	if len(parent.turns) == 0 {
+		return s.nextInLane(&parent.lane)
+	}
+	var first *share
+	for _, m := range parent.turns {
+		m.settle(s.now)
+		if first != nil && !m.precedes(first) {
+			continue
+		}
+		t := s.nextIn(m)
+		if t == nil {
+			continue
+		}
+		if m.held() == 0 && m.debt == 0 {
+			return t // no member precedes this one
+		}
+		first = m
+		next = t
+	}
+	return next
+}
+
+// nextInLane returns the lane's next ticket to try, or nil.
+func (s *scan) nextInLane(n *lane) *Ticket {
 	if n.scan != s.number {
 		n.scan, n.skipped, n.triedAlone = s.number, 0, 0
 	}
@@ -47,7 +90,11 @@ func (s *scan) next(n *lane) *Ticket {
 		return nil
 	}
 	for ; n.skipped < len(n.tickets); n.skipped++ {
-		if t := n.tickets[n.skipped]; !s.skips(t.needs) {
+		switch t := n.tickets[n.skipped]; {
+		case s.skips(t.needs):
+		case s.timeouts != nil && s.timeouts.expires(s.now, t):
+			s.deferred = true
+		default:
 			return t
 		}
 	}

@@ -14,7 +14,7 @@ const requestMemory = 48 << 10
 type Ticket struct {
 	queue    *queue
 	class    regions.Class
-	key      string // ID of the API key, or empty
+	user     *share
 	needs    needs
 	rank     rank
 	memory   int64 // bytes that the request holds

@@ -512,6 +512,7 @@ func (a *attempt) release(outcome regions.Outcome) {
 		a.releaseStream(outcome)
 		return
 	}
+	x.count(-1)
 	now := x.proxy.opts.Now()
 	a.dest.Done(now, outcome)
 	if x.req.From != "" && a.dest.Pod != nil {

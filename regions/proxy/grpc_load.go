@@ -39,7 +39,7 @@ func newStreamLoad(a *attempt) *streamLoad {
 	first := &a.x.req
 	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.dest.Pod: 0}, reported: 1, request: regions.Request{
 		Model: first.Model, Frontend: first.Frontend, Pods: []regions.PodID{a.dest.PodID()},
-		Key: first.Key, Client: first.Client, Class: first.Class,
+		Key: first.Key, User: first.User, Client: first.Client, Class: first.Class,
 	}}
 }
 
@@ -134,6 +134,8 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	p := l.a.x.proxy
 	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request))
 	defer cancel()
+	l.a.x.count(1)
+	defer l.a.x.count(-1) // reportLocked counts the lease
 	try := func(now time.Time, _ admit.Line) admit.Verdict {
 		var refusal pool.Refusal
 		if lease, refusal = p.opts.Pool.Claim(now, l.request); refusal == pool.Full {
@@ -204,6 +206,7 @@ func (l *streamLoad) reportLocked(n int) {
 		x.proxy.idleStreams.add(l.request.Model, -1)
 	}
 	l.reported = n
+	x.count(change)
 	x.series().inFlight.Add(float64(change))
 	if x.req.From != "" {
 		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req, change)

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
@@ -21,23 +22,14 @@ import (
 func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 	for {
 		x.keepOffer()
+		x.count(1) // until the attempt is released
 		to, err := x.choose()
 		if err != nil {
+			x.count(-1)
 			return nil, err
 		}
-		if to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod) {
-			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
-			x.search.Avoid(to.PodID(), false)
-			continue
-		}
-		if to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod) {
-			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
-			x.sleepUntil(x.proxy.opts.Now().Add(pool.CanariesEvery)) // the check may not have waited
-			continue
-		}
-		if x.skipsSuspect(to) {
-			to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndNotStarted})
-			x.search.Avoid(to.PodID(), true)
+		if x.givesBack(to) {
+			x.count(-1)
 			continue
 		}
 		a := newAttempt(x, to, body)
@@ -76,6 +68,24 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			x.sleepUntil(x.proxy.opts.Now().Add(step.After)) // the queue notices if the client has left
 		}
 	}
+}
+
+// givesBack reports whether a claimed destination is unfit for an attempt, in which case it has been released.
+func (x *exchange) givesBack(to place.Place) bool {
+	switch {
+	case to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod):
+		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		x.search.Avoid(to.PodID(), false)
+	case to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod):
+		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		x.sleepUntil(x.proxy.opts.Now().Add(pool.CanariesEvery)) // the check may not have waited
+	case x.skipsSuspect(to):
+		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndNotStarted})
+		x.search.Avoid(to.PodID(), true)
+	default:
+		return false
+	}
+	return true
 }
 
 // accept makes an attempt's response the client's.

@@ -31,6 +31,7 @@ type attempt struct {
 	ticket      *admit.Ticket
 	lease       *pool.Lease
 	pod         *pod
+	counted     int
 	sent, heard time.Time
 	first       time.Duration
 }
@@ -84,6 +85,7 @@ func (a *attempt) enter(req regions.Request, try admit.Try) {
 		a.ticket = nil
 		clock.After(0, func() { a.dispatch(err) })
 	}
+	a.count(1)
 	var err error
 	if a.ticket, err = g.queues.Offer(a.now(), req, a.arrived, try, leave); a.ticket == nil {
 		leave(a.now(), err)
@@ -105,9 +107,19 @@ func (a *attempt) enter(req regions.Request, try admit.Try) {
 	expire()
 }
 
+// count tells the queue how many places the attempt holds or waits for.
+func (a *attempt) count(places int) {
+	a.gateway.queues.Count(a.now(), &a.request, places-a.counted)
+	a.counted = places
+}
+
 func (a *attempt) dispatch(err error) {
 	g := a.gateway
-	switch found, _ := a.search.Found(); {
+	found, _ := a.search.Found()
+	if found.None() {
+		a.count(0)
+	}
+	switch {
 	case a.job.gone && found.None():
 	case a.job.gone:
 		found.Done(a.now(), regions.Outcome{End: regions.EndClientGone})
@@ -161,6 +173,7 @@ func (a *attempt) release(end regions.End) {
 		_ = g.queues.Withdraw(a.now(), a.ticket, admit.Late) // nobody waits for the refusal
 		a.ticket = nil
 	}
+	a.count(0)
 	if a.lease == nil {
 		return
 	}

@@ -1,0 +1,87 @@
+package admit
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// class is the share of all requests with one priority.
+type class struct {
+	share
+	priority regions.Class
+}
+
+// classes holds the shares of one model, with the highest priority first.
+type classes []*class
+
+// userOf returns the share to which a request belongs.
+func (cs *classes) userOf(req *regions.Request) *share {
+	i, found := slices.BinarySearchFunc(*cs, req.Class, func(c *class, p regions.Class) int { return cmp.Compare(p, c.priority) })
+	if !found {
+		*cs = slices.Insert(*cs, i, &class{priority: req.Class})
+	}
+	return (*cs)[i].member(req.Key).member(req.User)
+}
+
+func (cs *classes) isIdle() bool {
+	return !slices.ContainsFunc(*cs, func(c *class) bool { return !c.isIdle() })
+}
+
+// position returns how many queued requests will be served before a user's new one of the given rank.
+func (cs *classes) position(priority regions.Class, user *share, r rank) int {
+	ahead := user.lane.position(r)
+	for s := user; s.parent != nil; s = s.parent {
+		ahead = s.aheadInParent(ahead)
+	}
+	for _, c := range *cs {
+		if c.priority > priority {
+			ahead += c.queued
+		}
+	}
+	return ahead
+}
+
+// partOfLimit returns how much a share has of the queue's length or memory.
+type partOfLimit func(*share) int64
+
+// victim returns the ticket to evict from a full queue for t, or nil if t must be rejected. t needs size of the limit that
+// was reached.
+//
+// The victim belongs to the lowest class, or else to a key that has more queued than t's key would, or else to such a user
+// of t's key. Otherwise t can displace only a ticket of its own user that would be served after it.
+func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
+	for _, c := range slices.Backward(*cs) {
+		if c.priority < t.class && c.queued > 0 {
+			return c.lastOfLargest(part)
+		}
+	}
+	for _, own := range [...]*share{t.user.parent, t.user} {
+		if largest := own.parent.largest(part); largest != nil && part(largest) > part(own)+size {
+			return largest.lastOfLargest(part)
+		}
+	}
+	if t.user.lane.position(t.rank) < t.user.queued {
+		return t.user.lastOfLargest(part)
+	}
+	return nil
+}
+
+// largest returns the waiting member that has the most of a limit, or nil if no member waits.
+func (s *share) largest(part partOfLimit) (largest *share) {
+	for _, m := range s.turns {
+		if largest == nil || part(m) >= part(largest) {
+			largest = m
+		}
+	}
+	return largest
+}
+
+// lastOfLargest descends from a waiting share through the largest members, and returns that user's last ticket.
+func (s *share) lastOfLargest(part partOfLimit) *Ticket {
+	for len(s.turns) > 0 {
+		s = s.largest(part)
+	}
+	return s.lane.tickets[len(s.lane.tickets)-1]
+}

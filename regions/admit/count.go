@@ -1,0 +1,61 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// maxIdleModels bounds the models without requests whose shares are kept, because clients can invent names.
+const maxIdleModels = 1024
+
+// Count adds to the number of requests that wait or run for the key and user of req. Add 1 before each [Lines.Offer], and
+// -1 when the request is refused or just before it frees its slot. Keys whose requests are not counted only take turns.
+func (ls *Lines) Count(now time.Time, req *regions.Request, by int) {
+	if req.Aside {
+		return
+	}
+	ls.classesOf(req.Model).userOf(req).apply(now, change{open: by})
+	if len(ls.shares) > maxIdleModels {
+		ls.forgetShares(req.Model)
+	}
+}
+
+// Count is like [Lines.Count], for callers of [Admission.Enter].
+func (a *Admission) Count(now time.Time, req *regions.Request, by int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.lines.Count(now, req, by)
+}
+
+func (ls *Lines) classesOf(model regions.ModelName) *classes {
+	cs := ls.shares[model]
+	if cs == nil {
+		cs = new(classes)
+		ls.shares[model] = cs
+	}
+	return cs
+}
+
+// forgetShares frees a model's shares unless the model has requests or a queue.
+func (ls *Lines) forgetShares(model regions.ModelName) {
+	if ls.byModel[model] == nil && ls.shares[model].isIdle() {
+		delete(ls.shares, model)
+	}
+}
+
+// EachKey calls visit for each key that has requests for a model, once for each priority and in no particular order.
+// running includes requests that were sent to another region. visit must be quick, and must not call the Admission.
+func (a *Admission) EachKey(visit func(model regions.ModelName, key string, running, waiting int)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for model, cs := range a.lines.shares {
+		for _, c := range *cs {
+			for name, key := range c.members {
+				if !key.isIdle() {
+					visit(model, name, key.held(), key.queued)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package admit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// maxIdleMembers is how many members without requests a share keeps, beyond one for each active member.
+const maxIdleMembers = 64
+
+// share is one party's use of a model. Shares form a tree: the members of a priority class are API keys, and the members
+// of a key are its users. A key that names no users has one, without a name.
+//
+// The next free place goes to the member that holds the fewest. Places cannot be divided, so members that hold equally
+// many are ordered by their debt, and then take turns.
+type share struct {
+	parent  *share // nil for a class
+	members map[string]*share
+	turns   []*share // the members that have queued requests
+	active  int      // the number of members that have any requests
+	lane    lane     // empty except for a user
+
+	open   int   // requests that wait or run; see [Lines.Count]
+	queued int   // requests that wait
+	memory int64 // of the queued requests
+
+	// debt is for how long the share has held a place beyond an even part of its parent's places, since its latest
+	// turn. It falls while the share holds less than that part, but never below zero, so an idle share saves no credit.
+	debt time.Duration
+	// even is the running total of the time that each active member would have held places for, if all held equally many.
+	// Only its differences are used, so it may overflow.
+	even       time.Duration
+	parentEven time.Duration // parent.even as of settled
+	settled    time.Time
+}
+
+func (s *share) held() int { return max(0, s.open-s.queued) }
+
+func (s *share) isIdle() bool { return s.open == 0 && s.queued == 0 }
+
+// precedes reports whether s gets a place before other, whichever has the earlier turn.
+func (s *share) precedes(other *share) bool {
+	return cmp.Or(cmp.Compare(s.held(), other.held()), cmp.Compare(s.debt, other.debt)) < 0
+}
+
+// member returns the member with a name, which it creates if necessary. Creating a member may remove idle ones.
+func (s *share) member(name string) *share {
+	if m := s.members[name]; m != nil {
+		return m
+	}
+	if s.members == nil {
+		s.members = map[string]*share{}
+	}
+	if idle := len(s.members) - s.active; idle >= s.active+maxIdleMembers {
+		maps.DeleteFunc(s.members, func(_ string, m *share) bool { return m.isIdle() })
+	}
+	m := &share{parent: s, parentEven: s.even}
+	s.members[name] = m
+	return m
+}
+
+// settle accounts for the time since the last call. The parent must have been settled first.
+func (s *share) settle(now time.Time) {
+	passed := max(0, now.Sub(s.settled))
+	if passed > 0 {
+		s.settled = now
+	}
+	work := passed * time.Duration(s.held())
+	s.even += work / time.Duration(max(1, s.active))
+	if s.parent != nil {
+		excess := work - (s.parent.even - s.parentEven)
+		s.debt = max(0, s.debt+min(excess, passed))
+		s.parentEven = s.parent.even
+	}
+}
+
+// change is a difference in the requests of a share.
+type change struct {
+	open, queued int
+	memory       int64
+}
+
+// apply changes the counts of s and its ancestors.
+func (s *share) apply(now time.Time, c change) {
+	parent := s.parent
+	if parent != nil {
+		parent.apply(now, c)
+	}
+	s.settle(now)
+	wasIdle := s.isIdle()
+	wasWaiting := s.queued > 0
+	s.open += c.open
+	s.queued += c.queued
+	s.memory += c.memory
+	if parent == nil {
+		return
+	}
+	if c.open > 0 && len(parent.turns) == 0 {
+		s.debt = 0 // its places have kept nobody waiting
+	}
+	switch {
+	case wasIdle && !s.isIdle():
+		parent.active++
+	case !wasIdle && s.isIdle():
+		parent.active--
+	}
+	switch {
+	case !wasWaiting && s.queued > 0:
+		parent.turns = append(parent.turns, s)
+	case wasWaiting && s.queued == 0:
+		parent.turns = without(parent.turns, s)
+	}
+}
+
+// endTurn moves s and its ancestors behind the other waiting members of their parents.
+func (s *share) endTurn() {
+	for ; s.parent != nil; s = s.parent {
+		s.debt = 0
+		s.parent.turns = append(without(s.parent.turns, s), s)
+	}
+}
+
+func without(turns []*share, s *share) []*share {
+	i := slices.Index(turns, s)
+	return slices.Delete(turns, i, i+1)
+}
+
+// aheadInParent estimates how many queued requests of the parent are served before a new request of s, given so many of
+// its own before the new one.
+func (s *share) aheadInParent(own int) int {
+	willHold := max(0, s.held()-1) + own // the new request has been counted as open
+	ahead := own
+	tie := 1 // the members before s win a tie
+	for _, m := range s.parent.turns {
+		if m == s {
+			tie = 0
+			continue
+		}
+		ahead += min(m.queued, max(0, willHold-m.held()+tie))
+	}
+	return ahead
+}
