@@ -142,6 +142,10 @@ func (all keyList) String() string {
 	if hasTeams {
 		header += "\tTEAM"
 	}
+	hasUsers := slices.ContainsFunc(all, func(k keylist.Key) bool { return k.UserFrom != "" })
+	if hasUsers {
+		header += "\tUSER FROM\tUSER LIMITS"
+	}
 	if all[0].Source != "" {
 		header += "\tSOURCE"
 	}
@@ -155,6 +159,9 @@ func (all keyList) String() string {
 		}
 		if hasTeams {
 			cells = append(cells, printable(cmp.Or(k.Team, noValue)))
+		}
+		if hasUsers {
+			cells = append(cells, printable(cmp.Or(k.UserFrom, noValue)), formatLimits(k.UserLimits))
 		}
 		if k.Source != "" {
 			cells = append(cells, k.Source)

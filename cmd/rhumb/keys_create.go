@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -34,7 +35,9 @@ func (f *keyFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.key.Providers, "provider", nil, "let the hosted provider of this `name` serve the key when the fleet cannot; can be repeated")
 	flags.Float64Var(&f.key.Rate, "rate", 0, "sustained limit in `requests` per second at each agent; 0 for no limit")
 	flags.IntVar(&f.key.Burst, "burst", 0, "burst size in `requests`; 0 for one second at --rate")
-	addLimitFlags(flags, &f.key.Limits)
+	addLimitFlags(flags, ownLimits, &f.key.Limits)
+	flags.Func("user-from", "`place` where requests name their user: header:NAME, body for the API's own field, or none", f.setUserFrom)
+	addLimitFlags(flags, userLimits, &f.key.UserLimits)
 	flags.Func("team", "`name` of the team whose limits the key shares, or none", f.setTeam)
 	flags.StringVar(&f.expires, "expires", "never", "`time` from which the key is refused: "+expirySyntax)
 	flags.StringVar(&f.priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
@@ -51,6 +54,15 @@ func (f *keyFlags) setTeam(name string) error {
 	}
 	f.key.Team = name
 	return budget.CheckTeamName(name)
+}
+
+func (f *keyFlags) setUserFrom(source string) error {
+	if source == noValue {
+		f.key.UserFrom = ""
+		return nil
+	}
+	f.key.UserFrom = source
+	return enduser.CheckSource(source)
 }
 
 // parse returns the key that the flags describe, which has no hash yet.

@@ -21,7 +21,7 @@ func newKeysLimit(t *keyTarget) *cobra.Command {
 		Use: "limit ID", Short: "Change the limits and permissions of an API key", Args: cobra.ExactArgs(1),
 		Long: `Change the settings that the flags name, and keep the token and all others. 0
 removes a limit, "all" a list of models, regions or geographies, and "none" the
-providers, the team or the budget.`,
+providers, the team, a budget or --user-from.`,
 		Example: "  rhumb keys limit alice --tokens-per-day 10M\n  rhumb keys limit ci --model all",
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
 			set, err := f.changes(s.cmd.Flags())
@@ -53,12 +53,16 @@ func (f *keyFlags) changes(flags *pflag.FlagSet) (func(*keyring.Key), error) {
 		"rate":      func(k *keyring.Key) { k.Rate = given.Rate },
 		"burst":     func(k *keyring.Key) { k.Burst = given.Burst },
 		"team":      func(k *keyring.Key) { k.Team = given.Team },
+		"user-from": func(k *keyring.Key) { k.UserFrom = given.UserFrom },
 		"expires":   func(k *keyring.Key) { k.Expires = given.Expires },
 		"priority":  func(k *keyring.Key) { k.Class = given.Class },
 	}
 	maps.DeleteFunc(setters, func(name string, _ func(*keyring.Key)) bool { return !flags.Changed(name) })
-	for name, set := range limitSetters(flags, given.Limits) {
+	for name, set := range limitSetters(flags, ownLimits, given.Limits) {
 		setters[name] = func(k *keyring.Key) { set(&k.Limits) }
+	}
+	for name, set := range limitSetters(flags, userLimits, given.UserLimits) {
+		setters[userLimits.prefix+name] = func(k *keyring.Key) { set(&k.UserLimits) }
 	}
 	if len(setters) == 0 {
 		return nil, errors.New("no setting to change; give one, like --tokens-per-day 5M")

@@ -17,21 +17,29 @@ import (
 // noValue is the value of a flag that removes a budget, a team or the providers.
 const noValue = "none"
 
-// addLimitFlags adds the flags for the limits that keys and teams have in common.
-func addLimitFlags(flags *pflag.FlagSet, l *quota.Limits) {
-	flags.Int64Var(&l.RequestsPerMinute, "requests-per-minute", 0, "limit on `requests` per minute across the fleet; 0 for no limit")
-	flags.Int64Var(&l.ConcurrentStreams, "concurrent-streams", 0, "limit on `requests` in progress across the fleet; 0 for no limit")
-	flags.Int64Var(&l.TokensPerMinute, "tokens-per-minute", 0, "limit on input and output `tokens` per minute across the fleet; 0 for no limit")
-	flags.Int64Var(&l.TokensPerDay, "tokens-per-day", 0, "limit on input and output `tokens` per UTC day across the fleet; 0 for no limit")
-	flags.Int64Var(&l.TokensPerMonth, "tokens-per-month", 0, "limit on input and output `tokens` per UTC calendar month across the fleet; 0 for no limit")
-	flags.Func("budget", "limit on the `cost` per UTC calendar month, in the unit of rhumb prices; none for no limit", func(text string) (err error) {
+// limitScope distinguishes two sets of limit flags in their names and help.
+type limitScope struct{ prefix, owner string }
+
+var (
+	ownLimits  = limitScope{}
+	userLimits = limitScope{prefix: "user-", owner: "each user's "}
+)
+
+// addLimitFlags adds the flags for the limits that keys, teams and users have in common.
+func addLimitFlags(flags *pflag.FlagSet, of limitScope, l *quota.Limits) {
+	flags.Int64Var(&l.RequestsPerMinute, of.prefix+"requests-per-minute", 0, of.owner+"limit on `requests` per minute across the fleet; 0 for no limit")
+	flags.Int64Var(&l.ConcurrentStreams, of.prefix+"concurrent-streams", 0, of.owner+"limit on `requests` in progress across the fleet; 0 for no limit")
+	flags.Int64Var(&l.TokensPerMinute, of.prefix+"tokens-per-minute", 0, of.owner+"limit on input and output `tokens` per minute across the fleet; 0 for no limit")
+	flags.Int64Var(&l.TokensPerDay, of.prefix+"tokens-per-day", 0, of.owner+"limit on input and output `tokens` per UTC day across the fleet; 0 for no limit")
+	flags.Int64Var(&l.TokensPerMonth, of.prefix+"tokens-per-month", 0, of.owner+"limit on input and output `tokens` per UTC calendar month across the fleet; 0 for no limit")
+	flags.Func(of.prefix+"budget", of.owner+"limit on the `cost` per UTC calendar month, in the unit of rhumb prices; none for no limit", func(text string) (err error) {
 		l.Budget, err = parseBudget(text)
 		return err
 	})
 }
 
 // limitSetters returns a function for each of those flags that was given, which copies its limit.
-func limitSetters(flags *pflag.FlagSet, given quota.Limits) map[string]func(*quota.Limits) {
+func limitSetters(flags *pflag.FlagSet, of limitScope, given quota.Limits) map[string]func(*quota.Limits) {
 	setters := map[string]func(*quota.Limits){
 		"requests-per-minute": func(l *quota.Limits) { l.RequestsPerMinute = given.RequestsPerMinute },
 		"concurrent-streams":  func(l *quota.Limits) { l.ConcurrentStreams = given.ConcurrentStreams },
@@ -40,7 +48,7 @@ func limitSetters(flags *pflag.FlagSet, given quota.Limits) map[string]func(*quo
 		"tokens-per-month":    func(l *quota.Limits) { l.TokensPerMonth = given.TokensPerMonth },
 		"budget":              func(l *quota.Limits) { l.Budget = given.Budget },
 	}
-	maps.DeleteFunc(setters, func(name string, _ func(*quota.Limits)) bool { return !flags.Changed(name) })
+	maps.DeleteFunc(setters, func(name string, _ func(*quota.Limits)) bool { return !flags.Changed(of.prefix + name) })
 	return setters
 }
 

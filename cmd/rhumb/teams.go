@@ -34,7 +34,7 @@ count. Add keys with --team in rhumb keys create or limit.`,
 				return badInput{errors.New("a team cannot be called none, because --team none takes a key out of its team")}
 			}
 			limits, receipt, err := access.SetTeam(ctx, s, args[0], func(l *quota.Limits) {
-				for _, set := range limitSetters(s.cmd.Flags(), given) {
+				for _, set := range limitSetters(s.cmd.Flags(), ownLimits, given) {
 					set(l)
 				}
 			})
@@ -44,7 +44,7 @@ count. Add keys with --team in rhumb keys create or limit.`,
 			return s.report(fmt.Sprintf("set the team %s; its limits: %s", args[0], formatLimits(keylist.DescribeLimits(limits))), receipt)
 		}),
 	}
-	addLimitFlags(cmd.Flags(), &given)
+	addLimitFlags(cmd.Flags(), ownLimits, &given)
 	f.addSigning(cmd)
 	return cmd
 }

@@ -37,6 +37,8 @@ type Key struct {
 	Providers   []string            `json:"providers,omitempty"`
 	Priority    string              `json:"priority"`
 	Limits      map[string]float64  `json:"limits,omitempty"`    // by their names in the keys file
+	UserFrom    string              `json:"user_from,omitempty"` // body or header:NAME, if the key names its users
+	UserLimits  map[string]float64  `json:"user_limits,omitempty"`
 	Source      string              `json:"source,omitempty"`    // in a fleet: file, or the operator who last changed the key
 	LastUsed    string              `json:"last_used,omitempty"` // the last day with usage, in UTC, as long as totals are kept
 }
@@ -54,6 +56,10 @@ func Describe(k *keyring.Key, now time.Time) Key {
 		"tokens_per_month": float64(k.Limits.TokensPerMonth), "budget": float64(k.Limits.Budget) / float64(budget.Unit),
 	}
 	maps.DeleteFunc(info.Limits, func(_ string, limit float64) bool { return limit == 0 })
+	if k.UserFrom != "" {
+		info.UserFrom = k.UserFrom
+		info.UserLimits = DescribeLimits(k.UserLimits)
+	}
 	return info
 }
 

@@ -30,6 +30,8 @@ type Report struct {
 	Problems []Problem `json:"problems,omitempty"`
 	// CorrectsPrices is absent for release 0.5.0 and earlier.
 	CorrectsPrices bool `json:"corrects_prices,omitempty"`
+	// NamesUsers is absent for release 0.6.0 and earlier.
+	NamesUsers bool `json:"names_users,omitempty"`
 }
 
 // Member is a daemon with its latest report.
@@ -58,7 +60,7 @@ func Decode(data []byte) (*Report, error) {
 
 // bounded applies the limits, and marks what it leaves out.
 func (r Report) bounded() Report {
-	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices}
+	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices, NamesUsers: r.NamesUsers}
 	for i, p := range r.Problems {
 		if i == maxProblems-1 && len(r.Problems) > maxProblems {
 			rest := fmt.Sprintf("%d more problems", len(r.Problems)-i)

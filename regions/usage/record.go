@@ -52,6 +52,7 @@ type Record struct {
 	ID     string    `json:"request_id"`
 	Key    string    `json:"key"`            // ID of the API key or subject of the token; empty without authentication
 	Team   string    `json:"team,omitempty"` // the key's team at that time
+	User   string    `json:"user,omitempty"` // as the client names it, if the key may name users
 	Client string    `json:"client"`
 	Route  string    `json:"route"`
 	// Model is the model that served the request. RequestedModel is the name that the client sent,

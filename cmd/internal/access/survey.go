@@ -49,6 +49,7 @@ type feature struct {
 var (
 	hasBudgets     = feature{name: "teams, prices and monthly limits", lastWithout: "0.4.0", isIn: hasVersion, outlastsOutage: true}
 	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r trouble.Report) bool { return r.CorrectsPrices }}
+	namesUsers     = feature{name: "keys that name their users", lastWithout: "0.6.0", isIn: func(r trouble.Report) bool { return r.NamesUsers }}
 )
 
 func hasVersion(r trouble.Report) bool { return r.Version != "" }
@@ -217,14 +218,22 @@ func countingNotes(before, after quota.Limits, now time.Time) (notes []string) {
 	return notes
 }
 
-// CheckBudgets returns an error unless the teams of new keys exist, and all daemons can apply those and their monthly
-// limits.
+// CheckBudgets returns an error unless the teams of new keys exist, and all daemons can apply those, their monthly
+// limits and their settings for users.
 func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings []string, err error) {
 	usesBudgets := func(k keyring.Key) bool { return k.Team != "" || k.Limits.Budget != 0 || k.Limits.TokensPerMonth != 0 }
-	if !slices.ContainsFunc(keys, usesBudgets) {
+	hasUsers := func(k keyring.Key) bool { return k.UserFrom != "" }
+	hasUserBudget := func(k keyring.Key) bool { return k.UserLimits.Budget != 0 }
+	var needed feature
+	switch {
+	case slices.ContainsFunc(keys, hasUsers):
+		needed = namesUsers
+	case slices.ContainsFunc(keys, usesBudgets), slices.ContainsFunc(keys, hasUserBudget):
+		needed = hasBudgets
+	default:
 		return nil, nil
 	}
-	v, err := takeSurvey(ctx, s)
+	v, err := surveyFor(ctx, s, needed)
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +247,7 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 		default:
 			return nil, Invalid(noSuchTeam(k.Team, slices.Sorted(maps.Keys(v.book.Teams))))
 		}
-		if k.Limits.Budget != 0 || team.Limits.Budget != 0 {
+		if k.Limits.Budget != 0 || team.Limits.Budget != 0 || hasUserBudget(k) {
 			warnings = append(warnings, v.unpriced(&k)...)
 		}
 	}

@@ -76,3 +76,16 @@ func TestUnpricedModels(t *testing.T) {
 		t.Errorf("for a key whose models have prices: %q", got)
 	}
 }
+
+func TestUsersNeedEveryMember(t *testing.T) {
+	const current = `{"name":"ns1","version":"v2","names_users":true}`
+	k := keyring.Key{ID: "k", UserFrom: "body"}
+	s := cannedStore{bodies: map[string]string{overviewPath: `{"members":[` + current + `]}`}}
+	if _, err := CheckBudgets(t.Context(), s, k); err != nil {
+		t.Error(err)
+	}
+	s.bodies[overviewPath] = `{"members":[` + current + `,{"name":"eu/a","version":"v1"}]}`
+	if _, err := CreateKey(t.Context(), s, k); err == nil || !strings.Contains(err.Error(), "0.6.0; upgrade and restart eu/a") {
+		t.Errorf("beside an older member: %v", err)
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -87,6 +88,10 @@ type Key struct {
 	Limits quota.Limits
 	// Team names the team whose limits also apply, if any. The key is refused while there is no such team.
 	Team string `json:",omitempty"`
+	// UserFrom lets the key's requests name their users: "body" for the API's own user field, or "header:NAME".
+	UserFrom string `json:",omitempty"`
+	// UserLimits apply to each of those users, in addition to Limits.
+	UserLimits quota.Limits `json:",omitzero"`
 	// Class is the queue priority of the key's requests. A request may ask for a lower priority,
 	// but not for a higher one.
 	Class regions.Class
@@ -186,6 +191,22 @@ func (k *Key) Validate() (setting string, err error) {
 	}
 	if setting, err := k.Limits.Validate(); err != nil {
 		return "limits." + setting, err
+	}
+	return k.validateUsers()
+}
+
+func (k *Key) validateUsers() (setting string, err error) {
+	if k.UserFrom == "" {
+		if k.UserLimits != (quota.Limits{}) {
+			return "user_limits", errors.New("limits for users have no effect unless the key names its users; set user_from (--user-from), or remove those limits")
+		}
+		return "", nil
+	}
+	if err := enduser.CheckSource(k.UserFrom); err != nil {
+		return "user_from", err
+	}
+	if setting, err := k.UserLimits.Validate(); err != nil {
+		return "user_limits." + setting, err
 	}
 	return "", nil
 }

@@ -16,6 +16,7 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	b = appendString(b, `,"request_id":`, r.ID)
 	b = appendString(b, `,"key":`, r.Key)
 	b = appendOptional(b, `,"team":`, r.Team)
+	b = appendOptional(b, `,"user":`, r.User)
 	b = appendString(b, `,"client":`, r.Client)
 	b = appendString(b, `,"route":`, r.Route)
 	b = appendString(b, `,"model":`, r.Model)

@@ -45,7 +45,11 @@ func Entry(k keyring.Key) string {
 	if k.Class != regions.ClassNormal {
 		fmt.Fprintf(&b, "  priority: %s\n", k.Class)
 	}
-	writeLimits(&b, k.Limits)
+	writeLimits(&b, "limits", k.Limits)
+	if k.UserFrom != "" {
+		fmt.Fprintf(&b, "  user_from: %q\n", k.UserFrom)
+	}
+	writeLimits(&b, "user_limits", k.UserLimits)
 	return b.String()
 }
 

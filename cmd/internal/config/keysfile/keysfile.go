@@ -40,6 +40,10 @@ type entry struct {
 	Limits Limits `mapstructure:"limits"`
 	// Team names the team whose limits also apply.
 	Team string `mapstructure:"team"`
+	// UserFrom says where requests name their user: body, or header:NAME.
+	UserFrom string `mapstructure:"user_from"`
+	// UserLimits apply to each of those users.
+	UserLimits Limits `mapstructure:"user_limits"`
 	// Expires is a date or an RFC 3339 time from which the key is refused.
 	Expires string `mapstructure:"expires"`
 	// Previous is the hash from before the last rotation, which is accepted until the given time.
@@ -119,6 +123,8 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 			fail("expires", fmt.Sprintf("%q is not a date or time", e.Expires), "write a date like 2030-01-31, or a time like 2030-01-31T18:00:00Z")
 			continue
 		}
+		k.UserFrom = e.UserFrom
+		k.UserLimits = e.UserLimits.Quota()
 		k.Models = strict.Names[regions.ModelName](e.Models)
 		k.Regions = strict.Names[regions.ID](e.Regions)
 		if key, err := k.Validate(); err != nil {

@@ -51,11 +51,11 @@ func (l Limits) Quota() quota.Limits {
 }
 
 // writeLimits writes the limits that are set, if there are any.
-func writeLimits(b *strings.Builder, l quota.Limits) {
+func writeLimits(b *strings.Builder, setting string, l quota.Limits) {
 	if l == (quota.Limits{}) {
 		return
 	}
-	b.WriteString("  limits:\n")
+	fmt.Fprintf(b, "  %s:\n", setting)
 	write := func(name string, value int64) {
 		if value != 0 {
 			fmt.Fprintf(b, "    %s: %d\n", name, value)
