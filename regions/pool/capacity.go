@@ -137,6 +137,7 @@ func (s *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 		return
 	}
 	load := s.streamLoad(now)
+	s.limitBackloggedSenders(now, &f, o)
 	s.judgeGauges(now, s.compareQueue(now, load, f.Waiting, o))
 	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
 	if s.doubt.holds(now) {
@@ -208,13 +209,16 @@ func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverd
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.
-func (s *backend) streamLoad(now time.Time) slots.Load {
+func (s *backend) streamLoad(now time.Time) slots.Load { return s.streamLoadOf(now, (*Lease).typical) }
+
+// streamLoadOf is like streamLoad, with a choice of the streams that may count as waiting.
+func (s *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
 	m := s.model
 	load := slots.Load{Running: s.inFlight + s.reportedByPeers(now) - len(s.starting), Service: m.residence.Value().Duration()}
 	stalled := 0
 	for _, l := range s.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.
-		mayBeQueued := l.order > s.lastStarted && l.typical()
+		mayBeQueued := l.order > s.lastStarted && counts(l)
 		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && mayBeQueued {
 			load.Waiting++
 			if now.Sub(l.claimedAt) > m.firstTokenDue(l.work) {
@@ -296,6 +300,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		// The token was overdue, so cap the sample at twice the mean. Time spent queueing then
 		// barely raises the mean, while a lasting slowdown still raises it gradually.
 		own = min(own, 2*m.promptTTFT.Value())
+	} else {
+		l.recordTimelyStart(now)
 	}
 	if o.Infer {
 		s.estimator.Started(min(l.inFlight+1, s.running(now)))

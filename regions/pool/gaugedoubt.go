@@ -35,10 +35,25 @@ func (s *backend) compareQueue(now time.Time, streams slots.Load, reported int, 
 	switch {
 	case !o.Infer, !showsQueue, !isGenerating, isRouter, reported < 0:
 		return noQueueSeen
-	case streams.Waiting > hiddenFactor*reported:
-		return queueHidden
-	default:
+	case streams.Waiting <= hiddenFactor*reported:
 		return queueReported
+	case now.Sub(s.overduePassed) < evidenceFor:
+		return noQueueSeen
+	default:
+		return queueHidden
+	}
+}
+
+// recordTimelyStart notes if a stream whose first token came in time was sent behind overdue ones that still wait. A queue
+// would not allow that, so they are late for reasons of their own.
+func (l *Lease) recordTimelyStart(now time.Time) {
+	s := l.backend
+	if len(s.starting) < minOverdue {
+		return
+	}
+	ahead := s.starting[minOverdue-1]
+	if due := s.model.firstTokenDue(ahead.uncached); due > 0 && l.claimedAt.Sub(ahead.claimedAt) > due {
+		s.overduePassed = now
 	}
 }
 

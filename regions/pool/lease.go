@@ -304,7 +304,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	s := l.backend
 	switch {
 	case l.full:
-		s.recordRefusal(now, l.by, &l.pool.options)
+		s.recordRefusal(now, l.by, s.load(now), &l.pool.options)
 		out.End = regions.EndNotStarted
 	case out.End == regions.EndFailed && l.lost():
 		out.End = regions.EndPodLost

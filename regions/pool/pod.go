@@ -81,6 +81,8 @@ type backend struct {
 	refusesIdle    bool      // its latest refusal came while it held no request, and it has served none since
 	fullUntil      time.Time // until when it has no room, having refused a request as full
 	doubt          gaugeDoubt
+	senderBacklog  senderBacklog
+	overduePassed  time.Time // see [Lease.recordTimelyStart]
 	gauged         time.Time // when the engine last reported its queue
 	starting       []*Lease  // streams that await their first token
 	lastStarted    uint64    // Lease.order of the newest stream that has had its first token

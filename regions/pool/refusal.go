@@ -24,12 +24,12 @@ type refused struct {
 	limit slots.Limit // the pod's requests at which the sender gets no slot
 }
 
-// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it holds. If it held
+// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it held. If it held
 // none, the refusal has another cause than their number, and only a pause follows.
-func (s *backend) recordRefusal(now time.Time, by sender.ID, o *Options) {
+func (s *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
 	others := slices.DeleteFunc(s.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
 	others = others[max(0, len(others)-sender.Few):]
-	own := refused{by: by, at: now, held: s.load(now), alone: true}
+	own := refused{by: by, at: now, held: held, alone: true}
 	if len(others) >= sender.Doubted(s.model.senders.Since(now.Add(-evidenceFor))) {
 		agreed := own.held // the load at which all these senders were refused
 		for _, r := range others {
