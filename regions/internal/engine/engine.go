@@ -46,6 +46,8 @@ type Engine struct {
 	// UnreadyMeansPaused reports that HealthPath responds with 503 while the engine is alive, and may finish or
 	// continue its requests.
 	UnreadyMeansPaused bool
+	// ListRefusal is text in the error with which a full engine refuses even its model list, but not HealthPath.
+	ListRefusal string
 	// LoadsOnDemand reports that a request may have to wait for its model to be loaded.
 	LoadsOnDemand bool
 	// LoadedPath is the HTTP path that lists the loaded models as an [ollama.List]. It is empty if there is none.
@@ -216,7 +218,8 @@ var engines = []Engine{
 		// /health sends a paid completion to every model. The servers behind it may load their models on demand.
 		Name: LiteLLM, KnownByHealthPath: true, HealthText: "I'm alive!",
 		HealthPath: "/health/liveliness", UnreadyMeansPaused: true, LoadsOnDemand: true,
-		Usage: UsageOrZeros,
+		ListRefusal: "Worker at capacity",
+		Usage:       UsageOrZeros,
 	},
 	{
 		// It responds to every unknown path with 200 and an error text.

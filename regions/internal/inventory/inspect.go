@@ -168,7 +168,7 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		list, err = v.readListAgain(ctx, last, pod.OpenAI)
 	}
 	if !kserve && lacksList(err) {
-		return v.inspectUnlisted(ctx, &pod, errors.Join(err, kserveErr))
+		return v.inspectUnlisted(ctx, &pod, errors.Join(withAddressRemedy(&pod, err), kserveErr))
 	}
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/adaptive"
@@ -113,9 +114,10 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 			list, err = configuredList(&pod), nil
 		}
 		v.recordList(e, list, err)
+		s := v.snapshot(e)
 		// A router may pass this request to one of its workers, whose failure says nothing about the others.
-		workerFailed := statusOf(err) >= 500 && v.snapshot(e).survey.ok
-		if err != nil && !workerFailed {
+		workerFailed := statusOf(err) >= 500 && s.survey.ok
+		if err != nil && !workerFailed && !s.isTooFullToList(err) {
 			return healthOf(err)
 		}
 		return v.checkEngine(ctx, e, pod)
@@ -158,6 +160,12 @@ func (v *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPo
 // mayOnlyBeBusy reports whether a failed check leaves open that the same server is still running.
 func mayOnlyBeBusy(sight regions.Sight) bool { return sight == regions.SawTimeout || sight == 0 }
 
+// isTooFullToList reports whether a request for the model list has failed only because the engine is full.
+func (s *state) isTooFullToList(err error) bool {
+	words := s.server.Engine.ListRefusal
+	return words != "" && engine.MeansFull(statusOf(err)) && strings.Contains(err.Error(), words)
+}
+
 // recordList keeps the result of reading a pod's model list, and has the pod inspected if the list has changed.
 func (v *Inventory) recordList(e *entry, list engine.List, err error) {
 	s := v.snapshot(e)
@@ -166,7 +174,9 @@ func (v *Inventory) recordList(e *entry, list engine.List, err error) {
 	}
 	changed := err == nil && !reflect.DeepEqual(list, s.list)
 	// Asking again at once would add to the requests that wait for a busy server.
-	keepsList := s.listIsFresh && s.server.Engine.MayBeInterrupted() && mayOnlyBeBusy(healthOf(err))
+	isSlow := s.server.Engine.MayBeInterrupted() && mayOnlyBeBusy(healthOf(err))
+	isBusy := isSlow || s.isTooFullToList(err)
+	keepsList := s.listIsFresh && isBusy
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	e.listIsFresh, e.infoIsFresh = err == nil || keepsList, false

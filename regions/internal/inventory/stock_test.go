@@ -101,6 +101,36 @@ func TestStatedEngineReplacesDetection(t *testing.T) {
 	f.wantSights(t, "stated", "m:ready")
 }
 
+func TestWrongAddressOrEngineHasARemedy(t *testing.T) {
+	for stated, want := range map[string]string{"": "give the path", engine.VLLM: "the engine is vllm as stated"} {
+		f := inspected(t, network{httpPort: {}}, regions.Pod{HTTP: httpPort, Engine: stated})
+		if shown, _, _ := strings.Cut(fmt.Sprint(f.Problem("p")), "\n"); !strings.Contains(shown, want) {
+			t.Errorf("got %q, want %q in it", shown, want)
+		}
+	}
+}
+
+// LiteLLM's limit on requests in flight applies to every path but those for health and metrics.
+func TestFullLiteLLMStaysInRotation(t *testing.T) {
+	const full = `503 {"error":{"message":"Worker at capacity: 4 in-flight, 4 queued requests. Retry later.","type":"overloaded_error","code":"503"}}`
+	const health, alive = "/health/liveliness", `200 "I'm alive!"`
+	virtualtime.Test(t, func(t *testing.T) {
+		n := network{openaiPort: {"/v1/models": listOf("openai"), health: alive}}
+		f := inspected(t, n, regions.Pod{HTTP: openaiPort})
+		f.wantProbe(t, "idle", regions.SawReady)
+		n[openaiPort] = routes{anyPath: full, health: alive}
+		<-time.After(inspectEvery)
+		f.wantProbe(t, "full", regions.SawReady)
+		if err := f.Problem("p"); err != nil {
+			t.Errorf("the full pod has the problem %v", err)
+		}
+		n[openaiPort] = routes{anyPath: full, health: "503"}
+		f.wantProbe(t, "full and draining", regions.SawPaused)
+		n[openaiPort] = routes{anyPath: "503 no database", health: alive}
+		f.wantProbe(t, "broken", regions.SawNotReady)
+	})
+}
+
 func TestWorkerWithoutAPIServesNothing(t *testing.T) {
 	for _, path := range []string{"/rerank", "/predict"} {
 		virtualtime.Test(t, func(t *testing.T) {

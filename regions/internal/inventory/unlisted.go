@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -20,6 +21,14 @@ var signsOfLife = []string{"/health", "/v1/embeddings", "/v1/chat/completions", 
 // lacksList reports whether a request for the model list has found that there is none.
 func lacksList(err error) bool {
 	return statusOf(err) == http.StatusNotFound || statusOf(err) == http.StatusMethodNotAllowed
+}
+
+// withAddressRemedy adds to such an error the settings that can cause it.
+func withAddressRemedy(pod *regions.Pod, err error) error {
+	if pod.Engine != "" {
+		return fmt.Errorf("%w; check the port and path, and that the engine is %s as stated", err, pod.Engine)
+	}
+	return fmt.Errorf("%w; check the port, and give the path if the server is below one", err)
 }
 
 // showsLife reports whether the status of a GET request shows that its path exists.
