@@ -39,6 +39,9 @@ type Request struct {
 	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot
 	// that is free.
 	Overtakes bool
+	// Owed lets the request exceed a full pod's limit by one. The other gateway whose request next ends on that pod then
+	// finds no room, so the place passes to this gateway without standing idle.
+	Owed bool
 	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is when that
 	// wait began, or else the present.
 	HeldSince time.Time

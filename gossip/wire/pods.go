@@ -56,8 +56,22 @@ const (
 // EncodePodsAndPrefixes is like [EncodePods], but also encodes keys that the receiving agents add to
 // their index of cached prompt prefixes. Keys beyond the first 1,024 are dropped.
 func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes []uint64) ([]byte, error) {
+	return EncodePodsAndHints(region, loads, Hints{Prefixes: prefixes})
+}
+
+// Hints holds the opaque numbers that accompany an agent's loads.
+type Hints struct {
+	Prefixes []uint64 // see [EncodePodsAndPrefixes]
+	Holdings []uint64 // the places that API keys hold; older agents do not report them
+}
+
+// maxHoldings bounds the holdings in one PODS payload.
+const maxHoldings = 1024
+
+// EncodePodsAndHints is like [EncodePodsAndPrefixes], for all hints.
+func EncodePodsAndHints(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte, error) {
 	loads = busiestModels(loads)
-	m := &Pods{Region: string(region), Prefixes: prefixes[:min(len(prefixes), maxPrefixes)]}
+	m := &Pods{Region: string(region), Prefixes: hints.Prefixes[:min(len(hints.Prefixes), maxPrefixes)], Holdings: hints.Holdings}
 	for _, l := range loads {
 		m.Models = append(m.Models, string(l.Model))
 		m.Pods = append(m.Pods, PodHash(l.Pod))
@@ -113,9 +127,15 @@ func DecodePods(b []byte) (regions.ID, []PodLoad, error) {
 
 // DecodePodsAndPrefixes is [DecodePods], and also returns the keys for the prefix index.
 func DecodePodsAndPrefixes(b []byte) (regions.ID, []PodLoad, []uint64, error) {
+	region, loads, hints, err := DecodePodsAndHints(b)
+	return region, loads, hints.Prefixes, err
+}
+
+// DecodePodsAndHints is [DecodePods], and also returns the hints.
+func DecodePodsAndHints(b []byte) (regions.ID, []PodLoad, Hints, error) {
 	m, err := decode("pod loads", b, &Pods{}, MaxPayload, checkPods)
 	if err != nil {
-		return "", nil, nil, err
+		return "", nil, Hints{}, err
 	}
 	var out []PodLoad
 	for i, n := range m.GetInFlight() {
@@ -130,7 +150,7 @@ func DecodePodsAndPrefixes(b []byte) (regions.ID, []PodLoad, []uint64, error) {
 		}
 		out = append(out, load)
 	}
-	return regions.ID(m.GetRegion()), out, m.GetPrefixes(), nil
+	return regions.ID(m.GetRegion()), out, Hints{Prefixes: m.GetPrefixes(), Holdings: m.GetHoldings()}, nil
 }
 
 func checkPods(m *Pods) error {
@@ -147,6 +167,8 @@ func checkPods(m *Pods) error {
 		return fmt.Errorf("%d models, at most %d allowed", models, maxPodModels)
 	case len(m.GetPrefixes()) > maxPrefixes:
 		return fmt.Errorf("%d prompt prefixes, at most %d allowed", len(m.GetPrefixes()), maxPrefixes)
+	case len(m.GetHoldings()) > maxHoldings:
+		return fmt.Errorf("%d holdings of keys, at most %d allowed", len(m.GetHoldings()), maxHoldings)
 	case pods > MaxPods:
 		return fmt.Errorf("%d pods, at most %d allowed", pods, MaxPods)
 	case len(m.GetInFlight()) != pods*models:

@@ -1366,6 +1366,7 @@ type Pods struct {
 	StartingAt    []uint32 `protobuf:"varint,6,rep,packed,name=starting_at,json=startingAt,proto3" json:"starting_at,omitempty"` // index in in_flight, strictly ascending
 	Starting      []uint32 `protobuf:"varint,7,rep,packed,name=starting,proto3" json:"starting,omitempty"`                       // number of such streams
 	Prefill       []uint32 `protobuf:"varint,8,rep,packed,name=prefill,proto3" json:"prefill,omitempty"`                         // their uncached prompts, in units of 256 bytes
+	Holdings      []uint64 `protobuf:"fixed64,9,rep,packed,name=holdings,proto3" json:"holdings,omitempty"`                      // the places of the API keys that hold most; see package admit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1452,6 +1453,13 @@ func (x *Pods) GetStarting() []uint32 {
 func (x *Pods) GetPrefill() []uint32 {
 	if x != nil {
 		return x.Prefill
+	}
+	return nil
+}
+
+func (x *Pods) GetHoldings() []uint64 {
+	if x != nil {
+		return x.Holdings
 	}
 	return nil
 }
@@ -2378,7 +2386,7 @@ const file_wire_proto_rawDesc = "" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +
-	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\xda\x01\n" +
+	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\xf6\x01\n" +
 	"\x04Pods\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x16\n" +
 	"\x06models\x18\x02 \x03(\tR\x06models\x12\x12\n" +
@@ -2388,7 +2396,8 @@ const file_wire_proto_rawDesc = "" +
 	"\vstarting_at\x18\x06 \x03(\rR\n" +
 	"startingAt\x12\x1a\n" +
 	"\bstarting\x18\a \x03(\rR\bstarting\x12\x18\n" +
-	"\aprefill\x18\b \x03(\rR\aprefill\"\x91\x01\n" +
+	"\aprefill\x18\b \x03(\rR\aprefill\x12\x1a\n" +
+	"\bholdings\x18\t \x03(\x06R\bholdings\"\x91\x01\n" +
 	"\x05Coord\x12\x0e\n" +
 	"\x02at\x18\x01 \x03(\x11R\x02at\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\rR\x06height\x12\x1e\n" +

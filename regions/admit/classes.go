@@ -22,7 +22,22 @@ func (cs *classes) userOf(req *regions.Request) *share {
 	if !found {
 		*cs = slices.Insert(*cs, i, &class{priority: req.Class})
 	}
-	return (*cs)[i].member(req.Key).member(req.User)
+	key := (*cs)[i].member(req.Key)
+	if key.holder == 0 {
+		key.holder = holderOf(req.Class, req.Key)
+	}
+	return key.member(req.User)
+}
+
+// keys yields the share of each key in each class, in no particular order.
+func (cs *classes) keys(yield func(*share) bool) {
+	for _, c := range *cs {
+		for _, key := range c.members {
+			if !yield(key) {
+				return
+			}
+		}
+	}
 }
 
 func (cs *classes) isIdle() bool {

@@ -8,18 +8,21 @@ import (
 
 // queue holds the waiting requests of one model. It has no clock or lock.
 type queue struct {
-	classes  *classes
-	length   int    // number of tickets in all lanes
-	resorts  int    // how many of them have a last resort, and so may leave while no slot is free
-	scans    uint64 // number of calls to serve
-	memory   int64  // of all tickets
-	all      backlog
-	urgent   backlog // omits low priority, which delays no other class
-	kinds    kindCounts
-	polled   bool // a poll is scheduled
-	passing  bool // Try returned Pass for the queued requests, so new ones may overtake them
-	rejected rejections
-	timeouts timeouts
+	classes   *classes
+	length    int    // number of tickets in all lanes
+	resorts   int    // how many of them have a last resort, and so may leave while no slot is free
+	scans     uint64 // number of calls to serve
+	memory    int64  // of all tickets
+	all       backlog
+	urgent    backlog // omits low priority, which delays no other class
+	kinds     kindCounts
+	polled    bool // a poll is scheduled
+	passing   bool // Try returned Pass for the queued requests, so new ones may overtake them
+	rejected  rejections
+	timeouts  timeouts
+	generated ratio // tokens
+
+	elsewhere elsewhere
 }
 
 // backlogFor returns the tickets that can delay a request of a class.
@@ -37,6 +40,8 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 		t.inUrgent = l.urgent.add(now, t)
 	}
 	t.user.lane.insert(t)
+	key := t.user.parent
+	key.away = l.elsewhere.places[key.holder]
 	t.user.apply(now, change{queued: 1, memory: t.memory})
 	l.length++
 	l.kinds[t.needs]++
@@ -131,6 +136,7 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
 		}
 		line.MayHold = s.mayHold(now, t)
+		line.Owed = l.isOwed(t)
 		switch t.try(now, line) {
 		case Done:
 			l.admit(now, t)

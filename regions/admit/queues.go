@@ -25,6 +25,7 @@ type Line struct {
 	Ahead    int  // queued requests that a new one would overtake
 	Overflow bool // the request should spill over; see Options
 	MayHold  bool // Try may return Hold
+	Owed     bool // the places that are due to the request are held at other gateways; see [regions.Request.Owed]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -74,6 +75,9 @@ type Lines struct {
 	opts    Options
 	byModel map[regions.ModelName]*queue
 	shares  map[regions.ModelName]*classes // also of models that have never had a queue
+
+	peers       map[string]peerReport
+	peerChanges uint64 // counts the changes of peers
 }
 
 // NewLines returns empty queues. It ignores Options.Now and Options.Registry.
@@ -81,7 +85,7 @@ func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}}
+	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
 }
 
 // Offer tries to claim a slot for a request that arrived at since, unless others are queued for the
@@ -138,7 +142,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	t := &Ticket{
 		queue: l, class: req.Class, user: user, needs: needsOf(req), rank: user.lane.rankOf(now, req, since, &ls.opts),
 		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
-		timeout: req.Timeout, streams: req.Streams,
+		timeout: req.Timeout, streams: req.Streams, namesUser: req.User != "",
 		try: try, end: end, polls: !l.polled,
 	}
 	if !ls.makeRoom(now, t) {
@@ -188,8 +192,15 @@ func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 // one.
 func (ls *Lines) Free(now time.Time, m regions.ModelName) {
 	if l := ls.byModel[m]; l != nil {
-		l.serve(now, &ls.opts)
+		ls.serve(now, m, l)
 	}
+}
+
+func (ls *Lines) serve(now time.Time, m regions.ModelName, l *queue) {
+	if l.length > 0 {
+		ls.sumPeers(now, m, l)
+	}
+	l.serve(now, &ls.opts)
 }
 
 // Poll is like [Lines.Free], for slots that become free without a signal. It reports whether to
@@ -200,7 +211,7 @@ func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 	if l == nil {
 		return false
 	}
-	l.serve(now, &ls.opts)
+	ls.serve(now, m, l)
 	l.polled = l.length > 0
 	return l.polled
 }

@@ -9,6 +9,9 @@ import (
 // releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
 const maxSkipped = 16
 
+// maxCompared bounds the members whose debts are compared, once one is found that holds nothing.
+const maxCompared = 32
+
 // kindCounts holds the number of tickets by their needs.
 type kindCounts map[needs]int
 
@@ -63,7 +66,10 @@ func (s *scan) nextIn(parent *share) (next *Ticket) {
 		return s.nextInLane(&parent.lane)
 	}
 	var first *share
-	for _, m := range parent.turns {
+	for i, m := range parent.turns {
+		if i >= maxCompared && first != nil && first.places() == 0 {
+			break
+		}
 		m.settle(s.now)
 		if first != nil && !m.precedes(first) {
 			continue
@@ -71,9 +77,6 @@ func (s *scan) nextIn(parent *share) (next *Ticket) {
 		t := s.nextIn(m)
 		if t == nil {
 			continue
-		}
-		if m.held() == 0 && m.debt == 0 {
-			return t // no member precedes this one
 		}
 		first = m
 		next = t

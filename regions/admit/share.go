@@ -20,14 +20,20 @@ type share struct {
 	members map[string]*share
 	turns   []*share // the members that have queued requests
 	active  int      // the number of members that have any requests
+	holder  holder   // set only for a key
 	lane    lane     // empty except for a user
 
 	open   int   // requests that wait or run; see [Lines.Count]
 	queued int   // requests that wait
 	memory int64 // of the queued requests
 
+	running     ratio // the time for which its requests ran
+	work        int   // see currentWork
+	away        int   // the places that a key holds at other gateways
+	membersWork int
+
 	// debt is for how long the share has held a place beyond an even part of its parent's places, since its latest
-	// turn. It falls while the share holds less than that part, but never below zero, so an idle share saves no credit.
+	// turn. It falls while the share holds less than that part, and is negative only while requests wait.
 	debt time.Duration
 	// even is the running total of the time that each active member would have held places for, if all held equally many.
 	// Only its differences are used, so it may overflow.
@@ -40,9 +46,20 @@ func (s *share) held() int { return max(0, s.open-s.queued) }
 
 func (s *share) isIdle() bool { return s.open == 0 && s.queued == 0 }
 
+// creditForPlace is the credit with which a share may hold one place more than the others, to catch up with them.
+const creditForPlace = 2 * time.Second
+
+// standing returns the places that count against the share.
+func (s *share) standing() int {
+	if s.debt < -creditForPlace {
+		return s.places() - 1
+	}
+	return s.places()
+}
+
 // precedes reports whether s gets a place before other, whichever has the earlier turn.
 func (s *share) precedes(other *share) bool {
-	return cmp.Or(cmp.Compare(s.held(), other.held()), cmp.Compare(s.debt, other.debt)) < 0
+	return cmp.Or(cmp.Compare(s.standing(), other.standing()), cmp.Compare(s.debt, other.debt)) < 0
 }
 
 // member returns the member with a name, which it creates if necessary. Creating a member may remove idle ones.
@@ -67,13 +84,21 @@ func (s *share) settle(now time.Time) {
 	if passed > 0 {
 		s.settled = now
 	}
-	work := passed * time.Duration(s.held())
-	s.even += work / time.Duration(max(1, s.active))
+	work := passed / wholePlace * time.Duration(s.work)
+	s.even += passed / wholePlace * time.Duration(s.membersWork/max(1, s.active))
 	if s.parent != nil {
 		excess := work - (s.parent.even - s.parentEven)
-		s.debt = max(0, s.debt+min(excess, passed))
+		s.debt = max(-s.creditLimit(), s.debt+min(excess, passed))
 		s.parentEven = s.parent.even
 	}
+}
+
+// creditLimit returns how far the debt may fall below zero. A share that asks for nothing more saves no credit.
+func (s *share) creditLimit() time.Duration {
+	if s.queued == 0 {
+		return 0
+	}
+	return time.Minute
 }
 
 // change is a difference in the requests of a share.
@@ -97,6 +122,9 @@ func (s *share) apply(now time.Time, c change) {
 	if parent == nil {
 		return
 	}
+	parent.membersWork -= s.work
+	s.work = s.currentWork()
+	parent.membersWork += s.work
 	if c.open > 0 && len(parent.turns) == 0 {
 		s.debt = 0 // its places have kept nobody waiting
 	}
@@ -117,7 +145,7 @@ func (s *share) apply(now time.Time, c change) {
 // endTurn moves s and its ancestors behind the other waiting members of their parents.
 func (s *share) endTurn() {
 	for ; s.parent != nil; s = s.parent {
-		s.debt = 0
+		s.debt = min(0, s.debt)
 		s.parent.turns = append(without(s.parent.turns, s), s)
 	}
 }
@@ -130,7 +158,7 @@ func without(turns []*share, s *share) []*share {
 // aheadInParent estimates how many queued requests of the parent are served before a new request of s, given so many of
 // its own before the new one.
 func (s *share) aheadInParent(own int) int {
-	willHold := max(0, s.held()-1) + own // the new request has been counted as open
+	willHold := max(0, s.places()-1) + own // the new request has been counted as open
 	ahead := own
 	tie := 1 // the members before s win a tie
 	for _, m := range s.parent.turns {
@@ -138,7 +166,7 @@ func (s *share) aheadInParent(own int) int {
 			tie = 0
 			continue
 		}
-		ahead += min(m.queued, max(0, willHold-m.held()+tie))
+		ahead += min(m.queued, max(0, willHold-m.places()+tie))
 	}
 	return ahead
 }

@@ -12,21 +12,22 @@ const requestMemory = 48 << 10
 
 // Ticket represents a queued request.
 type Ticket struct {
-	queue    *queue
-	class    regions.Class
-	user     *share
-	needs    needs
-	rank     rank
-	memory   int64 // bytes that the request holds
-	patience regions.Patience
-	timeout  time.Duration // as the client states it
-	streams  bool
-	enqueued time.Time // entry into the queue
-	due      time.Time // deadline
-	try      Try
-	end      func(now time.Time, err error)
-	err      error // result of the wait
-	polls    bool
+	queue     *queue
+	class     regions.Class
+	user      *share
+	namesUser bool
+	needs     needs
+	rank      rank
+	memory    int64 // bytes that the request holds
+	patience  regions.Patience
+	timeout   time.Duration // as the client states it
+	streams   bool
+	enqueued  time.Time // entry into the queue
+	due       time.Time // deadline
+	try       Try
+	end       func(now time.Time, err error)
+	err       error // result of the wait
+	polls     bool
 
 	// inAll and inUrgent are the entries in the queue's backlogs. inAll is nil once the ticket has left.
 	inAll, inUrgent *list.Element

@@ -53,7 +53,7 @@ func (a *Agent) sharePods() (busy bool, size int) {
 	if !a.gossip.Heeds(to) {
 		return len(loads) > 0, 0
 	}
-	payload, err := wire.EncodePodsAndPrefixes(a.opts.Region, loads, prefixes)
+	payload, err := wire.EncodePodsAndHints(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings()})
 	if err == nil {
 		err = a.gossip.Publish(gossip.Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to})
 	}
@@ -71,12 +71,13 @@ type peerReport struct {
 
 // handlePeerReport stores and applies a load report from a peer agent.
 func (a *Agent) handlePeerReport(r gossip.Received) {
-	_, loads, prefixes, err := wire.DecodePodsAndPrefixes(r.Body.Payload)
+	_, loads, hints, err := wire.DecodePodsAndHints(r.Body.Payload)
 	if err != nil {
 		a.log.Warn("failed to decode pod loads from peer agent", "from", r.Body.Origin, "error", err)
 		return
 	}
-	a.prefixes.Merge(r.Heard, prefixes)
+	a.prefixes.Merge(r.Heard, hints.Prefixes)
+	a.proxy.SetPeer(r.Heard, r.Body.Origin, hints.Holdings)
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
 	w := peerReport{loads, r.Heard}

@@ -5,7 +5,10 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -279,4 +282,27 @@ func TestAgentsAddUp(t *testing.T) {
 		t.Error(err)
 	}
 	sees(4, 0)
+}
+
+func TestFloodAtOneAgentLeavesAPlaceForAnother(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	one, two := twoAgents(t, m)
+	for _, p := range one.pods {
+		p.Slow(100_000) // keep the requests running
+	}
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	ask := func(s *site, key string) {
+		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader(`{"text_input":"a"}`))
+		clients.Go(func() { s.proxy.Forward(httptest.NewRecorder(), r, regions.Request{Model: "llama", Key: key}) })
+	}
+	for range 2 * m.count * m.slots {
+		ask(one, "job")
+	}
+	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
+	ask(two, "app")
+	regionstest.Eventually(t, testTimeout, func() bool { return len(two.pool.Loads()) == 1 }, "the other key is next on a pod")
 }

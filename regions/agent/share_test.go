@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // simRegion runs a region's agents over shared pods in virtual time, with pools and
@@ -120,6 +121,7 @@ func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, st regio
 	pools.Seed, pools.Models = uint64(i), []regions.ModelName{crewModel}
 	pools.OnFree = func(regions.ModelName) { h.serveQueue() }
 	h.pool = pool.New(pools)
+	h.proxy = proxy.New(proxy.DefaultOptions("eu-west", h.pool))
 	h.pool.SetPods(time.Now(), c.specs)
 	for _, p := range c.specs {
 		h.pool.SetState(time.Now(), p.ID, crewModel, st)

@@ -95,6 +95,9 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		i = p.preferConnectedLocked(now, m, i)
 	}
 	l := p.occupyLocked(now, p.backends[i], req, p.candidates[i].Cached)
+	if req.Owed {
+		l.backend.passing = passingPlace{l, l.backend.load(now)}
+	}
 	l.reuses = reuses
 	l.exclusive = p.exclusiveBytesLocked(i)
 	return l, Claimed
@@ -186,6 +189,9 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			continue
 		}
 		c, room := s.candidate(now, open)
+		if req.Owed && !room {
+			room = s.mayPassPlace(now, c.ModelInFlight, open)
+		}
 		room = room && !p.isReservedLocked(now, s, req)
 		room = room || s.holdsSlotFor(req)
 		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {

@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -123,6 +124,28 @@ func (s *backend) reportedByPeers(now time.Time) int {
 		sum += f.weigh(now, f.inFlight)
 	}
 	return sum
+}
+
+// mayPassPlace reports whether a full pod with so many requests takes one that is [regions.Request.Owed].
+func (s *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
+	isSound := s.trusted() && open == s.slots && !now.Before(s.fullUntil)
+	isPending := s.passing.isPending(s.load(now))
+	limit := math.MaxInt
+	if s.configured > 0 {
+		limit = s.admits(open) + 1
+	}
+	return isSound && s.reportedByPeers(now) > 0 && !isPending && inFlight < s.estimator.Refusals.Slots(limit)
+}
+
+// passingPlace is the latest place that was to pass from the peers to this agent.
+type passingPlace struct {
+	to   *Lease
+	load int // of the pod, with that request
+}
+
+// isPending reports whether the request may still wait inside a pod that now has the given load.
+func (p passingPlace) isPending(load int) bool {
+	return p.to != nil && !p.to.began && !p.to.done && load >= p.load
 }
 
 // running returns the requests of all agents that first tokens show to be past the pod's queue. Engines start requests in

@@ -56,6 +56,7 @@ type backend struct {
 	inFlight    int
 	prefill     int // uncached prompt bytes of the starting streams
 	peerLoads   []peerLoad
+	passing     passingPlace
 	reported    report
 	outlier     outlier.State // derived from request results
 

@@ -474,6 +474,7 @@ func (a *attempt) settle(end regions.End) {
 	x.account.Queue += usage.Duration(a.turn.waited.Load())
 	a.addCacheReport(&outcome)
 	a.addToAccount(&outcome)
+	a.reportWork(now, outcome)
 	peerLacks := a.kind == retry.Peer && slices.Contains([]retry.Cause{retry.TooLong, retry.NoState}, a.cause)
 	if a.cause == retry.Aborted || a.cause == retry.Unfit || peerLacks {
 		// The request itself may be at fault, or may need an API that the region lacks, so do not

@@ -1,12 +1,39 @@
 package proxy
 
-import "github.com/rhumb-lb/rhumb/regions"
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
 
 // count changes the number of places that the request holds or waits for, by which the queue shares the model.
 func (x *exchange) count(by int) {
 	if x.fleet == nil { // a relayed request uses no place of this gateway
 		x.proxy.admission.Count(x.proxy.opts.Now(), &x.req, by)
 	}
+}
+
+// reportWork tells the queue how much of an attempt's time its tokens account for.
+func (a *attempt) reportWork(now time.Time, out regions.Outcome) {
+	x := a.x
+	if x.fleet != nil || x.req.Aside || out.Took < notableWait {
+		return
+	}
+	var generated int64
+	if isCounted := out.End == regions.EndServed && a == x.current && !a.resuming && !x.duplex(); isCounted {
+		tokens := x.tokens()
+		generated = tokens.Output
+		out.PromptTokens = int(tokens.Input)
+	}
+	x.proxy.admission.Served(now, &x.req, &out, generated)
+}
+
+// Holdings returns the places that keys hold here, for [Proxy.SetPeer] in the region's other agents.
+func (p *Proxy) Holdings() []uint64 { return p.admission.Holdings() }
+
+// SetPeer replaces the holdings of another agent of the region.
+func (p *Proxy) SetPeer(now time.Time, agent string, holdings []uint64) {
+	p.admission.SetPeer(now, agent, holdings)
 }
 
 // EachKey calls visit for each key that has requests for a model, once for each priority and in no particular order.

@@ -129,6 +129,8 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case refusal == pool.Full && !line.Overflow && s.spillIfSooner(now, line):
 		return admit.Done
+	case refusal == pool.Full && line.Owed && s.claimOwed(now):
+		return admit.Done
 	case refusal == pool.UnknownModel && req.LastResort != nil:
 		return admit.Pass
 	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
@@ -211,6 +213,13 @@ func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
 		s.known, s.found = true, Place{Pod: lease}
 	}
 	return refusal
+}
+
+// claimOwed tries to lease the next place that another gateway frees.
+func (s *Search) claimOwed(now time.Time) bool {
+	s.Request.Owed = true
+	defer func() { s.Request.Owed = false }()
+	return s.claim(now, false) == pool.Claimed
 }
 
 // spillable reports whether the request may spill over, because no local pod can serve it or

@@ -15,7 +15,8 @@ type call struct {
 	model          int
 	prompt, tokens int
 	streamed       bool
-	chat           bool // of the second key
+	chat           bool    // of the second key
+	tenant         *tenant // only in a Contest
 	// document names the text of so many shared tokens with which the prompt begins, or is 0.
 	document uint64
 	shared   int
@@ -88,12 +89,18 @@ func (w Workload) podCapacity(slots int) float64 {
 	if w.Sizes.sharesText() {
 		w.Slots = []int{slots} // the pod gets only its share of the texts
 	}
+	rng := rand.New(rand.NewPCG(w.Seed, 1))
+	return w.podRate(slots, func(i int) call { return w.drawCall(rng, i, rng.Float64()) })
+}
+
+// podRate returns the calls per second that one pod completes of a backlog.
+func (w Workload) podRate(slots int, draw func(i int) call) float64 {
 	r := &run{Workload: w}
-	p, rng := r.newPod(slots), rand.New(rand.NewPCG(w.Seed, 1))
+	p := r.newPod(slots)
 	var ends []time.Duration
 	counted := 300 + 3*slots
 	for i := range counted + 2*slots {
-		j := &job{call: w.drawCall(rng, i, rng.Float64()), output: func() {}}
+		j := &job{call: draw(i), output: func() {}}
 		j.model = 0
 		j.done = func() { ends = append(ends, r.clock.Now()) }
 		p.add(j)

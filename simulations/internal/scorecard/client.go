@@ -30,6 +30,9 @@ func (c *client) attempt() {
 	heard, over := r.clock.Now(), false
 	// The choice does not use r.rng, so that it is the same for every policy.
 	to := r.proxies[(c.outcome.prompt+c.outcome.tokens/2+int(heard/time.Microsecond)/7)%len(r.proxies)]
+	if k := c.outcome.tenant; k != nil && k.entrance == OneGateway {
+		to = r.proxies[k.number%len(r.proxies)]
+	}
 	hangUp := to.send(c.outcome.call, listener{
 		output: func() {
 			heard = r.clock.Now()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -40,6 +41,9 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	x := &exchange{gateway: g, to: to, arrived: g.run.clock.Time()}
 	a := &attempt{exchange: x, job: job{call: c}, request: g.run.request(c)}
 	a.search = place.Search{Places: &g.places, Request: &a.request, BusyWait: g.limits.BusyWaitLimit(a.request)}
+	if c.tenant != nil && c.tenant.entrance == Forwarded {
+		a.arriveForwarded()
+	}
 	x.current = a
 	g.pool.Arrive(a.request.Model)
 	a.search.Begin(x.arrived)
@@ -58,6 +62,9 @@ func (r *run) request(c call) regions.Request {
 	}
 	if r.StatesTimeout {
 		req.Timeout = cmp.Or(r.Timeout, patientTimeout)
+	}
+	if c.tenant != nil {
+		req.Key = strconv.Itoa(c.tenant.number)
 	}
 	if c.chat {
 		req.Key = "chat"
@@ -109,6 +116,9 @@ func (a *attempt) enter(req regions.Request, try admit.Try) {
 
 // count tells the queue how many places the attempt holds or waits for.
 func (a *attempt) count(places int) {
+	if a.gateway.run.order == ByTurns {
+		return
+	}
 	a.gateway.queues.Count(a.now(), &a.request, places-a.counted)
 	a.counted = places
 }
@@ -187,6 +197,9 @@ func (a *attempt) release(end regions.End) {
 		out.PromptTokens = a.job.prompt
 		if g.run.Cache == CacheReported {
 			out.CachedTokens = a.job.cached
+		}
+		if g.run.Engine.generates() {
+			g.queues.Served(a.now(), &a.request, &out, int64(a.job.tokens))
 		}
 	}
 	out.SawBytes = out.TTFT > 0

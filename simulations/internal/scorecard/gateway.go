@@ -160,10 +160,12 @@ func (g *gateway) shareLoads() {
 		return
 	}
 	loads, prefixes := g.pool.Loads(), g.prefixes.Unshared()
+	holdings := g.queues.Holdings()
 	g.reports.MarkSent(now, len(loads) > 0, 0)
 	g.scheduleReport()
 	for _, other := range g.peers() {
 		other.prefixes.Merge(now, prefixes)
+		other.queues.SetPeer(now, g.name, holdings)
 		other.pool.SetPeers(now, g.name, loads)
 	}
 }

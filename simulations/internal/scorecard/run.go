@@ -47,6 +47,7 @@ type run struct {
 	pods     []*pod
 	proxies  []proxy
 	gateways []*gateway
+	order    Order
 
 	open     int // calls that have yet to end
 	outcomes []outcome

@@ -1,0 +1,45 @@
+package scorecard
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/racetest"
+)
+
+func TestScorecardOfKeys(t *testing.T) {
+	racetest.SkipSlow(t, "each contest runs in one goroutine")
+	const minGot, minThroughput = 0.9, 0.97
+	type result struct {
+		contest       Contest
+		shared, turns Division
+	}
+	var modest, shortBefore int
+	var throughput []float64
+	least := 1.0
+	for _, r := range forEachWorkload(t, func(w Workload) result {
+		c := GenerateContest(w.Seed)
+		return result{c, c.Divide(ByWork), c.Divide(ByTurns)}
+	}) {
+		for i, k := range r.contest.tenants {
+			if k.asks == 0 {
+				continue
+			}
+			modest++
+			least = min(least, r.shared.Got[i])
+			if r.turns.Got[i] < minGot {
+				shortBefore++
+			}
+			if r.shared.Got[i] < minGot {
+				t.Errorf("%v got %.2f of its calls, and %.2f by turns; %v", k, r.shared.Got[i], r.turns.Got[i], r.contest)
+			}
+		}
+		ratio := r.shared.Throughput / r.turns.Throughput
+		throughput = append(throughput, ratio)
+		if ratio < minThroughput {
+			t.Errorf("throughput is %.3f of capacity, and %.3f by turns; %v", r.shared.Throughput, r.turns.Throughput, r.contest)
+		}
+	}
+	t.Logf("%d keys asked for less than their share, and got at least %.2f of it; by turns, %d got under %v; throughput is %.3f of that by turns, and at least %.3f",
+		modest, least, shortBefore, minGot, geometricMean(throughput), slices.Min(throughput))
+}
