@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"net/http"
 	"regexp"
@@ -114,7 +115,8 @@ func (a *attempt) hasUnloadedModel(res *http.Response) bool {
 	if message == "" {
 		return false
 	}
-	state, ok := strings.CutPrefix(message, "Request for unknown model: '"+string(a.x.req.Model)+"' ")
+	name := cmp.Or(a.ownName(), string(a.x.req.Model))
+	state, ok := strings.CutPrefix(message, "Request for unknown model: '"+name+"' ")
 	return ok && unloadedStates.MatchString(state)
 }
 

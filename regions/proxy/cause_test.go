@@ -2,10 +2,13 @@ package proxy_test
 
 import (
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
@@ -55,5 +58,28 @@ func TestNullIsNoResponse(t *testing.T) {
 				t.Errorf("%d nulls for %s: got %d %s", nulls, body, status, text)
 			}
 		}
+	}
+}
+
+func TestUnloadedModelIsKnownByThePodsOwnName(t *testing.T) {
+	t.Parallel()
+	var always, never atomic.Bool
+	always.Store(true)
+	fault := inferFault{status: http.StatusNotFound, message: "Request for unknown model: 'ensemble' has no available versions"}
+	addresses := []string{fault.startPod(t, &always), fault.startPod(t, &never)}
+	g := newRig(t, nil, addresses...)
+	var pods []regions.Pod
+	for i, id := range []regions.PodID{"a", "b"} {
+		pods = append(pods, regions.Pod{
+			ID: id, HTTP: netip.MustParseAddrPort(addresses[i]), OwnName: "ensemble", ServeAs: llama,
+			Models: []regions.PodModel{{Name: llama}},
+		})
+	}
+	g.pool.SetPods(time.Now(), pods)
+	for _, p := range pods {
+		g.pool.SetState(time.Now(), p.ID, llama, regions.PodReady)
+	}
+	if failed := fault.client(t, g)(12); failed > 0 {
+		t.Errorf("%d failed", failed)
 	}
 }

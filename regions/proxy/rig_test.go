@@ -151,7 +151,9 @@ func frontendOf(r *http.Request) regions.Frontend {
 func (g *rig) waitForRelease() {
 	g.tb.Helper()
 	regionstest.Eventually(g.tb, patience, func() bool {
-		return !slices.ContainsFunc(g.metric("rhumb_proxy_in_flight"), func(held float64) bool { return held != 0 })
+		keys := 0
+		g.proxy.EachKey(func(regions.ModelName, string, int, int) { keys++ })
+		return keys == 0 && !slices.ContainsFunc(g.metric("rhumb_proxy_in_flight"), func(held float64) bool { return held != 0 })
 	}, "no request is in flight at the end")
 }
 

@@ -41,13 +41,17 @@ func readTraces(t *testing.T) (traces []*trace.Trace) {
 
 // forEachWorkload returns the result of judge for each workload that the flags select.
 func forEachWorkload[T any](t *testing.T, judge func(Workload) T) []T {
-	results := make([]T, *seeds)
 	traces := readTraces(t)
+	return forEachSeed(*seeds, func(seed uint64) T { return judge(Generate(seed, traces...)) })
+}
+
+func forEachSeed[T any](count int, judge func(seed uint64) T) []T {
+	results := make([]T, count)
 	var runs errgroup.Group
 	runs.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range results {
 		runs.Go(func() error {
-			results[i] = judge(Generate(*firstSeed+uint64(i), traces...))
+			results[i] = judge(*firstSeed + uint64(i))
 			return nil
 		})
 	}

@@ -83,7 +83,8 @@ func GenerateContest(seed uint64) Contest {
 		if promptsDiffer {
 			k.prompt = int(50 * length)
 		}
-		if floods := i == 0 || i > 1 && rng.IntN(2) == 0; !floods {
+		floods := i == 0 || i > 1 && rng.IntN(2) == 0
+		if !floods {
 			k.asks = oneOf(rng, 0.2, 0.5, 0.9)
 		}
 		c.tenants = append(c.tenants, k)

@@ -7,6 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/racetest"
 )
 
+// workloadsPerContest makes the contests take about as long as the other workloads.
+const workloadsPerContest = 5
+
 func TestScorecardOfKeys(t *testing.T) {
 	racetest.SkipSlow(t, "each contest runs in one goroutine")
 	const minGot, minThroughput = 0.9, 0.97
@@ -17,8 +20,8 @@ func TestScorecardOfKeys(t *testing.T) {
 	var modest, shortBefore int
 	var throughput []float64
 	least := 1.0
-	for _, r := range forEachWorkload(t, func(w Workload) result {
-		c := GenerateContest(w.Seed)
+	for _, r := range forEachSeed(max(1, *seeds/workloadsPerContest), func(seed uint64) result {
+		c := GenerateContest(seed)
 		return result{c, c.Divide(ByWork), c.Divide(ByTurns)}
 	}) {
 		for i, k := range r.contest.tenants {
