@@ -168,7 +168,7 @@ abuse: ## run abusive clients against an agent process and print its peak memory
 
 .PHONY: bench
 bench: ## run the micro-benchmarks of the hot paths
-	go test -run '^$$' -bench . -benchmem ./director ./director/census ./director/geo ./director/mind ./dnsserver ./regions/pool
+	go test -run '^$$' -bench . -benchmem ./director ./director/census ./director/geo ./director/mind ./dnsserver ./regions/agent ./regions/pool
 
 # Name servers run on CPU 0; a round takes two minutes. CITY names a GeoIP database
 # in MaxMind's City format; the default is a generated one.
