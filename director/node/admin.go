@@ -26,6 +26,7 @@ func degrees(d int32) float64            { return float64(d) / 1e6 }
 
 func (n *Node) adminMux() *admin.Mux {
 	m := admin.NewMux(n.opts.Registry, n.Ready, n.log)
+	m.HandleProfiles()
 	operator.Mount(m, n.gossip)
 	n.mountDashboard(m)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil })

@@ -187,6 +187,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	change.Follow(nil, "ns1", time.Now())
 	c.call("POST /api/v1/changes", "", must(gossip.SignChanges(alice, change)), ok)
 	c.call("POST /api/v1/changes/restore?last=true", "", must(gossip.SignChanges(alice, change)), ok)
+	c.call("GET /debug/pprof/{id}", "heap", nil, ok)
 	c.call("GET /api/v1/changes?kind=route", "", nil, ok)
 	c.call("GET /api/v1/usage/preview", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/usage/preview?correction="+url.QueryEscape(`{"Item":{"Model":"llama"},"Since":"2026-12-01","Made":"2026-12-02"}`), "", nil, ok)

@@ -20,6 +20,11 @@ func newTokens(o Options) *tokens {
 	return &tokens{full: regions.NewToken(o.Token), readOnly: regions.NewToken(o.ReadToken)}
 }
 
+// isFull reports whether r carries the admin token. t may be nil.
+func (t *tokens) isFull(r *http.Request) bool {
+	return t != nil && t.full.Shown(r.Header.Get("Authorization"))
+}
+
 // isReadOnly reports whether r carries the read-only token. t may be nil.
 func (t *tokens) isReadOnly(r *http.Request) bool {
 	return t != nil && t.readOnly != nil && t.readOnly.Shown(r.Header.Get("Authorization"))
@@ -31,5 +36,5 @@ func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Metho
 // streams its response calls it repeatedly, so that replacing a token also ends the streams opened with it.
 func (m *Mux) Allows(r *http.Request) bool {
 	t := m.tokens.Load()
-	return t == nil || t.full.Shown(r.Header.Get("Authorization")) || isRead(r) && t.isReadOnly(r)
+	return t == nil || t.isFull(r) || isRead(r) && t.isReadOnly(r)
 }
