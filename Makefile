@@ -380,6 +380,10 @@ bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HA
 bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; ARGS=--help
 	$(WITH_HARNESS) python3 -m benchmarks.idle_fleet $(ARGS)
 
+.PHONY: bench-apply
+bench-apply: build ## time rhumb apply with 10,000 and 100,000 keys in three regions; ARGS=--help
+	$(WITH_HARNESS) python3 -m benchmarks.apply $(ARGS)
+
 # The commit of the previous release, 0.6.0. PREVIOUS names a binary to use instead.
 PREVIOUS_COMMIT := fc170710
 PREVIOUS ?=

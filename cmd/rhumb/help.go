@@ -10,7 +10,7 @@ import (
 
 // helpGroups sorts the top-level commands in rhumb --help. Scripts find the lists by titles that end in "Commands:".
 var helpGroups = []struct{ title, commands string }{
-	{"Basic Commands:", "serve keys teams prices routes usage status requests restart backup restore demo"},
+	{"Basic Commands:", "serve keys teams prices routes apply export usage status requests restart backup restore demo"},
 	{"Fleet Commands:", "invite join run init check changes retire agent director"},
 	{"Traffic Commands:", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
 	{"Certificate and Secret Commands:", "keygen renew gossip"},

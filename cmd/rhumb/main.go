@@ -96,7 +96,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newRetire(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
 	root.AddCommand(newUsage(), newRequests(), newConnect(), newRestart())
-	root.AddCommand(newRoutes(), newTeams(), newPrices(), newChanges(), newBackup(), newRestore())
+	root.AddCommand(newRoutes(), newTeams(), newPrices(), newApply(), newExport(), newChanges(), newBackup(), newRestore())
 	groupCommands(root)
 	addExamples(root)
 	for _, cmd := range withDescendants(root) {

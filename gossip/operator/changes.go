@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
@@ -104,8 +105,8 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind}, kind) {
-		return out, admin.Invalid("kind %q: want key, grace, route, team, price or correction", kind)
+	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, fleetchange.TokenKind}, kind) {
+		return out, admin.Invalid("kind %q: want key, grace, route, team, price, correction or token", kind)
 	}
 	if query.Has("name") {
 		current := set.Current(kind, query.Get("name"))

@@ -29,9 +29,15 @@ type Store interface {
 	Records(ctx context.Context, kind string) (Records, error)
 	Change(ctx context.Context, kind, name string, decide Decision) (Receipt, error)
 
+	// Snapshot reads all records, for changing many at once.
+	Snapshot(ctx context.Context) (*Snapshot, error)
+
 	// Fetch reads a path of the admin API, or returns [ErrNoGateway].
 	Fetch(ctx context.Context, path string, out any) error
 }
+
+// KeysPath is where the admin API lists the keys in effect.
+const KeysPath = "/api/v1/keys"
 
 // ErrNoGateway means that no running gateway is known to read a store.
 var ErrNoGateway = errors.New("no gateway can be asked")

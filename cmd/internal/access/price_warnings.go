@@ -98,7 +98,7 @@ func (v *survey) shadowed(item budget.Item) []string {
 	if !isPriced || isOwnModel || len(others) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the price of %s does not apply to requests served by %s, whose own price comes first; change or remove that", item, someOf(others))}
+	return []string{fmt.Sprintf("the price of %s does not apply to requests served by %s, whose own price comes first; change or remove that", item, SomeOf(others))}
 }
 
 // unhosted warns if an item's provider serves no model that its price applies to.
@@ -140,7 +140,7 @@ func CheckRoutePrices(ctx context.Context, s Store, name regions.ModelName) []st
 	}
 	warnings := v.shadowed(budget.Item{Model: name})
 	if lacking := slices.DeleteFunc(v.targetsOf(name), hasPrice); len(lacking) > 0 {
-		warnings = append(warnings, fmt.Sprintf("there is no price for %s, so keys under a budget get 403 there, and others are not charged; set one with rhumb prices set", someOf(lacking)))
+		warnings = append(warnings, fmt.Sprintf("there is no price for %s, so keys under a budget get 403 there, and others are not charged; set one with rhumb prices set", SomeOf(lacking)))
 	}
 	return warnings
 }
@@ -163,7 +163,7 @@ func checkSpent(ctx context.Context, s Store, a budget.Account) []string {
 	if len(spent) == 0 {
 		return nil
 	}
-	return []string{spentWarning(someOf(spent))}
+	return []string{spentWarning(SomeOf(spent))}
 }
 
 func spentWarning(accounts string) string {

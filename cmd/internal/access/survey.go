@@ -50,6 +50,7 @@ var (
 	hasBudgets     = feature{name: "teams, prices and monthly limits", lastWithout: "0.4.0", isIn: hasVersion, outlastsOutage: true}
 	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r trouble.Report) bool { return r.CorrectsPrices }}
 	namesUsers     = feature{name: "keys that name their users", lastWithout: "0.6.0", isIn: func(r trouble.Report) bool { return r.NamesUsers }}
+	importsTokens  = feature{name: "keys with a sha256", lastWithout: "0.6.0", isIn: namesUsers.isIn} // one release added both
 )
 
 func hasVersion(r trouble.Report) bool { return r.Version != "" }
@@ -183,11 +184,11 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 	if len(lacking) == 0 {
 		return nil
 	}
-	return []string{"under a budget, these models get 403 until they have a price: " + someOf(slices.Sorted(maps.Keys(lacking))) + remedy}
+	return []string{"under a budget, these models get 403 until they have a price: " + SomeOf(slices.Sorted(maps.Keys(lacking))) + remedy}
 }
 
-// someOf lists the first names, and counts the rest.
-func someOf[Name ~string](names []Name) string {
+// SomeOf lists the first names, and counts the rest.
+func SomeOf[Name ~string](names []Name) string {
 	const most = 20
 	var shown []string
 	for _, name := range names[:min(len(names), most)] {
@@ -219,13 +220,16 @@ func countingNotes(before, after quota.Limits, now time.Time) (notes []string) {
 }
 
 // CheckBudgets returns an error unless the teams of new keys exist, and all daemons can apply those, their monthly
-// limits and their settings for users.
+// limits, imported tokens and settings for users.
 func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings []string, err error) {
 	usesBudgets := func(k keyring.Key) bool { return k.Team != "" || k.Limits.Budget != 0 || k.Limits.TokensPerMonth != 0 }
 	hasUsers := func(k keyring.Key) bool { return k.UserFrom != "" }
 	hasUserBudget := func(k keyring.Key) bool { return k.UserLimits.Budget != 0 }
+	isImported := func(k keyring.Key) bool { return k.Imported || k.Previous.Imported }
 	var needed feature
 	switch {
+	case slices.ContainsFunc(keys, isImported):
+		needed = importsTokens
 	case slices.ContainsFunc(keys, hasUsers):
 		needed = namesUsers
 	case slices.ContainsFunc(keys, usesBudgets), slices.ContainsFunc(keys, hasUserBudget):

@@ -80,18 +80,26 @@ func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
 	}
 	// Only a gateway knows the grants, and in a fleet the keys of its own file.
 	var inEffect keylist.List
-	unasked := s.Fetch(ctx, "/api/v1/keys", &inEffect)
-	if ids := keysByTeam(slices.Concat(keys, inEffect.Keys))[name]; len(ids) > 0 {
-		return Receipt{}, Invalid(fmt.Errorf("the team %s still has keys: %s; revoke them, or use rhumb keys limit ID --team none", name, someOf(ids)))
-	}
-	if slices.Contains(inEffect.GrantTeams, name) {
-		return Receipt{}, Invalid(fmt.Errorf("a grant in agent.auth.issuers names the team %s; change that first", name))
+	unasked := s.Fetch(ctx, KeysPath, &inEffect)
+	if err := checkUnused(name, keysByTeam(slices.Concat(keys, inEffect.Keys))[name], inEffect.GrantTeams); err != nil {
+		return Receipt{}, err
 	}
 	r, err := s.Change(ctx, gossip.TeamChange, name, remove)
 	if unasked != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the callers of any grant that names the team are now refused; grants were not checked, because %v", unasked))
 	}
 	return r, err
+}
+
+// checkUnused returns an error if a team has keys or grants.
+func checkUnused(name string, keys, grantTeams []string) error {
+	if len(keys) > 0 {
+		return Invalid(fmt.Errorf("the team %s still has keys: %s; revoke them, or use rhumb keys limit ID --team none", name, SomeOf(keys)))
+	}
+	if slices.Contains(grantTeams, name) {
+		return Invalid(fmt.Errorf("a grant in agent.auth.issuers names the team %s; change that first", name))
+	}
+	return nil
 }
 
 // ListTeams describes all teams, sorted by name.

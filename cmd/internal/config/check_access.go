@@ -100,7 +100,7 @@ func (a *Agent) lists(name string) bool {
 // isAlias reports whether name is that of a route which leads only to other models.
 func (a *Agent) isAlias(name string) bool {
 	return slices.ContainsFunc(a.Routes, func(r Route) bool {
-		options := r.options()
+		options := r.Options()
 		return r.Name == name && !options.Leads(options.Name)
 	})
 }
@@ -109,7 +109,7 @@ func (a *Agent) isAlias(name string) bool {
 func (c *checker) route(at string, r *Route, a *Agent) bool {
 	c.emptyOrOneOf(at+".split_by", r.SplitBy, "conversation", "request", "key")
 	between(c, at+".fallback_wait", r.FallbackWait, 0, time.Hour)
-	options := r.options()
+	options := r.Options()
 	switch err := options.Validate(); {
 	case r.Model != "" && len(r.Split) > 0:
 		c.fail(at+".model", "conflicts with split", "list the model in split, with a weight")

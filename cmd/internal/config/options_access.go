@@ -31,7 +31,7 @@ func (c *Config) applyAccess(o *agent.Options) {
 		o.Issuers = append(o.Issuers, i.options())
 	}
 	for _, r := range c.Agent.Routes {
-		o.Routes = append(o.Routes, r.options())
+		o.Routes = append(o.Routes, r.Options())
 	}
 }
 
@@ -47,7 +47,8 @@ func (i *Issuer) options() issuer.Issuer {
 	return o
 }
 
-func (r *Route) options() modelroute.Route {
+// Options returns the route in the form that the gateway applies.
+func (r *Route) Options() modelroute.Route {
 	o := modelroute.Route{
 		Name: regions.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy],
 		Fallback: regions.ModelName(r.Fallback), FallbackWait: cmp.Or(r.FallbackWait, defaultFallbackWait),

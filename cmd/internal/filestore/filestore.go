@@ -55,12 +55,10 @@ func (s *Store) Keys(_ context.Context, now time.Time) (all []keylist.Key, err e
 
 // Mint hashes the token with the pepper, which it creates for a file's first key.
 func (s *Store) Mint(k keyring.Key) (string, keyring.Key, error) {
-	// A new pepper would not match the keys that the file already has.
-	if isAbsent(s.PepperFile) && isAbsent(s.KeysFile) {
-		if err := SaveSecret(s.PepperFile, keyring.HashSize); err != nil && isAbsent(s.PepperFile) { // another process may have been first
-			return "", k, err
-		}
-	} else if isAbsent(s.PepperFile) {
+	if err := s.startPepper(); err != nil {
+		return "", k, err
+	}
+	if isAbsent(s.PepperFile) {
 		return "", k, access.Invalid(fmt.Errorf("%s has no pepper beside it; use rhumb keygen key %s --keys %[1]s --pepper FILE", s.KeysFile, k.ID))
 	}
 	pepper, err := config.ReadPepper(s.PepperFile)
@@ -68,6 +66,17 @@ func (s *Store) Mint(k keyring.Key) (string, keyring.Key, error) {
 		return "", k, access.Invalid(fmt.Errorf("read the pepper of %s: %w", s.KeysFile, err))
 	}
 	return keyring.Make(pepper, k)
+}
+
+// startPepper creates the pepper unless there is a keys file, whose keys a new one would not match.
+func (s *Store) startPepper() error {
+	if !isAbsent(s.PepperFile) || !isAbsent(s.KeysFile) {
+		return nil
+	}
+	if err := SaveSecret(s.PepperFile, keyring.HashSize); isAbsent(s.PepperFile) { // another process may have been first
+		return err
+	}
+	return nil
 }
 
 // AddKey implements [access.Store].
@@ -104,12 +113,17 @@ func (s *Store) Records(_ context.Context, kind string) (access.Records, error) 
 func (s *Store) Change(_ context.Context, kind, name string, decide access.Decision) (access.Receipt, error) {
 	return s.saved(s.RecordsFile, routesfile.Update(s.RecordsFile, kind, name, func(current *gossip.Change) (gossip.Change, error) {
 		next, err := decide.Next(kind, name, current)
-		next.By, next.At = "-", time.Now().UTC().Truncate(time.Second)
-		if u, err := user.Current(); err == nil {
-			next.By = u.Username
-		}
-		return next, err
+		return authored(next), err
 	}))
+}
+
+// authored returns c as made now by this user.
+func authored(c gossip.Change) gossip.Change {
+	c.By, c.At = "-", time.Now().UTC().Truncate(time.Second)
+	if u, err := user.Current(); err == nil {
+		c.By = u.Username
+	}
+	return c
 }
 
 // Fetch implements [access.Store].

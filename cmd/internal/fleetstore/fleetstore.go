@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 )
 
 const (
@@ -97,7 +98,7 @@ func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind} {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, fleetchange.TokenKind} {
 		ofKind, from, err := s.list(ctx, kind)
 		if kind != gossip.KeyChange && adminclient.HasStatus(err, http.StatusBadRequest) {
 			break // a member of an earlier release knows only the first kinds
@@ -168,9 +169,19 @@ func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Chang
 	if err != nil {
 		return accepted, access.Invalid(err)
 	}
-	err = s.Client.Post(ctx, path, batch, &accepted)
+	return s.post(ctx, path, part{changes, batch})
+}
+
+// part is the changes of one request, which a member accepts all or none of.
+type part struct {
+	changes []gossip.Change
+	signed  gossip.ChangeBatch
+}
+
+func (s *Store) post(ctx context.Context, path string, p part) (accepted operator.Coverage, err error) {
+	err = s.Client.Post(ctx, path, p.signed, &accepted)
 	if err == nil && path == changesPath && s.Keep != nil {
-		s.Keep(changes)
+		s.Keep(p.changes)
 	}
 	return accepted, err
 }
@@ -185,28 +196,52 @@ func (s *Store) submitAll(ctx context.Context, changes []gossip.Change) (*access
 }
 
 func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip.Change) (operator.Coverage, error) {
+	parts, err := s.signInParts(changes)
+	if err != nil {
+		return operator.Coverage{}, err
+	}
+	return s.submitParts(ctx, path, parts)
+}
+
+// signInParts finds any invalid change before the first is sent.
+func (s *Store) signInParts(changes []gossip.Change) (parts []part, err error) {
+	for len(changes) > 0 {
+		p := part{changes: changes[:fitting(changes)]}
+		if p.signed, err = gossip.SignChanges(s.Signer, p.changes...); err != nil {
+			return nil, access.Invalid(err)
+		}
+		parts = append(parts, p)
+		changes = changes[len(p.changes):]
+	}
+	return parts, nil
+}
+
+func (s *Store) submitParts(ctx context.Context, path string, parts []part) (operator.Coverage, error) {
 	accepted, err := s.Coverage(ctx)
 	if err != nil {
 		return accepted, err
 	}
-	for done := 0; done < len(changes); {
-		end := done + fitting(changes[done:])
-		accepted, err = s.submit(ctx, path, changes[done:end]...)
-		if err != nil {
-			return accepted, fmt.Errorf("after %d of %d changes: %w", done, len(changes), err)
+	done, total := 0, 0
+	for _, p := range parts {
+		total += len(p.changes)
+	}
+	for _, p := range parts {
+		if accepted, err = s.post(ctx, path, p); err != nil {
+			return accepted, fmt.Errorf("after %d of %d changes: %w", done, total, err)
 		}
-		done = end
+		done += len(p.changes)
 	}
 	return accepted, nil
 }
 
-// fitting returns how many of the first changes go into one request, which is at least one.
+// fitting returns how many of the first changes go into one request, which is at least one. A token's mark stays with its key.
 func fitting(changes []gossip.Change) int {
 	const signature = 160 // with the operator's name
 	size := 0
 	for i := range changes {
+		marksPrevious := i > 0 && changes[i].Kind == fleetchange.TokenKind && changes[i-1].Kind == gossip.KeyChange
 		text, _ := json.Marshal(&changes[i]) // signing reports an error
-		if size += len(text) + signature; size > maxSubmission && i > 0 {
+		if size += len(text) + signature; size > maxSubmission && i > 0 && !marksPrevious {
 			return i
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -129,13 +130,18 @@ func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Ke
 	})
 }
 
-func (s *Store) currentKey(id string, current *gossip.Change) (k keyring.Key, err error) {
-	if current != nil && current.Remove {
-		return k, fmt.Errorf("%s revoked the key %q at %s; create a new one", current.By, id, current.At.Format(time.RFC3339))
-	}
+func (s *Store) currentKey(id string, current *gossip.Change) (keyring.Key, error) {
 	deployed, err := s.deployedKeys()
 	if err != nil {
-		return k, err
+		return keyring.Key{}, err
+	}
+	return prevailingKey(id, current, deployed)
+}
+
+// prevailingKey returns a key as agents have it, in the form from which to make its next change.
+func prevailingKey(id string, current *gossip.Change, deployed map[string]keyring.Key) (k keyring.Key, err error) {
+	if current != nil && current.Remove {
+		return k, fmt.Errorf("%s revoked the key %q at %s; create a new one", current.By, id, current.At.Format(time.RFC3339))
 	}
 	if current != nil {
 		if err := current.ReadRecord(&k); err != nil || !hasLapsed(&k, deployed) {
@@ -186,9 +192,20 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 	if err != nil {
 		return 0, nil, err
 	}
+	var marks access.Records
+	if slices.ContainsFunc(keys, func(k keyring.Key) bool { return k.Imported }) {
+		if marks, err = s.Records(ctx, fleetchange.TokenKind); err != nil {
+			return 0, nil, err
+		}
+	}
 	var changes []gossip.Change
+	count := 0
 	for _, k := range keys {
 		current := known[k.ID]
+		_, isMarked := marks[keysfile.MarkOfToken(k.Hash)]
+		if isMarked && current == nil { // another key has or had the token
+			continue
+		}
 		if current != nil {
 			var amended keyring.Key
 			if current[0].Remove || current[0].ReadRecord(&amended) != nil || !amended.FromFile {
@@ -205,7 +222,11 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 		}
 		change.Follow(current, member, time.Now())
 		changes = append(changes, change)
+		count++
+		if k.Imported && !isMarked {
+			changes = append(changes, markToken(&k, member, time.Now()))
+		}
 	}
 	d, err := s.submitAll(ctx, changes)
-	return len(changes), d, err
+	return count, d, err
 }

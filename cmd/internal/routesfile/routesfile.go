@@ -63,6 +63,30 @@ func apply(c *gossip.Change, o *agent.Options) error {
 // Update atomically replaces the change of the given kind and name, or nil, by the one that next returns. Concurrent calls are
 // serialized.
 func Update(path, kind, name string, next func(current *gossip.Change) (gossip.Change, error)) error {
+	return edit(path, func(all []gossip.Change) ([]gossip.Change, error) {
+		var current *gossip.Change
+		if i := slices.IndexFunc(all, isNamed(kind, name)); i >= 0 {
+			current = &all[i]
+		}
+		change, err := next(current)
+		change.Kind, change.Name = kind, name
+		return []gossip.Change{change}, err
+	})
+}
+
+// Put atomically makes any number of changes.
+func Put(path string, changes []gossip.Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	return edit(path, func([]gossip.Change) ([]gossip.Change, error) { return changes, nil })
+}
+
+func isNamed(kind, name string) func(gossip.Change) bool {
+	return func(c gossip.Change) bool { return c.Kind == kind && c.Name == name }
+}
+
+func edit(path string, decide func(all []gossip.Change) ([]gossip.Change, error)) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -75,21 +99,21 @@ func Update(path, kind, name string, next func(current *gossip.Change) (gossip.C
 	if err != nil {
 		return err
 	}
-	var current *gossip.Change
-	named := func(c gossip.Change) bool { return c.Kind == kind && c.Name == name }
-	if i := slices.IndexFunc(all, named); i >= 0 {
-		current = &all[i]
-	}
-	change, err := next(current)
+	changes, err := decide(all)
 	if err != nil {
 		return err
 	}
-	if all = slices.DeleteFunc(all, named); !change.Remove {
-		all = append(all, change)
+	for _, change := range changes {
+		if all = slices.DeleteFunc(all, isNamed(change.Kind, change.Name)); !change.Remove {
+			all = append(all, change)
+		}
 	}
 	text, err := json.Marshal(all)
 	if err != nil {
 		return err
+	}
+	if len(text) >= maxSize {
+		return fmt.Errorf("%s would exceed %d MiB; remove some routes, teams or prices", path, maxSize>>20)
 	}
 	return atomicfile.Write(path, append(text, '\n'))
 }

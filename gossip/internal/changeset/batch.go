@@ -12,6 +12,7 @@ import (
 	"unique"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 )
 
 const domain fleet.Domain = "rhumb change v1"
@@ -57,7 +58,7 @@ func Sign(by *fleet.Identity, changes []Change) (Batch, error) {
 			_, err = decodeBody(body)
 		}
 		if err != nil {
-			return Batch{}, err
+			return Batch{}, fmt.Errorf("%s %.64q: %w", c.Kind, c.Name, err)
 		}
 		b.Changes = append(b.Changes, Signed{Body: body, Sig: by.Sign(domain, body)})
 	}
@@ -197,10 +198,9 @@ func (e FormerOperatorError) Unwrap() error { return e.error }
 // ErrConflict is wrapped by the error for a submitted change that was not made in view of the current one.
 var ErrConflict = errors.New("try again")
 
-// Limits on a set. maxRecords includes revoked keys. Only submissions are checked, so that members never differ by them.
 const (
-	maxRecords = 250_000
-	maxRoutes  = 256 // as many as a status can list
+	maxRecords = fleetchange.MaxRecords
+	maxRoutes  = fleetchange.MaxRoutes
 	// maxAhead is how far an operator's clock may be ahead of the member's.
 	maxAhead = time.Minute
 )

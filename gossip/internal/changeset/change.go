@@ -31,7 +31,7 @@ const maxName = 255
 
 // Change is one version of the record of a key or route.
 type Change struct {
-	// Kind is key, grace, route, team, price or correction.
+	// Kind is key, grace, route, team, price, correction or token.
 	Kind string `json:"kind"`
 	// Name is the key's ID or the name of the route, team or priced model.
 	Name string `json:"name"`

@@ -59,16 +59,18 @@ func (r *Ring) With(changed map[string]*Key) *Ring {
 	if r == nil || len(changed) == 0 {
 		return r
 	}
-	next := &Ring{pepper: r.pepper, keys: maps.Clone(r.keys)}
+	next := &Ring{pepper: r.pepper, keys: maps.Clone(r.keys), imported: maps.Clone(r.imported)}
 	next.sumOnce.Do(func() { next.sum = r.keysSum() })
 	for id, k := range changed {
 		if old := next.keys[id]; old != nil {
 			next.sum -= old.Digest()
 			delete(next.keys, id)
+			next.imported.remove(old)
 		}
 		if k != nil {
 			next.sum += k.Digest()
 			next.keys[id] = k
+			next.imported.add(k)
 		}
 	}
 	return next

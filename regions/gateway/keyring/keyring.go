@@ -66,6 +66,8 @@ type Key struct {
 	// Unpeppered means that Hash is keyed with no pepper, so that an operator can make the key without that secret. The
 	// key's own secret is too long to be guessed from its hash.
 	Unpeppered bool
+	// Imported means that Hash is the plain SHA-256 hash of a whole token that another system has issued.
+	Imported bool `json:",omitempty"`
 	// FromFile marks an operator's settings for a key of the keys file. They lapse when the file no longer has that ID
 	// and Hash, so that removing or replacing the key there still revokes it.
 	FromFile bool
@@ -127,9 +129,10 @@ func (k *Key) Residency() regions.Residency {
 
 // Ring is an immutable set of keys.
 type Ring struct {
-	pepper []byte
-	keys   map[string]*Key
-	macs   sync.Pool // of hash.Hash, keyed with pepper
+	pepper   []byte
+	keys     map[string]*Key
+	imported importedTokens
+	macs     sync.Pool // of hash.Hash, keyed with pepper
 
 	sumOnce sync.Once
 	sum     uint64 // of the keys' digests; see keysSum
@@ -144,7 +147,7 @@ func New(pepper []byte, keys []Key) (*Ring, error) {
 	if len(keys) > maxKeys {
 		return nil, fmt.Errorf("%d keys, at most %d are supported", len(keys), maxKeys)
 	}
-	r := &Ring{pepper: slices.Clone(pepper), keys: make(map[string]*Key, len(keys))}
+	r := &Ring{pepper: slices.Clone(pepper), keys: make(map[string]*Key, len(keys)), imported: importedTokens{}}
 	var errs []error
 	for _, k := range keys {
 		if _, err := k.Validate(); err != nil {
@@ -153,7 +156,11 @@ func New(pepper []byte, keys []Key) (*Ring, error) {
 		if r.keys[k.ID] != nil {
 			errs = append(errs, fmt.Errorf("key %q is listed twice; remove one", k.ID))
 		}
+		if holders := r.imported[k.Hash]; k.Imported && len(holders) > 0 {
+			errs = append(errs, fmt.Errorf("keys %q and %q have the same token; remove one", holders[0].ID, k.ID))
+		}
 		r.keys[k.ID] = &k
+		r.imported.add(&k)
 	}
 	return r, errors.Join(errs...)
 }
@@ -164,6 +171,8 @@ func (k *Key) Validate() (setting string, err error) {
 	switch {
 	case !idPattern.MatchString(k.ID):
 		return "id", fmt.Errorf("%q is not a valid key ID; use 1 to 32 lowercase letters, digits or hyphens, with no hyphen at either end", k.ID)
+	case k.Imported && isOfBlankToken(k.Hash):
+		return "sha256", errors.New("this is the hash of an empty token; check the command that computed it")
 	case k.Hash == [HashSize]byte{}:
 		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")
 	case slices.ContainsFunc(k.Regions, func(r regions.ID) bool { return r.Validate() != nil }):
@@ -214,6 +223,10 @@ func (k *Key) validateUsers() (setting string, err error) {
 // Check verifies a token and returns its key. An unknown ID and a wrong secret take the same
 // time to reject, unless the key has a previous secret. The caller must also check [Key.Expired].
 func (r *Ring) Check(token string) (*Key, bool) {
+	// A token of Rhumb's own is never taken for an imported one, so its hash cannot bring it back after a revocation.
+	if len(r.imported) > 0 && !strings.HasPrefix(token, prefix) {
+		return r.imported.check(token)
+	}
 	id, secret, shaped := split(token)
 	k := r.keys[id]
 	if k == nil || !shaped {
@@ -285,7 +298,7 @@ func Make(pepper []byte, k Key) (token string, made Key, err error) {
 	if k.Unpeppered {
 		pepper = nil
 	}
-	k.Hash = Hash(pepper, secret)
+	k.Hash, k.Imported = Hash(pepper, secret), false
 	if _, err := k.Validate(); err != nil {
 		return "", Key{}, fmt.Errorf("key %q: %w", k.ID, err)
 	}

@@ -4,9 +4,10 @@ import "time"
 
 // Secret is a key's previous secret, which is accepted for a while after a rotation.
 type Secret struct {
-	// Hash and Unpeppered are as in [Key].
+	// Hash, Unpeppered and Imported are as in [Key].
 	Hash       [HashSize]byte
 	Unpeppered bool
+	Imported   bool `json:",omitempty"`
 	// Until is the time from which the secret is refused.
 	Until time.Time
 }
@@ -23,7 +24,7 @@ func (k *Key) SecretUntil(until time.Time) Secret {
 	if until.IsZero() {
 		return Secret{}
 	}
-	return Secret{k.Hash, k.Unpeppered, until}
+	return Secret{k.Hash, k.Unpeppered, k.Imported, until}
 }
 
 // WithHash returns the key as it applies to the holder of the secret with the given hash, or nil if it has no such
@@ -37,6 +38,7 @@ func (k *Key) WithHash(hash [HashSize]byte) *Key {
 	}
 	old := *k
 	old.Hash, old.Unpeppered, old.Previous = hash, k.Previous.Unpeppered, Secret{}
+	old.Imported = k.Previous.Imported
 	if k.Expires.IsZero() || k.Previous.Until.Before(k.Expires) {
 		old.Expires = k.Previous.Until
 	}

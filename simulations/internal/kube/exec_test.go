@@ -14,7 +14,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
-// serveExec runs rhumb, the image's only program, in a container. It supports neither input nor a terminal.
+// serveExec runs rhumb, the image's only program, in a container. It supports no terminal.
 func (c *cluster) serveExec(w http.ResponseWriter, r *http.Request) {
 	p, found := c.running.Load(r.PathValue("namespace") + "/" + r.PathValue("name"))
 	command := r.URL.Query()["command"]
@@ -25,7 +25,10 @@ func (c *cluster) serveExec(w http.ResponseWriter, r *http.Request) {
 	if _, err := httpstream.Handshake(r, w, []string{"v4.channel.k8s.io"}); err != nil {
 		return // Handshake has responded
 	}
-	const streamCount = 3 // the result, the output and the errors
+	streamCount := 3 // the result, the output and the errors
+	if r.URL.Query().Get(corev1.ExecStdinParam) == "1" {
+		streamCount++
+	}
 	opened := make(chan httpstream.Stream, streamCount)
 	conn := spdy.NewResponseUpgrader().UpgradeResponse(w, r, func(s httpstream.Stream, replySent <-chan struct{}) error {
 		go func() {
@@ -44,6 +47,7 @@ func (c *cluster) serveExec(w http.ResponseWriter, r *http.Request) {
 		streams[s.Headers().Get(corev1.StreamType)] = s
 	}
 	cmd := exec.CommandContext(c.t.Context(), "env", slices.Concat(p.(*pod).enter, command[1:])...)
+	cmd.Stdin = streams[corev1.StreamTypeStdin]
 	cmd.Stdout = streams[corev1.StreamTypeStdout]
 	cmd.Stderr = streams[corev1.StreamTypeStderr]
 	result := metav1.Status{Status: metav1.StatusSuccess}

@@ -41,6 +41,7 @@ func TestOneCluster(t *testing.T) {
 	echoClient{address: o.address}.expectRefusal(t, "401")
 
 	t.Run("limits", o.testLimits)
+	t.Run("apply", o.testApply)
 	t.Run("rollout", o.testRollout)
 	t.Run("no-pods", o.testNoPods)
 	t.Run("kserve", o.testKServe)
@@ -102,6 +103,15 @@ func (o *oneCluster) testLimits(t *testing.T) {
 	}
 	client.Pause(t.Context(), 2*time.Second) // agents share their counts twice a second
 	limited.expectRefusal(t, "429")
+}
+
+// testApply adds a key by its hash to the exported file, and pipes that in as docs/apply.md does.
+func (o *oneCluster) testApply(t *testing.T) {
+	const addKey = `echo "- {id: moved, sha256: $(printf sk-moved | sha256sum | cut -c-64)}" >> access.yaml` + "\n"
+	apply := blocksOf(t, "docs/apply.md", "In Kubernetes", "sh")[0]
+	expectText(t, run(t, rhumbInPod+"export > access.yaml\n", addKey, apply), "added 1, changed 0 and removed 0")
+	check(t, echoClient{o.address, "sk-moved"}.onNewConnection())
+	expectText(t, run(t, apply), "no changes")
 }
 
 // awaitOldAgents waits until only the two current agents are left.

@@ -77,9 +77,9 @@ class Client:
             raise SystemExit(f"FAIL: got {response.status}, want {status}: {text!r}")
         return response.getheader("Rhumb-Region") is not None
 
-    def expect_share(self, fleet: Fleet, keys: list[str], want: int) -> None:
+    def expect_share(self, fleet: Fleet, want: int) -> None:
         def check() -> None:
-            got = 100 * sum(self.is_served_by_rhumb(keys[i % len(keys)]) for i in range(REQUESTS)) / REQUESTS
+            got = 100 * sum(self.is_served_by_rhumb(OLD_KEY) for _ in range(REQUESTS)) / REQUESTS
             is_near = 0 < want < 100 and got > 0 and abs(got - want) < TOLERANCE
             if got != want and not is_near:
                 raise Failure(f"Rhumb served {got}%, want {want}%")
@@ -116,7 +116,7 @@ def start_nginx(fleet: Fleet, home: Path) -> None:
     whole = f"user root; pid {home}/nginx.pid; events {{}} http {{ access_log off; {config} }}"
     (home / "nginx.conf").write_text(whole)
     (home / "share.conf").write_text("split_clients $request_id $to_rhumb { * 0; }")
-    shell(f"touch {home}/{{new,old}}-keys.map; mount -t tmpfs none /var/lib/nginx")
+    shell("mount -t tmpfs none /var/lib/nginx")
     fleet.start("nginx", "nginx", "-e", "stderr", "-c", home / "nginx.conf", "-g", "daemon off; error_log stderr;")
 
 
@@ -141,9 +141,7 @@ def main() -> None:
         for step in read_steps(PAGE):
             terminal.run(step)
             for text in [text for text in unchecked if text in step.command]:
-                new_key = find(r'"Bearer (\S+)"', (terminal.home / "old-keys.map").read_text())[1]
-                keys = [OLD_KEY, new_key] if step.section == "From NGINX" else [new_key]
-                client.expect_share(fleet, keys, unchecked.pop(text))
+                client.expect_share(fleet, unchecked.pop(text))
         if unchecked:
             raise Failure(f"the page has no command with {list(unchecked)}")
     print("ok: the name moved to Rhumb and back, through NGINX and through DNS")

@@ -22,10 +22,24 @@ import (
 // all-digit hash as a number.
 func Entry(k keyring.Key) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "- id: %q\n  hash: %q\n", k.ID, hex.EncodeToString(k.Hash[:]))
+	fmt.Fprintf(&b, "- id: %q\n  %s\n", k.ID, hashSetting(k.Hash, k.Imported))
 	if previous := &k.Previous; !previous.Until.IsZero() {
-		fmt.Fprintf(&b, "  previous: {hash: %q, until: %q}\n", hex.EncodeToString(previous.Hash[:]), previous.Until.Format(time.RFC3339))
+		fmt.Fprintf(&b, "  previous: {%s, until: %q}\n", hashSetting(previous.Hash, previous.Imported), previous.Until.Format(time.RFC3339))
 	}
+	return b.String() + Settings(k)
+}
+
+func hashSetting(hash [keyring.HashSize]byte, imported bool) string {
+	name := "hash"
+	if imported {
+		name = "sha256"
+	}
+	return fmt.Sprintf("%s: %q", name, hex.EncodeToString(hash[:]))
+}
+
+// Settings returns the lines of [Entry] that follow the ID and the hashes.
+func Settings(k keyring.Key) string {
+	var b strings.Builder
 	if k.Team != "" {
 		fmt.Fprintf(&b, "  team: %q\n", k.Team)
 	}
@@ -40,7 +54,7 @@ func Entry(k keyring.Key) string {
 		fmt.Fprintf(&b, "  burst: %d\n", k.Burst)
 	}
 	if !k.Expires.IsZero() {
-		fmt.Fprintf(&b, "  expires: %q\n", k.Expires.Format(time.RFC3339))
+		fmt.Fprintf(&b, "  expires: %q\n", k.Expires.UTC().Format(time.RFC3339))
 	}
 	if k.Class != regions.ClassNormal {
 		fmt.Fprintf(&b, "  priority: %s\n", k.Class)

@@ -130,23 +130,42 @@ func edit(path, id string, change func(list *yaml.Node, keys []keyring.Key, i in
 	if i < 0 {
 		return noSuchKey(path, id, keys)
 	}
-	byHand := fmt.Errorf("%s: cannot change the key %q without affecting others, because the file shares settings between them; edit it by hand", path, id)
+	data, err = revise(path, fmt.Sprintf("the key %q", id), data, keys, func(list *yaml.Node) ([]keyring.Key, error) {
+		return change(list, slices.Clone(keys), i), nil
+	})
+	if err != nil {
+		return err
+	}
+	return atomicfile.Replace(path, data)
+}
+
+// revise returns the new text of a file that holds keys. change is as for [edit], and what names its subject.
+func revise(path, what string, data []byte, keys []keyring.Key, change func(list *yaml.Node) ([]keyring.Key, error)) ([]byte, error) {
+	byHand := fmt.Errorf("%s: cannot change %s without affecting others, because the file shares settings between them; edit it by hand", path, what)
 	var doc yaml.Node
 	if err := yaml.Unmarshal(data, &doc); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	list := keysNode(&doc)
 	if list == nil || len(list.Content) != len(keys) {
-		return byHand
+		return nil, byHand
 	}
-	want := change(list, keys, i)
-	if data, err = encode(&doc); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	want, err := change(list)
+	if err == nil {
+		updateMarks(doc.Content[0], keys, want)
+		data, err = encode(&doc)
 	}
-	if got, err := parse(path, data); err != nil || !reflect.DeepEqual(got, want) {
-		return byHand
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return atomicfile.Replace(path, data)
+	if len(data) > maxSize {
+		return nil, fmt.Errorf("%s would exceed %d MiB; remove some keys", path, maxSize>>20)
+	}
+	areAlike := func(a, b keyring.Key) bool { return reflect.DeepEqual(a, b) }
+	if got, err := parse(path, data); err != nil || !slices.EqualFunc(got, want, areAlike) {
+		return nil, byHand
+	}
+	return data, nil
 }
 
 // keysNode returns the value of "keys" in a document that has one, and otherwise nil.

@@ -17,13 +17,15 @@ import (
 
 // file is the YAML schema.
 type file struct {
-	Keys []entry `mapstructure:"keys"`
+	Keys []Item `mapstructure:"keys"`
 }
 
-// entry is one key as `rhumb keygen key` prints it.
-type entry struct {
-	ID     string   `mapstructure:"id"`
-	Hash   string   `mapstructure:"hash"` // hex
+// Item is one key as `rhumb keygen key` prints it.
+type Item struct {
+	ID   string `mapstructure:"id"`
+	Hash string `mapstructure:"hash"` // hex
+	// SHA256 replaces Hash for a token of another system.
+	SHA256 string   `mapstructure:"sha256"`
 	Models []string `mapstructure:"models"`
 	// Regions restricts the key to these regions. Empty allows all.
 	Regions []string `mapstructure:"regions"`
@@ -48,8 +50,9 @@ type entry struct {
 	Expires string `mapstructure:"expires"`
 	// Previous is the hash from before the last rotation, which is accepted until the given time.
 	Previous struct {
-		Hash  string `mapstructure:"hash"`
-		Until string `mapstructure:"until"`
+		Hash   string `mapstructure:"hash"`
+		SHA256 string `mapstructure:"sha256"`
+		Until  string `mapstructure:"until"`
 	} `mapstructure:"previous"`
 }
 
@@ -102,32 +105,8 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 			continue
 		}
 		first[e.ID] = i
-		k := keyring.Key{ID: e.ID, Team: e.Team, Geographies: e.Geographies, Providers: e.Providers, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota()}
-		if !parseHash(e.Hash, &k.Hash) {
-			fail("hash", fmt.Sprintf("is not a hash of %d hexadecimal digits", 2*keyring.HashSize), "copy the entry that `rhumb keygen key` prints")
-			continue
-		}
-		if previous := e.Previous; previous.Hash != "" || previous.Until != "" {
-			until, ok := ParseExpiry(previous.Until)
-			if k.Previous.Until = until; !ok || !parseHash(previous.Hash, &k.Previous.Hash) {
-				fail("previous", "needs a hash and the time until which it is accepted", "remove it, or use rhumb keys rotate")
-				continue
-			}
-		}
-		class, ok := regions.ParseClass(cmp.Or(strings.ToLower(e.Priority), regions.ClassNormal.String()))
-		if k.Class = class; !ok {
-			fail("priority", fmt.Sprintf("%q is not a priority", e.Priority), "write high, normal or low, or leave it out for normal")
-			continue
-		}
-		if k.Expires, ok = ParseExpiry(e.Expires); !ok && e.Expires != "" {
-			fail("expires", fmt.Sprintf("%q is not a date or time", e.Expires), "write a date like 2030-01-31, or a time like 2030-01-31T18:00:00Z")
-			continue
-		}
-		k.UserFrom = e.UserFrom
-		k.UserLimits = e.UserLimits.Quota()
-		k.Models = strict.Names[regions.ModelName](e.Models)
-		k.Regions = strict.Names[regions.ID](e.Regions)
-		if key, err := k.Validate(); err != nil {
+		k, key, err := e.Key()
+		if err != nil {
 			what, remedy, _ := strings.Cut(err.Error(), "; ")
 			fail(key, what, remedy)
 			continue
@@ -138,6 +117,50 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 		return nil, err
 	}
 	return out, nil
+}
+
+// Key returns the key that e describes, or the name of an invalid setting and an error of the form "problem; remedy".
+func (e *Item) Key() (k keyring.Key, setting string, err error) {
+	k = keyring.Key{
+		ID: e.ID, Team: e.Team, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota(),
+		Models: strict.Names[regions.ModelName](e.Models), Regions: strict.Names[regions.ID](e.Regions),
+		Geographies: e.Geographies, Providers: e.Providers,
+		UserFrom: e.UserFrom, UserLimits: e.UserLimits.Quota(),
+	}
+	if setting, err := e.readHashes(&k); err != nil {
+		return k, setting, err
+	}
+	var ok bool
+	if k.Class, ok = regions.ParseClass(cmp.Or(strings.ToLower(e.Priority), regions.ClassNormal.String())); !ok {
+		return k, "priority", fmt.Errorf("%q is not a priority; write high, normal or low, or leave it out for normal", e.Priority)
+	}
+	if k.Expires, ok = ParseExpiry(e.Expires); !ok && e.Expires != "" {
+		return k, "expires", fmt.Errorf("%q is not a date or time; write a date like 2030-01-31, or a time like 2030-01-31T18:00:00Z", e.Expires)
+	}
+	setting, err = k.Validate()
+	return k, setting, err
+}
+
+// readHashes never quotes a value, which may be a token by mistake.
+func (e *Item) readHashes(k *keyring.Key) (setting string, err error) {
+	const notHash = "is not a hash of 64 hexadecimal digits; "
+	k.Imported = e.SHA256 != ""
+	switch isHash := parseHash(e.Hash+e.SHA256, &k.Hash); {
+	case k.Imported && e.Hash != "":
+		return "sha256", errors.New("cannot be combined with hash; keep one of the two")
+	case k.Imported && !isHash:
+		return "sha256", errors.New(notHash + "write what `printf %s TOKEN | sha256sum` prints, never the token")
+	case !isHash:
+		return "hash", errors.New(notHash + "copy the entry that `rhumb keygen key` prints")
+	}
+	if hash := e.Previous.Hash + e.Previous.SHA256; hash != "" || e.Previous.Until != "" {
+		until, ok := ParseExpiry(e.Previous.Until)
+		k.Previous = keyring.Secret{Imported: e.Previous.SHA256 != "", Until: until}
+		if !ok || !parseHash(hash, &k.Previous.Hash) {
+			return "previous", errors.New("needs a hash and the time until which it is accepted; remove it, or use rhumb keys rotate")
+		}
+	}
+	return "", nil
 }
 
 func parseHash(text string, into *[keyring.HashSize]byte) bool {

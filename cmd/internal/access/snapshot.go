@@ -1,0 +1,103 @@
+package access
+
+import (
+	"context"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+)
+
+// Ref names a key, team, price or route, as a [gossip.Change] does.
+type Ref struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+}
+
+// KeyRef returns the name of a key's record.
+func KeyRef(id string) Ref { return Ref{gossip.KeyChange, id} }
+
+func (r Ref) String() string { return r.Kind + " " + r.Name }
+
+// State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price] or [modelroute.Route].
+type State map[Ref]any
+
+// Edit replaces a record of a [State], or removes it if Record is nil.
+type Edit struct {
+	Ref
+	Record any
+}
+
+// Change returns the edit without an author and version.
+func (e Edit) Change() (gossip.Change, error) {
+	return Decision(func(*gossip.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
+}
+
+// Snapshot is all that a store held at one time.
+type Snapshot struct {
+	State State
+	// Unreadable has the reason for each record that exists, but is not in State.
+	Unreadable map[Ref]error
+	// Used marks the IDs of revoked keys, and the tokens that have ever been imported.
+	Used     keysfile.Marks
+	Warnings []string
+	// Prepare checks that the store can take all edits, and changes nothing.
+	Prepare func([]Edit) (Commit, error)
+}
+
+// Commit saves edits in order, each wholly or not at all. It fails rather than undo a revocation or rotation that was
+// made after the snapshot.
+type Commit func(context.Context) (Receipt, error)
+
+// NewSnapshot returns a snapshot of a keys file.
+func NewSnapshot(file *keysfile.Version) *Snapshot {
+	s := &Snapshot{State: State{}, Unreadable: map[Ref]error{}, Used: file.Used()}
+	for _, k := range file.Keys {
+		s.State[KeyRef(k.ID)] = k
+	}
+	return s
+}
+
+// Add puts a record's prevailing change into the snapshot. It ignores the kinds that a [State] lacks.
+func (s *Snapshot) Add(c *gossip.Change) {
+	ref := Ref{c.Kind, c.Name}
+	delete(s.State, ref)
+	if c.Remove {
+		if c.Kind == gossip.KeyChange {
+			s.Used[keysfile.MarkOfID(c.Name)] = true
+		}
+		return
+	}
+	if record, err := readRecord(c); err != nil {
+		s.Unreadable[ref] = err
+	} else if record != nil {
+		s.State[ref] = record
+	}
+}
+
+// readRecord decodes a change. As in agents, its name counts, whatever the record says.
+func readRecord(c *gossip.Change) (record any, err error) {
+	switch c.Kind {
+	case gossip.KeyChange:
+		k, err := readAs[keyring.Key](c)
+		k.ID = c.Name
+		return k, err
+	case gossip.RouteChange:
+		r, err := readAs[modelroute.Route](c)
+		r.Name = regions.ModelName(c.Name)
+		return r, err
+	case gossip.TeamChange:
+		record, err = readAs[budget.Team](c)
+	case gossip.PriceChange:
+		record, err = readAs[budget.Price](c)
+	}
+	return record, err
+}
+
+func readAs[Record any](c *gossip.Change) (record Record, err error) {
+	err = c.ReadRecord(&record)
+	return record, err
+}

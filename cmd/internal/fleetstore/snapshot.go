@@ -1,0 +1,152 @@
+package fleetstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+var errOnlyAtAgents = errors.New("it is only in the agents' keys file, which this machine lacks; run rhumb keys import FILE first")
+
+// versions holds the changes that later ones must follow.
+type versions struct {
+	current map[access.Ref][]gossip.Change
+	member  string
+	// read is when the reading began. Versions count time, so a change of this date conflicts with all that it missed.
+	read time.Time
+}
+
+// Snapshot implements [access.Store].
+func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
+	file, err := keysfile.Open(s.KeysFile)
+	if err != nil {
+		return nil, access.Invalid(err)
+	}
+	deployed, err := s.deployedKeys()
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	all, member, err := s.All(ctx)
+	if err != nil {
+		return nil, err
+	}
+	snapshot := access.NewSnapshot(file)
+	held := versions{map[access.Ref][]gossip.Change{}, member, began}
+	for _, current := range all {
+		ref := access.Ref{Kind: current[0].Kind, Name: current[0].Name}
+		held.current[ref] = current
+		snapshot.Add(&current[0])
+		if ref.Kind == fleetchange.TokenKind {
+			snapshot.Used[ref.Name] = true
+		}
+		if k, isKey := snapshot.State[ref].(keyring.Key); isKey && hasLapsed(&k, deployed) {
+			delete(snapshot.State, ref)
+			snapshot.Used[keysfile.MarkOfID(k.ID)] = true
+		}
+	}
+	for id := range deployed {
+		if k, err := prevailingKey(id, held.prevailing(access.KeyRef(id)), deployed); err == nil {
+			k.ID = id
+			snapshot.State[access.KeyRef(id)] = k
+		}
+	}
+	s.addAgentsKeys(ctx, snapshot, &held)
+	snapshot.Prepare = func(edits []access.Edit) (access.Commit, error) { return s.prepare(&held, edits) }
+	return snapshot, nil
+}
+
+func (v *versions) prevailing(ref access.Ref) *gossip.Change {
+	if current := v.current[ref]; len(current) > 0 {
+		return &current[0]
+	}
+	return nil
+}
+
+// addAgentsKeys notes the keys that only agents have. A new key with such an ID would end its clients' token.
+func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, held *versions) {
+	var inEffect keylist.List
+	if err := s.Fetch(ctx, access.KeysPath, &inEffect); err != nil {
+		inEffect.Warnings = []string{err.Error()}
+	}
+	for _, cause := range inEffect.Warnings {
+		snapshot.Warnings = append(snapshot.Warnings, "keys that are only in an agent's keys file may be missed: "+cause)
+	}
+	for _, k := range inEffect.Keys {
+		if ref := access.KeyRef(k.ID); snapshot.State[ref] == nil && held.current[ref] == nil {
+			snapshot.Unreadable[ref] = errOnlyAtAgents
+		}
+	}
+}
+
+func (s *Store) prepare(held *versions, edits []access.Edit) (access.Commit, error) {
+	var changes []gossip.Change
+	for _, e := range edits {
+		change, err := e.Change()
+		if err != nil {
+			return nil, err
+		}
+		change.Follow(held.current[e.Ref], held.member, held.read)
+		changes = append(changes, change)
+		if k, isKey := e.Record.(keyring.Key); isKey && k.Imported {
+			if mark := markToken(&k, held.member, held.read); held.current[access.Ref{Kind: mark.Kind, Name: mark.Name}] == nil {
+				changes = append(changes, mark)
+			}
+		}
+	}
+	if err := held.checkRoom(changes); err != nil {
+		return nil, access.Invalid(err)
+	}
+	parts, err := s.signInParts(changes)
+	return func(ctx context.Context) (access.Receipt, error) {
+		accepted, err := s.submitParts(ctx, changesPath, parts)
+		if err != nil {
+			return access.Receipt{}, err
+		}
+		return s.await(ctx, accepted).Receipt(), nil
+	}, err
+}
+
+// markToken returns the change that must directly follow the first one of an imported key.
+func markToken(k *keyring.Key, member string, now time.Time) gossip.Change {
+	mark := gossip.Change{Kind: fleetchange.TokenKind, Name: keysfile.MarkOfToken(k.Hash), Record: []byte("{}")}
+	mark.Follow(nil, member, now)
+	return mark
+}
+
+// checkRoom returns an error if members would refuse the last of the changes for their number.
+func (v *versions) checkRoom(changes []gossip.Change) error {
+	countRoute := func(c *gossip.Change) int {
+		if c == nil || c.Kind != gossip.RouteChange || c.Remove {
+			return 0
+		}
+		return 1
+	}
+	var routes, newRoutes, newRecords int
+	for _, current := range v.current {
+		routes += countRoute(&current[0])
+	}
+	for _, c := range changes {
+		old := v.prevailing(access.Ref{Kind: c.Kind, Name: c.Name})
+		newRoutes += countRoute(&c) - countRoute(old)
+		if old == nil && !c.Remove {
+			newRecords++
+		}
+	}
+	switch records := len(v.current) + newRecords; {
+	case newRoutes > 0 && routes+newRoutes > fleetchange.MaxRoutes:
+		return fmt.Errorf("the fleet would have %d routes, and can have %d; remove some", routes+newRoutes, fleetchange.MaxRoutes)
+	case newRecords > 0 && records > fleetchange.MaxRecords:
+		return fmt.Errorf("the fleet would have %d records, with removed ones and two for each imported key, and can have %d; add fewer keys",
+			records, fleetchange.MaxRecords)
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/userfile"
+)
+
+// applier is one run of rhumb apply.
+type applier struct {
+	changeFlags
+	dryRun, prune, showTokens bool
+
+	name string
+	file *accessfile.File
+}
+
+func newApply() *cobra.Command {
+	var a applier
+	cmd := &cobra.Command{
+		Use: "apply FILE", Short: "Make keys, teams, prices and routes match a file", Args: cobra.ExactArgs(1),
+		Long: `Make keys, teams, prices and routes match a file, or standard input if FILE is -.
+rhumb export writes such a file; see docs/apply.md. The command works on the same
+gateway or fleet as rhumb teams.
+
+It checks the whole file and prints the differences before it changes anything.
+It is safe to repeat, and never revives a revoked key.`,
+		Example: "  rhumb apply access.yaml --dry-run\n  rhumb apply access.yaml --prune",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := a.read(args[0], cmd.InOrStdin()); err != nil { // before the command takes the rights of a gateway's owner
+				return badInput{err}
+			}
+			return a.withRecords(a.apply)(cmd, args)
+		},
+	}
+	a.daemon = addAdminFlags(cmd)
+	a.addSigning(cmd)
+	a.wait = time.Minute // agents verify every change
+	cmd.Flag("wait").DefValue = a.wait.String()
+	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only check the file and print the differences")
+	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove what the file's lists lack; such keys are revoked for good")
+	cmd.Flags().BoolVar(&a.showTokens, "show-tokens", false, "print the tokens of new keys; otherwise get them with rhumb keys rotate")
+	cmd.Flags().BoolVar(&a.force, "force", false, "apply even if no region has pods for a route's target")
+	return cmd
+}
+
+func (a *applier) read(path string, stdin io.Reader) (err error) {
+	var text []byte
+	if path == "-" {
+		a.name = "standard input"
+		text, err = readPiped(stdin, accessfile.MaxSize)
+	} else {
+		a.name = path
+		text, err = userfile.Read(path, accessfile.MaxSize)
+	}
+	if err == nil {
+		a.file, err = accessfile.Parse(a.name, text)
+	}
+	return err
+}
+
+func readPiped(stdin io.Reader, limit int64) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(stdin, limit+1))
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read standard input: %w", err)
+	case int64(len(text)) > limit:
+		return nil, fmt.Errorf("standard input has more than %d MiB; apply it in parts", limit>>20)
+	case len(bytes.TrimSpace(text)) == 0:
+		return nil, errors.New("standard input is empty; with kubectl exec or docker exec, pass -i")
+	}
+	return text, nil
+}
+
+func (a *applier) apply(ctx context.Context, s store, _ []string) error {
+	now, err := s.takeSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := a.file.Plan(now, a.prune)
+	if err != nil {
+		return badInput{err}
+	}
+	warnings, err := a.check(ctx, s, plan.Edits)
+	if err != nil {
+		return err
+	}
+	commit, tokens, err := a.prepare(s, now, plan)
+	if err != nil {
+		return err
+	}
+	out := a.newReport(plan, tokens)
+	if !wantsJSON(s.cmd) { // tokens are shown before they are saved, so that an interruption loses none
+		if _, err := io.WriteString(s.cmd.OutOrStdout(), out.preface()); err != nil {
+			return err
+		}
+	}
+	s.cmd.PrintErr(terminalWarnings(append(warnings, plan.Warnings...)))
+	if a.dryRun {
+		return show(s.cmd, out)
+	}
+	// Without edits, this still confirms those of an interrupted run.
+	receipt, err := commit(ctx)
+	if err != nil {
+		return errors.Join(show(s.cmd, out), fmt.Errorf("%w; run the command again to apply the rest", err))
+	}
+	out.Saved, out.Delivery, out.Applied = true, receipt.Delivery, receipt.Applied
+	out.where = s.keyNotes(&access.KeyResult{Receipt: receipt})
+	return errors.Join(show(s.cmd, out), receipt.Unconfirmed)
+}
+
+// check makes the checks of rhumb keys, teams, prices and routes.
+func (a *applier) check(ctx context.Context, s store, edits []access.Edit) (warnings []string, err error) {
+	preview := access.NewPreview(s.Store, edits)
+	s.Store = preview
+	for _, e := range edits {
+		if r, isRoute := e.Record.(modelroute.Route); isRoute {
+			if err := checkTargets(ctx, s, &r, a.force); err != nil {
+				return nil, fmt.Errorf("%s:%d: %s: %w", a.name, a.file.Line(e.Ref), e.Ref, err)
+			}
+		}
+	}
+	return preview.Check(ctx)
+}
+
+// prepare tries the edits before it makes tokens, since that may create a pepper.
+func (a *applier) prepare(s store, now *access.Snapshot, plan *accessfile.Plan) (access.Commit, []accessfile.Token, error) {
+	commit, err := now.Prepare(plan.Edits)
+	if err != nil || a.dryRun {
+		return nil, nil, err
+	}
+	tokens, err := plan.Mint(s.Mint)
+	if len(tokens) > 0 {
+		commit, err = now.Prepare(plan.Edits)
+	}
+	return commit, tokens, err
+}

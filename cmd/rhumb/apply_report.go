@@ -1,0 +1,88 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+)
+
+// applyReport is the output of rhumb apply.
+type applyReport struct {
+	Changes   []accessfile.Difference `json:"changes"`
+	Unlisted  []access.Ref            `json:"unlisted,omitempty"`
+	Revoked   []string                `json:"stay_revoked,omitempty"`
+	NewTokens []accessfile.Token      `json:"new_tokens,omitempty"`
+	DryRun    bool                    `json:"dry_run,omitempty"`
+	Saved     bool                    `json:"saved"`
+	Delivery  *access.Delivery        `json:"fleet,omitempty"`
+	Applied   bool                    `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the changes
+
+	pruned     bool
+	unrevealed []string // IDs of the new keys whose tokens are not shown
+	where      string
+}
+
+func (a *applier) newReport(plan *accessfile.Plan, tokens []accessfile.Token) *applyReport {
+	r := &applyReport{
+		Changes: append([]accessfile.Difference{}, plan.Differences...), Unlisted: plan.Unlisted, Revoked: plan.Revoked,
+		DryRun: a.dryRun, pruned: a.prune,
+	}
+	for _, t := range tokens {
+		if !a.showTokens {
+			t.Token = ""
+			r.unrevealed = append(r.unrevealed, t.ID)
+		}
+		r.NewTokens = append(r.NewTokens, t)
+	}
+	return r
+}
+
+// preface returns the lines that are printed before anything changes.
+func (r *applyReport) preface() string {
+	var b strings.Builder
+	for _, d := range r.Changes {
+		fmt.Fprintln(&b, terminalCell(d.String()))
+	}
+	if len(r.Unlisted) > 0 {
+		reason := "not in the file, and kept without --prune"
+		if r.pruned {
+			reason = "kept, because the file has no list of their kind, not even []"
+		}
+		fmt.Fprintf(&b, "%s: %s\n", reason, terminalCell(access.SomeOf(mapSlice(r.Unlisted, access.Ref.String))))
+	}
+	for _, t := range r.NewTokens {
+		if t.Token != "" {
+			fmt.Fprintf(&b, "token %s %s\n", t.ID, t.Token)
+		}
+	}
+	return b.String()
+}
+
+// String describes the outcome and where it applies.
+func (r *applyReport) String() string {
+	count := map[accessfile.Action]int{}
+	for _, d := range r.Changes {
+		count[d.Action]++
+	}
+	added, changed, removed := count[accessfile.Add], count[accessfile.Change], count[accessfile.Remove]
+	var text string
+	switch {
+	case len(r.Changes) == 0:
+		text = "no changes"
+	case r.DryRun:
+		text = fmt.Sprintf("dry run: would add %d, change %d and remove %d", added, changed, removed)
+	case !r.Saved:
+		return "not all changes were saved"
+	default:
+		text = fmt.Sprintf("added %d, changed %d and removed %d", added, changed, removed)
+	}
+	if len(r.Revoked) > 0 {
+		text += "; skipped as revoked: " + access.SomeOf(r.Revoked)
+	}
+	if len(r.unrevealed) > 0 {
+		text += "\nGet the token of each new key with rhumb keys rotate ID: " + access.SomeOf(r.unrevealed)
+	}
+	return text + r.where
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+)
+
+func newExport() *cobra.Command {
+	var f changeFlags
+	cmd := &cobra.Command{
+		Use: "export", Short: "Print keys, teams, prices and routes as a file for rhumb apply", Args: cobra.NoArgs,
+		Long: `Print the keys, teams, prices and routes that exist, as a file for rhumb apply.
+It holds no token, so it does not replace rhumb backup. Revoked keys and the
+routes in agent.routes are left out.`,
+		Example: "  rhumb export > access.yaml",
+	}
+	f.daemon = addAdminFlags(cmd)
+	f.addIdentityFlags(cmd)
+	cmd.RunE = f.withRecords(func(ctx context.Context, s store, _ []string) error {
+		now, err := s.takeSnapshot(ctx)
+		if err != nil {
+			return err
+		}
+		cmd.PrintErr(terminalWarnings(accessfile.Omissions(now)))
+		return show(cmd, exported(accessfile.Format(now.State)))
+	})
+	return cmd
+}
+
+// takeSnapshot reads the store, unless the gateway's keys are elsewhere, so that they would seem not to exist.
+func (s store) takeSnapshot(ctx context.Context) (*access.Snapshot, error) {
+	if s.target.Kind == home.Stopped {
+		last := home.Find(home.Selection{Purpose: home.ForState})
+		if home.IsFile(last.Keys) && !home.SameFile(last.Keys, s.target.Keys) {
+			return nil, badInput{fmt.Errorf("rhumb %s last ran with the keys in %s; start it, and run this again", last.Command, last.Keys)}
+		}
+	}
+	return s.Snapshot(ctx)
+}
+
+// exported is the output of rhumb export.
+type exported string
+
+// String returns the file as YAML.
+func (e exported) String() string { return strings.TrimSuffix(string(e), "\n") }
+
+// MarshalJSON returns the same file as JSON, which rhumb apply reads too.
+func (e exported) MarshalJSON() ([]byte, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(e), &doc); err != nil {
+		return nil, err
+	}
+	return json.Marshal(exactValue(doc.Content[0]))
+}
+
+// exactValue decodes YAML without rounding its numbers.
+func exactValue(n *yaml.Node) any {
+	switch n.Tag {
+	case "!!map":
+		fields := map[string]any{}
+		for pair := range slices.Chunk(n.Content, 2) {
+			fields[pair[0].Value] = exactValue(pair[1])
+		}
+		return fields
+	case "!!seq":
+		return append([]any{}, mapSlice(n.Content, exactValue)...)
+	case "!!int", "!!float", "!!bool":
+		return json.RawMessage(n.Value)
+	default:
+		return n.Value
+	}
+}
