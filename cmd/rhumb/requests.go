@@ -215,6 +215,11 @@ func describeRequest(r *usage.Request) string {
 	add("Geography", r.Geography)
 	add("Ended", r.Time.Local().Format(timeLayout))
 	add("Outcome", describeOutcome(string(r.Outcome), r.Reason, r.Status))
+	for _, s := range r.Steps {
+		if s.EngineError != "" {
+			add("Error", destination(s.Pod, s.Region, s.Provider)+": "+s.EngineError)
+		}
+	}
 	add("gRPC", r.GRPCStatus)
 	add("Model", model)
 	add("Route", r.Route)

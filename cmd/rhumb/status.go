@@ -43,11 +43,14 @@ HEARD is the source of the status: "gossip"; "link" for a stream opened by the
 agent; "probe" if neither works and the director polls the region; or "not" if
 nothing has arrived for two seconds.
 
-REQUESTS includes the QUEUED ones. TTFT is the recent time to first token, and
-SHARE is the region's part of the model's recent requests.
+REQUESTS includes the QUEUED ones. TTFT is the recent time to first token, with
+the wait in the queue. SHARE is the region's part of the model's recent requests.
 
 CACHED is the prefix cache hit rate of the last five minutes' prompt tokens. The
 column appears once an engine reports it.
+
+For each model that is full in a region, a second table lists the keys with the
+most running and queued requests, and how to cap the first.
 
 Figures from a status that is not current are shown as "-".
 
@@ -81,7 +84,7 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // older directors do not have this route
 	var overview adminapi.Overview
 	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
-	attention := formatProviders(overview.Providers) + formatLeftOut(overview.LeftOut) + formatFindings(overview.Attention, warnings)
+	attention := formatProviders(overview.Providers) + formatLeftOut(overview.LeftOut) + formatBusy(&overview) + formatFindings(overview.Attention, warnings)
 	if wantsJSON(cmd) {
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
@@ -138,7 +141,7 @@ func formatLeftOut(pods []backends.LeftOut) string {
 }
 
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
-var detailedKinds = []string{"overloaded", trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other}
+var detailedKinds = []string{"overloaded", "fleet-overloaded", "pod-errors", trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other}
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
 // The overview may be a second older than those.
@@ -164,7 +167,8 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 type regionList []adminapi.Region
 
 // MarshalJSON writes the fields that are documented for -o json, which are a subset of the admin API's
-// fields. All but addresses, failing, slowdown_ms, follows, proven_slots and cache_hit_rate are written even if they are empty.
+// fields. All but addresses, failing, slowdown_ms, follows, proven_slots, cache_hit_rate and client_ttft_ms are
+// written even if they are empty.
 func (all regionList) MarshalJSON() ([]byte, error) {
 	type model struct {
 		Name     string   `json:"name"`
@@ -179,6 +183,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		Follows  string   `json:"follows,omitempty"`
 		Proven   *float64 `json:"proven_slots,omitempty"`
 		HitRate  *float64 `json:"cache_hit_rate,omitempty"`
+		Waited   float64  `json:"client_ttft_ms,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -193,7 +198,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven, m.CacheHitRate}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven, m.CacheHitRate, m.ClientTTFT}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))
@@ -223,8 +228,8 @@ func (all regionList) String() string {
 				continue
 			}
 			ttft := "-"
-			if m.TTFT > 0 {
-				ttft = fmt.Sprintf("%.0fms", m.TTFT)
+			if ms := cmp.Or(m.ClientTTFT, m.TTFT+m.Wait); ms > 0 { // older directors send only the parts
+				ttft = fmt.Sprintf("%.0fms", ms)
 			}
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s%s\n",
 				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share,

@@ -46,6 +46,8 @@ type Model struct {
 	Queued   uint32  `json:"queued"`
 	Wait     float64 `json:"wait_ms"`
 	TTFT     float64 `json:"ttft_ms,omitempty"` // recent time to first token, without queue time
+	// ClientTTFT is the recent time to first token with queue time. Without a measurement, it is TTFT plus Wait.
+	ClientTTFT float64 `json:"client_ttft_ms,omitempty"`
 	// Proven is set while Slots is a guess. It is how many requests the pods have shown to run at once.
 	Proven *float64 `json:"proven_slots,omitempty"`
 	// Failing is 1 while the model's pods fail or stall requests, and falls to 0 as they recover. It is the fraction

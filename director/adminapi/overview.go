@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
@@ -29,6 +30,8 @@ type Overview struct {
 	Providers []backends.Backend `json:"providers,omitempty"`
 	// LeftOut has each agent's pods that get no requests, with the reason, from a few seconds ago.
 	LeftOut []backends.LeftOut `json:"left_out,omitempty"`
+	// Busy has the keys that hold and wait for each model that is full in a region, from a few seconds ago.
+	Busy []pressure.Busy `json:"busy,omitempty"`
 	// Members are the daemons, with their versions. Their problems are also in Attention.
 	Members []trouble.Member `json:"members,omitempty"`
 	// NameServers are those of the zone, as this director serves it.
@@ -206,6 +209,8 @@ type Point struct {
 	KV       *float32  `json:"kv_cache,omitempty"`
 	Rate     float32   `json:"requests_per_second"`
 	Errors   float32   `json:"errors_per_second"`
+	// ClientTTFT includes queue time, which TTFT does not.
+	ClientTTFT float32 `json:"client_ttft_ms,omitempty"`
 }
 
 // Event is an element of the response to GET /api/v1/events.

@@ -247,7 +247,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.peakLoop(parts) })
 	g.Go(func() error { return n.prices.Run(parts) })
 	g.Go(func() error { return n.serveTotals(parts) })
-	g.Go(func() error { return n.usage.WatchBackends(parts, n.dashboard.backends.Store) })
+	g.Go(func() error { return n.usage.WatchBackends(parts, n.dashboard.setBackends) })
 	if n.shadow == nil {
 		g.Go(func() error { return n.dns.Run(parts) })
 		g.Go(func() error { return n.spill(parts, n.planned) })

@@ -165,7 +165,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/backends", "../../internal/keylist"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/backends", "../../internal/keylist", "../../internal/pressure"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

@@ -68,6 +68,11 @@ func (d *dashboardState) mount(m *admin.Mux, build func() *adminapi.Overview, wa
 	})
 }
 
+func (d *dashboardState) setBackends(list *backends.List) {
+	d.backends.Store(list)
+	d.recorder.SetWaits(list.Pressure)
+}
+
 func (n *Node) mountDashboard(m *admin.Mux) {
 	n.dashboard.read = make(chan struct{}, 1)
 	n.dashboard.mount(m, n.overview, n.warnings)
@@ -92,8 +97,11 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		Demo: n.opts.Demo != nil, Aliases: overview.Aliases(n.snapshot()), Regions: n.adminRegions(plannedEntries), Overrides: []adminapi.ActiveOverride{},
 		Retired: retiredModels(w.table.Orders.Holds, n.gossip.Snapshot()), Resilience: d.resilience.Load(), LastEvent: d.events.Last(),
 	}
+	var failingPods []adminapi.Finding
 	if list := d.backends.Load(); list != nil {
 		o.Providers, o.LeftOut = list.Providers(), list.LeftOut
+		o.Busy = overview.Busy(o, list)
+		failingPods = overview.FailingPods(o, list.Pressure)
 	}
 	o.Models = traffic(w.table, &w.inputs, o.Regions)
 	d.recorder.MarkMissed(o.Models)
@@ -112,7 +120,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		o.NameServers = append(o.NameServers, x)
 	}
 	o.Members = n.gossip.Reports()
-	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, slices.Concat(n.findings(w), overview.Members(o.Members), n.correctionFindings(o.Members)))
+	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, slices.Concat(n.findings(w), failingPods, overview.Members(o.Members), n.correctionFindings(o.Members)))
 	w.noteSharers(o.Attention)
 	d.onsets.Stamp(o.Attention, o.Time)
 	return o

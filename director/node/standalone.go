@@ -100,8 +100,9 @@ func (s *Standalone) overview() *adminapi.Overview { return s.assess(s.snapshot(
 func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
 	now := snapshot.Reports[0].Heard
 	list := s.Backends()
+	s.recorder.SetWaits(list.Pressure)
 	hosted := list.Providers()
-	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), now, append(s.problems(), overview.Providers(hosted)...))
+	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), &list, now, append(s.problems(), overview.Providers(hosted)...))
 	o.Providers, o.LeftOut = hosted, list.LeftOut
 	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)

@@ -4,6 +4,8 @@ package backends
 import (
 	"cmp"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/pressure"
 )
 
 const (
@@ -30,6 +32,9 @@ type List struct {
 	LeftOut  []LeftOut `json:"left_out,omitempty"`
 	Fields   []string  `json:"fields,omitempty"` // the names in clients' recent chat requests
 	Warnings []string  `json:"warnings,omitempty"`
+	// Pressure has a report from each agent. Unreported says which agents' reports are missing, and why.
+	Pressure   []pressure.Report `json:"pressure,omitempty"`
+	Unreported []string          `json:"unreported,omitempty"`
 }
 
 // Backend is a model at a provider, or on a pod that stands for all with its engine.

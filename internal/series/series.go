@@ -42,6 +42,13 @@ func (c *Cache[K, V]) Forget(matches func(K) bool) {
 	maps.DeleteFunc(c.all, func(key K, _ V) bool { return matches(key) })
 }
 
+// All returns a copy of all entries.
+func (c *Cache[K, V]) All() map[K]V {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return maps.Clone(c.all)
+}
+
 // Keys returns the keys of all entries.
 func (c *Cache[K, V]) Keys() []K {
 	c.mu.RLock()

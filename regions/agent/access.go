@@ -25,6 +25,7 @@ type access struct {
 	configuredRoutes []modelroute.Route
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
+	subjectClaims    map[string]string // by issuer
 	grantTeams       []string
 	audiencesDigest  uint64
 }
@@ -59,7 +60,8 @@ func (a *Agent) newAccess(o *Options) *access {
 			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses, Book: o.Book,
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
-		digest: o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
+		subjectClaims: o.subjectClaims(),
+		digest:        o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
 		grantTeams: o.grantTeams(),
 	}
 	if a.gossip != nil {
@@ -85,6 +87,15 @@ func (a *Agent) accessReport(x *access) regions.Access {
 	report := x.report
 	report.Unsaved = a.gossip != nil && a.gossip.ChangesUnsaved()
 	return report
+}
+
+// subjectClaims returns the claim that identifies the callers of each issuer, or "" for the default.
+func (o *Options) subjectClaims() map[string]string {
+	claims := map[string]string{}
+	for _, i := range o.Issuers {
+		claims[i.Name] = i.SubjectClaim
+	}
+	return claims
 }
 
 // grantTeams returns the teams that the issuers' grants name.

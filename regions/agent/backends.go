@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
@@ -31,6 +32,9 @@ func (a *Agent) Backends() backends.List {
 	}
 	slices.SortStableFunc(all, backends.Compare)
 	list := backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
+	report := a.proxy.Pressure()
+	report.SubjectClaims = a.access.Load().subjectClaims
+	list.Pressure = []pressure.Report{report}
 	if err := a.catalog.Load().Excess.Err(); err != nil {
 		list.Warnings = []string{fmt.Sprintf("%s: %v; %s", a.opts.Region, err, roster.ExcessRemedy)}
 	}

@@ -85,10 +85,11 @@ type attempt struct {
 	bodyErr      error         // error that ended body; io.EOF on success
 	errorScanner answer.Told   // finds errors in a gRPC stream that is relayed unparsed
 	told         told
-	resuming     bool // the attempt resumes an interrupted response
-	read         int  // response bytes read
-	streamed     bool // the response is streamed, or is expected to be
-	whole        bool // the request body was complete when the attempt began
+	errorStart   []byte // see errortext.go
+	resuming     bool   // the attempt resumes an interrupted response
+	read         int    // response bytes read
+	streamed     bool   // the response is streamed, or is expected to be
+	whole        bool   // the request body was complete when the attempt began
 	settled      bool
 	lastRead     lastRead
 	halfClosed   bool // the slot is released and the pod is left to end the stream
@@ -276,7 +277,11 @@ func (a *attempt) reportOutput() {
 		return
 	}
 	a.observe(regions.SawServed, a.ttft())
-	if a.dest.Pod != nil && a.streamed && a.hasOutput() {
+	if a.dest.Pod == nil || !a.hasOutput() {
+		return
+	}
+	a.recordWait()
+	if a.streamed {
 		a.dest.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
 	}
 }
@@ -413,6 +418,9 @@ func (b answerBody) received(p []byte, err error) error {
 			b.a.dest.Pod.Progress().Mark()
 		}
 		b.a.lastRead = b.a.lastRead.after(p)
+	}
+	if b.a.status >= http.StatusBadRequest {
+		b.a.keepError(p)
 	}
 	b.a.scanErrors(p)
 	b.a.meterBody(p)

@@ -68,6 +68,7 @@ func (a *attempt) scanErrors(p []byte) {
 	x.proxy.metrics.countInBandErrors(x.req.Model, len(errs))
 	if len(errs) > 0 {
 		a.note(toldError)
+		a.keepFirstError(errs[0])
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/pressure"
 	"github.com/rhumb-lb/rhumb/internal/series"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -39,6 +40,8 @@ type modelSeries struct {
 	inFlight         prometheus.Gauge
 	served           func() prometheus.Counter
 	ttft, streamTTFT func() prometheus.Observer
+
+	firstToken, firstByte pressure.Mean // of streams and of other responses; see recordWait
 }
 
 // series returns the series of the request's model, which must be known to exist.

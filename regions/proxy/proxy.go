@@ -35,6 +35,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/poderrors"
 	"github.com/rhumb-lb/rhumb/regions/internal/suspect"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -72,6 +73,7 @@ type Proxy struct {
 	futility    retry.Futility
 	copies      evict.Budgets
 	suspects    suspect.Pods
+	podErrors   poderrors.Pods
 	killers     *killers
 	inFlight    inFlight
 	evicting    sync.Mutex   // held while running attempts are reviewed, and while one changes its exchange

@@ -319,6 +319,9 @@ func (s *stream) hear(p []byte, err error) {
 	if h.Output {
 		a.firstToken()
 	}
+	if h.Told > 0 {
+		a.keepStreamError(&h, p)
+	}
 	if h.Sick {
 		a.note(toldSick)
 	} else if h.Told > 0 {

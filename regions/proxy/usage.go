@@ -252,7 +252,11 @@ func (a *attempt) addToAccount(outcome *regions.Outcome) {
 		try.To, try.Spilled = string(a.dest.Region.Region()), true
 	}
 	try.Hosted = a.x.provider() != nil
+	try.Error = a.errorText()
 	account.AddAttempt(try)
+	if a.x.duplex() { // its next attempt may be for another request
+		a.x.judgeAttempts()
+	}
 	a.notePodWait(outcome)
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
 }
@@ -264,6 +268,7 @@ func (x *exchange) fillRecord() {
 	if a == nil {
 		return
 	}
+	x.judgeAttempts()
 	rec.Pod, rec.SpilledTo = string(a.dest.PodID()), ""
 	if a.dest.Region != nil {
 		rec.SpilledTo = string(a.dest.Region.Region())

@@ -117,4 +117,6 @@ type Step struct {
 	// HTTP status that came from there, if any.
 	Result string `json:"result,omitempty"`
 	Status int    `json:"status,omitempty"`
+	// EngineError is the start of the error that came from there, up to 256 bytes. It may quote the request.
+	EngineError string `json:"engine_error,omitempty"`
 }

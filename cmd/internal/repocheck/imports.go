@@ -18,7 +18,7 @@ var pure = []string{
 	"internal/listing", "internal/names", "internal/remotequeue",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/verdict",
 	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/variants", "regions/internal/sender",
-	"internal/pricing", "regions/internal/podqueue",
+	"internal/pricing", "regions/internal/podqueue", "internal/pressure", "regions/internal/poderrors",
 	"regions/outlier", "regions/override",
 	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",
 	"regions/quota", "regions/scale", "regions/slots", "regions/spelling", "regions/spill",

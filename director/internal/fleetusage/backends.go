@@ -21,7 +21,7 @@ const backendsEvery = 5 * time.Second
 // Backends returns each agent's backends, and the fields that any agent's clients send.
 func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List {
 	replies, warnings := query[backends.List](ctx, c, backends.Path, f)
-	all := backends.List{Backends: []backends.Backend{}, Warnings: warnings}
+	all := backends.List{Backends: []backends.Backend{}, Warnings: warnings, Unreported: slices.Clone(warnings)}
 	for _, r := range replies {
 		for _, b := range r.body.Backends {
 			b.Region, b.Agent = string(r.from.Region), r.from.Name
@@ -30,6 +30,13 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 		for _, l := range r.body.LeftOut {
 			l.Region, l.Agent = string(r.from.Region), r.from.Name
 			all.LeftOut = append(all.LeftOut, l)
+		}
+		for _, p := range r.body.Pressure {
+			p.Region = string(r.from.Region)
+			all.Pressure = append(all.Pressure, p)
+		}
+		if len(r.body.Pressure) == 0 {
+			all.Unreported = append(all.Unreported, fmt.Sprintf("agent %s is not included: it runs 0.6.0 or earlier; upgrade it", r.from.Name))
 		}
 		all.Fields = append(all.Fields, r.body.Fields...)
 		for _, warning := range r.body.Warnings {

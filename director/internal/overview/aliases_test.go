@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -44,7 +45,7 @@ func TestAliasHasNoFindingsOrEvents(t *testing.T) {
 	table := plan(in)
 	all := []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "chat"}, {Name: "llama"}}}}
 	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: all, Models: Loads(table, in, all), Aliases: Aliases(in.Snapshot)}
-	for _, got := range []any{l.Events(""), Attention(o, table, in.Cells, nil), Standalone(&all[0], o.Aliases, noon, nil).Attention} {
+	for _, got := range []any{l.Events(""), Attention(o, table, in.Cells, nil), Standalone(&all[0], o.Aliases, &backends.List{}, noon, nil).Attention} {
 		if text := fmt.Sprint(got); strings.Contains(text, "chat") || !strings.Contains(text, "llama") {
 			t.Errorf("got %s, want only llama", text)
 		}

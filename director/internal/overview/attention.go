@@ -78,7 +78,7 @@ func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, ot
 		f.addRegion(o, t, cells, &o.Regions[i])
 	}
 	for i := range o.Models {
-		f.addModel(o.Regions, &o.Models[i], t)
+		f.addModel(o, &o.Models[i], t)
 	}
 	f = append(f.withoutAliases(o), others...)
 	f = append(f, Providers(o.Providers)...)
@@ -164,7 +164,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		add(poolFailing, adminapi.Warning, "is failing", "Its pods pass their health checks, but fail or stall requests. Check its last rollout.")
 		return
 	case m.Wait >= longWait:
-		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m))
+		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m, describeFlood(o, poolKey{m.Name, region})))
 	case m.Failing >= float64(evict.SilentShare)/float64(regions.Whole):
 		add(poolSlow, adminapi.Info, "is silent", "Its pods hold requests and send nothing. They are busy, or have stalled.")
 	case m.Failing > 0:
@@ -182,12 +182,13 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 	}
 }
 
-func describeQueue(m *adminapi.Model) string {
+// describeQueue gives the length of a queue, followed by flood, which may be empty.
+func describeQueue(m *adminapi.Model, flood string) string {
 	holds := "Its queue holds " + plural(int(m.Queued), "request")
 	if m.Wait < standingWait {
-		return fmt.Sprintf("%s, and a new one waits about %.1f s.", holds, m.Wait/1000)
+		return strings.TrimSpace(fmt.Sprintf("%s, and a new one waits about %.1f s.\n%s", holds, m.Wait/1000, flood))
 	}
-	return fmt.Sprintf("%s, or about %.0f s of work.\n", holds, m.Wait/1000) +
+	return strings.TrimSpace(fmt.Sprintf("%s, or about %.0f s of work.\n%s", holds, m.Wait/1000, flood)) + "\n" +
 		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast."
 }
 
@@ -198,7 +199,7 @@ func (f *findings) addErrors(region string, m *adminapi.Model) {
 	}
 }
 
-func (f *findings) addModel(all []adminapi.Region, m *adminapi.Traffic, t *director.Table) {
+func (f *findings) addModel(o *adminapi.Overview, m *adminapi.Traffic, t *director.Table) {
 	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
 	retire := "If it was removed on purpose, rhumb retire model " + m.Model + " also removes its DNS name."
 	switch {
@@ -206,7 +207,7 @@ func (f *findings) addModel(all []adminapi.Region, m *adminapi.Traffic, t *direc
 		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+m.Model+", which clients were using", "Restore its pods or its entry in agent.models.", retire)
 	case m.Unlisted:
 		f.add(modelUnlisted, adminapi.Info, of, "No region lists "+m.Model, retire)
-	case m.Unavailable && isServedWhileDrained(all, m.Model):
+	case m.Unavailable && isServedWhileDrained(o.Regions, m.Model):
 		f.add(modelUnavailable, adminapi.Warning, of, "Only drained regions serve "+m.Model, "Its requests will fail if you stop their pods.")
 	case m.Unavailable:
 		f.add(modelUnavailable, adminapi.Critical, of, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
@@ -216,8 +217,12 @@ func (f *findings) addModel(all []adminapi.Region, m *adminapi.Traffic, t *direc
 	case !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
 		f.add(modelFailing, adminapi.Critical, of, m.Model+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
 	case m.Load > m.Capacity:
+		remedy := "Add pods; rerouting cannot help."
+		if flood := describeFlood(o, poolKey{model: m.Model}); flood != "" {
+			remedy = flood + "\nIf that load is wanted, add pods; rerouting cannot help."
+		}
 		f.add(fleetOverloaded, adminapi.Critical, of, "The fleet is overloaded for "+m.Model,
-			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. Add pods; rerouting cannot help.", m.Load, m.Capacity))
+			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. %s", m.Load, m.Capacity, remedy))
 	}
 }
 

@@ -29,6 +29,7 @@ const (
 	noPods
 	regionDegraded
 	podsDown
+	podErrors
 	providerFailing
 	addressDown
 	DirectorDown
@@ -79,6 +80,7 @@ var kinds = [...]struct {
 	noPods:           {"no-pods", "rhumbnopods", false},
 	regionDegraded:   {"region-degraded", "rhumbregiondegraded", false},
 	podsDown:         {"pods-down", "rhumbpodsdown", false},
+	podErrors:        {"pod-errors", "a-pod-keeps-failing", true},
 	providerFailing:  {"provider", "rhumbproviderfailing", true},
 	addressDown:      {"address", otherFindings, true},
 	DirectorDown:     {"director-down", otherFindings, true},

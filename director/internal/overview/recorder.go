@@ -21,7 +21,7 @@ const (
 	historyStep   = 10 * time.Second
 	historyPoints = 360
 
-	// maxSeries limits the pairs of region and model that have a history, and thereby its memory to about 30 MB.
+	// maxSeries limits the pairs of region and model that have a history, and thereby its memory to about 35 MB.
 	maxSeries = 2048
 
 	// rateWindow is the time constant of the moving averages of request rates.
@@ -75,6 +75,7 @@ type period struct {
 	start                                               int64 // Unix seconds
 	samples, kvSamples                                  uint16
 	slots, inFlight, queued, ttft, kv, requests, errors float32
+	clientTTFT                                          float32
 }
 
 // Recorder turns the agents' statuses into request rates and an hour of history. The zero value is ready to use, and
@@ -86,6 +87,7 @@ type Recorder struct {
 	rates   map[seriesKey]rate
 	series  map[seriesKey][]period // oldest first; never empty
 	ttfts   map[seriesKey]reading
+	waits   map[seriesKey]waits
 	uses    map[regions.ModelName]use
 }
 
@@ -172,6 +174,7 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 	p.inFlight += float32(m.InFlight)
 	p.queued += float32(m.Queued)
 	p.ttft += float32(m.TTFT) / 1000
+	p.clientTTFT += float32(r.clientTTFTLocked(key, float64(m.TTFT+m.Wait)/1000))
 	p.requests += float32(perSecond.requests)
 	p.errors += float32(perSecond.errors)
 	if m.HasKV {
@@ -217,7 +220,7 @@ func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.
 		mean := func(sum float32) float32 { return float32(round(float64(sum) / float64(p.samples))) }
 		point := adminapi.Point{
 			Time: time.Unix(p.start, 0).UTC(), Slots: mean(p.slots), InFlight: mean(p.inFlight), Queued: mean(p.queued),
-			TTFT: mean(p.ttft), Rate: mean(p.requests), Errors: mean(p.errors),
+			TTFT: mean(p.ttft), ClientTTFT: mean(p.clientTTFT), Rate: mean(p.requests), Errors: mean(p.errors),
 		}
 		if p.kvSamples > 0 {
 			point.KV = new(p.kv / float32(p.kvSamples))
@@ -258,6 +261,7 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 			if r.ttfts[key].isOld(now) {
 				m.TTFT = 0
 			}
+			m.ClientTTFT = r.clientTTFTLocked(key, m.TTFT+m.Wait)
 			if m.Rate > 0 { // a decayed rate never reaches zero, but an idle fleet has no shares
 				m.Share = round(x.requests / byModel[key.model])
 			}

@@ -5,16 +5,18 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/backends"
 )
 
 // Standalone returns the overview of an agent outside any fleet, whose annotated status is r. Such an agent has no plan,
 // so there are no flows, overrides or resilience. others are findings from elsewhere.
-func Standalone(r *adminapi.Region, aliases map[string]string, now time.Time, others []adminapi.Finding) *adminapi.Overview {
+func Standalone(r *adminapi.Region, aliases map[string]string, from *backends.List, now time.Time, others []adminapi.Finding) *adminapi.Overview {
 	o := &adminapi.Overview{
 		Standalone: true, Director: r.ID, Time: now, Planned: now, Aliases: aliases,
 		Regions: []adminapi.Region{*r}, Models: []adminapi.Traffic{}, Overrides: []adminapi.ActiveOverride{},
 	}
-	f := findings{}
+	o.Busy = Busy(o, from)
+	f := append(findings{}, FailingPods(o, from.Pressure)...)
 	if len(r.Models) == 0 {
 		f.add(noPods, adminapi.Critical, scope{}, "No pod has a model yet", "Start an inference server, or check its address. The log gives the reason.")
 	}

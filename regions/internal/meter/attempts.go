@@ -17,8 +17,10 @@ type Attempt struct {
 	Status                   int16 // 0 if no response began
 	End                      regions.End
 	Spilled, Hosted          bool
-	Moved                    bool // the stream left a pod that was about to stop
-	AfterGap                 bool // the attempts before this one were dropped
+	Moved                    bool   // the stream left a pod that was about to stop
+	AfterGap                 bool   // the attempts before this one were dropped
+	Judged                   bool   // it has been counted for or against its pod
+	Error                    string // the start of the engine's error
 }
 
 // AddAttempt records an attempt that has ended. Beyond maxAttempts, it replaces the last one.

@@ -94,6 +94,7 @@ func (e *entry) steps() []usage.Step {
 			s.Kind = "output"
 		}
 		s.Result, s.Status = result(a), int(a.Status)
+		s.EngineError = a.Error
 		add(s, a.Start+a.Took)
 	}
 	if e.record.Outcome != usage.Served && e.record.Queue > 0 && took-at >= minGap {

@@ -10,6 +10,14 @@ import { Card, Icon, toneOf, useLimit } from "../widgets";
 const findingLimit = 5;
 const podLimit = 3;
 
+/** These kinds have lines that end in a command or an engine's error, which must not run into the next. */
+const linedKinds = ["overloaded", "fleet-overloaded", "pod-errors"];
+
+function detailClass({ severity, kind = "" }: Finding): string {
+  if (linedKinds.includes(kind)) return "lines";
+  return severity === "info" ? "muted" : "";
+}
+
 /** Says for how long a finding has applied at the time now, and links to its runbook entry. */
 function Background({ finding: { since, runbook, title }, now }: { finding: Finding; now: string }) {
   const seconds = Math.max(1, Math.floor((Date.parse(now) - Date.parse(since ?? now)) / 1000));
@@ -57,7 +65,7 @@ export function Attention({ overview, region }: { overview: Overview; region?: s
               <div class="grow">
                 <strong>{finding.region && !region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
                 {place && namesPods && <PodsDown region={place} />}
-                {finding.detail && <p class={finding.severity === "info" ? "muted" : ""}>{finding.detail}</p>}
+                {finding.detail && <p class={detailClass(finding)}>{finding.detail}</p>}
               </div>
               <Background finding={finding} now={overview.time} />
             </li>

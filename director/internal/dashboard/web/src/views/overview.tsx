@@ -7,6 +7,7 @@ import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Model, Overview, Region, RetiredModel, Traffic } from "../schema";
 import { Aliases, Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf } from "../widgets";
+import { BusyModels } from "./busy";
 import { Attention } from "./findings";
 import { Versions } from "./members";
 import { Providers } from "./providers";
@@ -91,7 +92,7 @@ export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
     : <Meter load={loadOf(model)} capacity={model.slots} />, "load"],
   ["Pods", ifFresh(podsInRotation), "number wide"],
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
-  ["TTFT", ifFresh((model) => (model.ttft_ms ? duration(model.ttft_ms) : missing)), "number wide"],
+  ["TTFT", ifFresh((model) => (model.client_ttft_ms ? duration(model.client_ttft_ms) : missing)), "number wide"],
   ...(pools.some(({ model }) => model.cache_hit_rate !== undefined) ? [cacheHitsColumn] : []),
   ["Errors/s", ifFresh((model) => decimal(model.errors_per_second)), "number wide"],
   ["Share", ifFresh((model) => percent(model.traffic_share)), "number wide"],
@@ -162,6 +163,7 @@ export function OverviewView({ overview, params }: ViewProps) {
       <Headline overview={overview} />
       {overview.demo && <DemoControls regions={overview.regions} />}
       <Attention overview={overview} />
+      <BusyModels overview={overview} />
       <div class="top">
         <Card title={located.length > 0 ? "Traffic" : "Regions"} aside={
           <>

@@ -7,6 +7,7 @@ import { ActiveOverrides, DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Event, History, Model, PodCounts, Point, Region, UsageActivity } from "../schema";
 import { Badge, Card, type Column, Empty, Heading, Progress, Select, Table, optionsOf } from "../widgets";
+import { BusyModels } from "./busy";
 import { EventList } from "./events";
 import { Attention } from "./findings";
 import { type Pool, modelColumn, poolColumns } from "./overview";
@@ -20,7 +21,10 @@ const charts: ChartSpec<Point>[] = [
   ] },
   { title: "Queue", format: decimal, minTop: 4, lines: [{ label: "Waiting", color: "--accent", value: (point) => point.queued }] },
   { title: "KV cache use", format: percent, minTop: 1, absence: "No pod has reported this.", lines: [{ label: "Mean of pods", color: "--accent", value: (point) => point.kv_cache }] },
-  { title: "Time to first token", format: duration, minTop: 50, lines: [{ label: "Mean", color: "--accent", value: (point) => point.ttft_ms }] },
+  { title: "Time to first token", format: duration, minTop: 50, lines: [
+    { label: "With queue", color: "--accent", value: (point) => point.client_ttft_ms },
+    { label: "Without", color: "--muted", value: (point) => point.ttft_ms },
+  ] },
   { title: "Requests per second", format: decimal, minTop: 1, lines: [{ label: "Arriving", color: "--accent", value: (point) => point.requests_per_second }] },
   { title: "Errors per second", format: decimal, minTop: 1, lines: [{ label: "Failed or rejected", color: "--critical", value: (point) => point.errors_per_second }] },
 ];
@@ -86,6 +90,7 @@ export function RegionView({ overview, params, eventVersion }: ViewProps) {
         <a class="button" href={href("whatif", { region: region.id })}>Plan a drain…</a>
       </Heading>
       <Attention overview={overview} region={region.id} />
+      <BusyModels overview={overview} region={region.id} />
       <ActiveOverrides overrides={overview.overrides.filter((override) => override.region === region.id)} />
       <Card title="Models">
         <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}

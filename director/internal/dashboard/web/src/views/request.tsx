@@ -78,6 +78,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
           <>
             {destination(step) ?? <span class="muted">Gateway</span>}
             {step.result && step.result !== "served" && <div class="muted">{step.result}{errorStatus(step.status)}</div>}
+            {step.engine_error && <code class="engine-error">{step.engine_error}</code>}
           </>
         ), "first"],
         ["Took", (step) => (step.took_ms < 0.5 ? "<1 ms" : duration(step.took_ms)), "number"],

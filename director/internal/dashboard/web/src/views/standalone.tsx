@@ -1,6 +1,7 @@
 // The overview of an agent outside any fleet: its models, pods and history.
 import { type ViewProps, navigate } from "../route";
 import { Card, Table } from "../widgets";
+import { BusyModels } from "./busy";
 import { Attention } from "./findings";
 import { Versions } from "./members";
 import { Headline, type Pool, modelColumn, poolColumns } from "./overview";
@@ -18,6 +19,7 @@ export function StandaloneView({ overview, params }: ViewProps) {
     <>
       <Headline overview={overview} />
       <Attention overview={overview} />
+      <BusyModels overview={overview} />
       {model && (
         <Card title="Models">
           <Table label="Models" rows={pools} id={(pool) => pool.model.name} limit={8}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
+)
+
+func TestStatusListsTheKeysOfBusyModels(t *testing.T) {
+	h := pressure.Holders{Keys: []pressure.Key{{ID: "job", Requests: pressure.Requests{Running: 7, Queued: 90}}}, Others: pressure.Requests{Running: 1}}
+	got := formatBusy(&adminapi.Overview{Busy: []pressure.Busy{
+		{Model: "chat", Holders: h, Advice: "To cap job", Cap: "command", Warnings: []string{"agent a is old"}}, {Model: "chat", Region: "eu", Holders: h},
+	}})
+	const want = `
+BUSY MODEL  KEY       RUNNING  QUEUED
+chat        job       7        90
+chat        (others)  1        0
+To cap job: command
+Keys may be missing: agent a is old
+
+`
+	if got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestStatusTTFTIncludesTheQueue(t *testing.T) {
+	for want, m := range map[string]adminapi.Model{" 9300ms": {TTFT: 300, Wait: 9000}, " 4000ms": {TTFT: 300, Wait: 9000, ClientTTFT: 4000}} {
+		if got := (regionList{{Models: []adminapi.Model{m}}}).String(); !strings.Contains(got, want) {
+			t.Errorf("want%s in %s", want, got)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
+)
+
+// maxShownKeys is how many keys of a busy model are named. The rest are summed.
+const maxShownKeys = 5
+
+// poolKey identifies a model in a region or, if region is empty, in all.
+type poolKey struct{ model, region string }
+
+// Busy returns the keys of each model that is full in one of o's regions: first in the whole fleet, then in those regions.
+func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
+	full := fullPools(o)
+	if len(full) == 0 {
+		return nil
+	}
+	parts, running, claims := map[poolKey][]pressure.Holders{}, map[string]int{}, map[string]string{}
+	for _, r := range from.Pressure {
+		maps.Copy(claims, r.SubjectClaims)
+		for _, m := range r.Models {
+			for _, at := range [...]poolKey{{m.Name, ""}, {m.Name, r.Region}} {
+				parts[at] = append(parts[at], m.Holders)
+			}
+			for _, k := range m.Keys {
+				running[k.ID] += k.Running
+			}
+		}
+	}
+	for _, at := range full {
+		b := pressure.Busy{Model: at.model, Region: at.region, Holders: pressure.Sum(maxShownKeys, parts[at]...), Warnings: from.Unreported}
+		if len(b.Keys) > 0 {
+			// A limit covers all models and regions. This one frees a quarter of what the key holds.
+			id := b.Keys[0].ID
+			b.Advice, b.Cap = howToCap(id, max(1, running[id]*3/4), claims)
+		}
+		if len(b.Keys) > 0 || len(b.Warnings) > 0 {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+func fullPools(o *adminapi.Overview) (full []poolKey) {
+	for _, r := range o.Regions {
+		for _, m := range r.Models {
+			isFull := m.Queued > 0 || float64(m.InFlight) >= m.Slots
+			repeatsAnother := m.Follows != "" || o.Aliases[m.Name] != ""
+			if !isFull || repeatsAnother || m.Pods == 0 || r.Stale {
+				continue
+			}
+			full = append(full, poolKey{m.Name, ""})
+			if !o.Standalone {
+				full = append(full, poolKey{m.Name, r.ID})
+			}
+		}
+	}
+	slices.SortFunc(full, func(a, b poolKey) int { return cmp.Or(cmp.Compare(a.model, b.model), cmp.Compare(a.region, b.region)) })
+	return slices.Compact(full)
+}
+
+// howToCap returns the command or setting that limits a key's concurrent requests, and a sentence that introduces it.
+// claims has each issuer's subject claim.
+func howToCap(id string, limit int, claims map[string]string) (advice, line string) {
+	issuer, subject, isSubject := strings.Cut(id, ":")
+	switch {
+	case id == "":
+		return "Only a key can be capped. Create one for each client, since all need one from then on",
+			fmt.Sprintf("rhumb keys create NAME --concurrent-streams %d", limit)
+	case isSubject:
+		if strings.HasPrefix(subject, "sha256-") {
+			subject = "THE SUBJECT WITH THIS HASH"
+		}
+		return fmt.Sprintf("To cap %s, put this first in its issuer's grants, with the settings of its present grant (if there is none, add {} last)", printable(id)),
+			fmt.Sprintf("{claim: %q, value: %q, limits: {concurrent_streams: %d}}", cmp.Or(claims[issuer], "sub"), subject, limit)
+	case strings.Trim(id, "abcdefghijklmnopqrstuvwxyz0123456789-") != "": // no key has this ID, and a shell might interpret it
+		return "", ""
+	default:
+		return "To cap " + id, fmt.Sprintf("rhumb keys limit %s --concurrent-streams %d", id, limit)
+	}
+}
+
+// describeFlood names the key that fills a pool and says how to cap it. It returns "" if no single key does.
+func describeFlood(o *adminapi.Overview, at poolKey) string {
+	if o.Standalone {
+		at.region = ""
+	}
+	i := slices.IndexFunc(o.Busy, func(b pressure.Busy) bool { return at == poolKey{b.Model, b.Region} })
+	if i < 0 || o.Busy[i].Cap == "" {
+		return ""
+	}
+	b := &o.Busy[i]
+	top, all := b.Keys[0], b.All()
+	// A key of low priority can have a long queue and delay nobody, but it then holds less than half of an equal share.
+	holdsSlots := 2*len(b.Keys)*top.Running >= all.Running-b.Others.Running
+	if top.ID == "" || 2*top.Total() <= all.Total() || !holdsSlots {
+		return ""
+	}
+	return fmt.Sprintf("Key %s has %s of the running and queued requests.\n%s: %s",
+		printable(top.ID), percent(float64(top.Total())/float64(all.Total())), b.Advice, b.Cap)
+}

@@ -1,0 +1,92 @@
+package overview
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+func keyWith(id string, running, queued int) pressure.Key {
+	return pressure.Key{ID: id, Requests: pressure.Requests{Running: running, Queued: queued}}
+}
+
+func heldIn(region, model string, keys ...pressure.Key) pressure.Report {
+	return pressure.Report{
+		Region: region, Models: []pressure.Model{{Name: model, Holders: pressure.Holders{Keys: keys}}}, SubjectClaims: map[string]string{"corp": "email"},
+	}
+}
+
+func overloadedRegion() adminapi.Region {
+	return adminapi.Region{ID: "eu", Models: []adminapi.Model{{Name: "llama", Pods: 1, Slots: 8, InFlight: 8, Queued: 900, Wait: 9000}}}
+}
+
+func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second pressure.Key
+		line          string
+		isBlamed      bool
+	}{
+		"a flood":         {keyWith("job", 7, 90), keyWith("app", 1, 0), "rhumb keys limit job --concurrent-streams 5", true},
+		"equal keys":      {keyWith("job", 4, 45), keyWith("app", 4, 45), "rhumb keys limit app --concurrent-streams 3", false},
+		"a waiting batch": {keyWith("job", 0, 90), keyWith("app", 8, 9), "rhumb keys limit job --concurrent-streams 1", false},
+		"a subject":       {keyWith(`corp:a"b`, 8, 90), keyWith("app", 0, 1), `{claim: "email", value: "a\"b", limits: {concurrent_streams: 6}}`, true},
+		"no keys":         {keyWith("", 8, 90), pressure.Key{}, "rhumb keys create NAME --concurrent-streams 6", false},
+		"an invalid ID":   {keyWith("a;b", 8, 90), pressure.Key{}, "", false},
+	} {
+		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []pressure.Report{heldIn("eu", "llama", c.first, c.second)}}, noon, nil)
+		if len(o.Busy) != 1 || o.Busy[0].Cap != c.line || strings.Contains(o.Attention[0].Detail, "To cap") != c.isBlamed {
+			t.Errorf("%s: got %+v and %+v", name, o.Busy, o.Attention)
+		}
+	}
+}
+
+func TestFleetSumsKeys(t *testing.T) {
+	in := fleet(0)
+	table := plan(in)
+	all := []adminapi.Region{overloadedRegion(), {ID: "us", Models: []adminapi.Model{{Name: "embed", Pods: 1, Slots: 8, InFlight: 4}}}}
+	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: all, Models: Loads(table, in, all)}
+	o.Busy = Busy(o, &backends.List{Pressure: []pressure.Report{
+		heldIn("eu", "llama", keyWith("job", 4, 400)), heldIn("eu", "llama", keyWith("job", 4, 500)),
+		heldIn("us", "llama", keyWith("job", 8, 0)), heldIn("us", "embed", keyWith("job", 4, 0)),
+	}})
+	if len(o.Busy) != 2 || o.Busy[0].Keys[0] != keyWith("job", 16, 900) || o.Busy[1].Keys[0] != keyWith("job", 8, 900) {
+		t.Errorf("got %+v, want llama in the fleet and in eu", o.Busy)
+	}
+	if got := fmt.Sprint(Attention(o, table, in.Cells, nil)); strings.Count(got, "rhumb keys limit job --concurrent-streams 15") != 2 {
+		t.Errorf("want the command for the fleet and for the region: %s", got)
+	}
+	if got := Busy(o, &backends.List{Unreported: []string{"old"}}); len(got) == 0 || len(got[0].Warnings) != 1 {
+		t.Errorf("missing agents are not named: %+v", got)
+	}
+}
+
+func TestFailingPodIsOneFinding(t *testing.T) {
+	r := pressure.Report{Region: "eu", Pods: []pressure.FailingPod{{Pod: "p", Model: "llama", Failed: 6, Requests: 20, LastError: "ECC\x1berror"}}}
+	got := FailingPods(&adminapi.Overview{}, []pressure.Report{r, r})
+	if len(got) != 1 || got[0].Region != "eu" || !strings.Contains(got[0].Detail, "12 of 40") || !strings.HasSuffix(got[0].Detail, "ECC error") {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestClientTTFTIncludesTheQueue(t *testing.T) {
+	measured := func(ms float64, samples int) pressure.Report {
+		return pressure.Report{Region: "eu", Models: []pressure.Model{{Name: "llama", TTFT: ms, Samples: samples}}}
+	}
+	for want, reports := range map[float64][]pressure.Report{9300: nil, 4000: {measured(1000, 1), measured(5000, 3)}} {
+		var r Recorder
+		r.SetWaits(reports)
+		s := regions.NewSnapshot([]regions.Report{report("eu", 0, regions.ModelStatus{Name: "llama", TTFT: 300_000, Wait: 9_000_000})})
+		r.Sample(s, noon)
+		all := []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama", TTFT: 300, Wait: 9000}}}}
+		r.Annotate(all, s, noon)
+		m, p := all[0].Models[0], r.History("eu", "llama", noon).Points[0]
+		if m.ClientTTFT != want || float64(p.ClientTTFT) != want || m.TTFT != 300 || p.TTFT != 300 {
+			t.Errorf("got %+v and %+v, want %v ms with the queue and 300 without", m, p, want)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/pressure"
+)
+
+// FailingPods returns one warning for each pod and model that agents have found to keep failing.
+func FailingPods(o *adminapi.Overview, reports []pressure.Report) []adminapi.Finding {
+	sums := map[[3]string]pressure.FailingPod{}
+	for _, r := range reports {
+		for _, p := range r.Pods {
+			at := [...]string{r.Region, p.Pod, p.Model}
+			p.Failed += sums[at].Failed
+			p.Requests += sums[at].Requests
+			p.LastError = cmp.Or(p.LastError, sums[at].LastError)
+			sums[at] = p
+		}
+	}
+	var f findings
+	for _, at := range slices.SortedFunc(maps.Keys(sums), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
+		p := sums[at]
+		of, name, lastError := scope{model: p.Model}, p.Pod, ""
+		if !o.Standalone {
+			of.region = at[0]
+			name += " in " + of.region
+		}
+		if p.LastError != "" {
+			lastError = "Its last error: " + printable(p.LastError)
+		}
+		f.add(podErrors, adminapi.Warning, of, printable(fmt.Sprintf("Pod %s keeps failing requests for %s", name, p.Model)),
+			fmt.Sprintf("It has failed %d of %d recent requests. Read its log, and restart or replace it.", p.Failed, p.Requests), lastError)
+	}
+	return f
+}
+
+// printable makes an agent's text safe for a terminal.
+func printable(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }), " ")
+}

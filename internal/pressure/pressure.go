@@ -1,0 +1,105 @@
+// Package pressure describes to operators why an agent's clients wait or fail: which keys hold each model, how long first
+// tokens take, and which pods keep failing. Routing never depends on it. It performs no I/O.
+package pressure
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Report is one agent's view. It covers the requests on the agent's pods and in its queues, from whichever region they
+// came, so the sum of all reports has each request once.
+type Report struct {
+	Region string       `json:"region"`
+	Models []Model      `json:"models,omitempty"`
+	Pods   []FailingPod `json:"failing_pods,omitempty"`
+	// SubjectClaims maps the name of each token issuer to the claim that identifies its callers.
+	SubjectClaims map[string]string `json:"subject_claims,omitempty"`
+}
+
+// Model is the part of a report for one model.
+type Model struct {
+	Name string `json:"name"`
+	Holders
+	// TTFT is the mean time to first token, with queue time, of as many recent requests as Samples says.
+	TTFT    float64 `json:"ttft_ms,omitempty"`
+	Samples int     `json:"samples,omitempty"`
+}
+
+// Requests counts requests in progress.
+type Requests struct {
+	Running int `json:"running"`
+	Queued  int `json:"queued"`
+}
+
+// Total returns the number of running and queued requests.
+func (r Requests) Total() int { return r.Running + r.Queued }
+
+// Plus returns the sum of r and other.
+func (r Requests) Plus(other Requests) Requests {
+	return Requests{r.Running + other.Running, r.Queued + other.Queued}
+}
+
+// Key has the requests of one API key or token subject.
+type Key struct {
+	ID string `json:"key"` // empty without authentication
+	Requests
+}
+
+// Holders divides a model's requests by key.
+type Holders struct {
+	Keys   []Key    `json:"keys,omitempty"`  // those with the most requests, in descending order
+	Others Requests `json:"others,omitzero"` // of all other keys
+}
+
+// All returns the requests of all keys.
+func (h Holders) All() Requests {
+	sum := h.Others
+	for _, k := range h.Keys {
+		sum = sum.Plus(k.Requests)
+	}
+	return sum
+}
+
+// Sum adds up parts, in which a key may appear several times, and lists at most limit keys.
+func Sum(limit int, parts ...Holders) (sum Holders) {
+	byID := map[string]Requests{}
+	for _, part := range parts {
+		sum.Others = sum.Others.Plus(part.Others)
+		for _, k := range part.Keys {
+			byID[k.ID] = byID[k.ID].Plus(k.Requests)
+		}
+	}
+	for id, r := range byID {
+		if r.Running = max(0, r.Running); r.Total() > 0 {
+			sum.Keys = append(sum.Keys, Key{id, r})
+		}
+	}
+	slices.SortFunc(sum.Keys, func(a, b Key) int { return cmp.Or(cmp.Compare(b.Total(), a.Total()), cmp.Compare(a.ID, b.ID)) })
+	if len(sum.Keys) > limit {
+		sum.Others = Holders{sum.Keys[limit:], sum.Others}.All()
+		sum.Keys = sum.Keys[:limit]
+	}
+	return sum
+}
+
+// FailingPod is a pod that keeps failing a large part of its requests for a model.
+type FailingPod struct {
+	Pod       string `json:"pod"`
+	Model     string `json:"model"`
+	Failed    int    `json:"failed"`
+	Requests  int    `json:"requests"`
+	LastError string `json:"last_error,omitempty"` // the start of the engine's text
+}
+
+// Busy names the keys that hold and wait for a model whose slots are taken in some region.
+type Busy struct {
+	Model  string `json:"model"`
+	Region string `json:"region,omitempty"` // absent for the sum of all regions
+	Holders
+	// Advice says how to cap the first key. It introduces Cap, which is a command or a line of configuration.
+	Advice string `json:"advice,omitempty"`
+	Cap    string `json:"cap,omitempty"`
+	// Warnings name the agents whose requests are missing.
+	Warnings []string `json:"warnings,omitempty"`
+}

@@ -1,0 +1,28 @@
+package pressure
+
+import (
+	"reflect"
+	"testing"
+	"time"
+)
+
+func TestSumLosesNoRequest(t *testing.T) {
+	got := Sum(2,
+		Holders{[]Key{{"a", Requests{1, 0}}, {"b", Requests{2, 1}}, {"left", Requests{-1, 0}}}, Requests{1, 1}},
+		Holders{Keys: []Key{{"c", Requests{0, 2}}, {"a", Requests{1, 5}}}})
+	if want := (Holders{[]Key{{"a", Requests{2, 5}}, {"b", Requests{2, 1}}}, Requests{1, 3}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestMeanForgets(t *testing.T) {
+	var m Mean
+	m.Add(time.Unix(85, 0), time.Hour)
+	m.Add(time.Unix(95, 0), time.Second)
+	m.Add(time.Unix(105, 0), 3*time.Second)
+	for second, want := range map[int64]float64{109: 2000, 110: 3000, 120: 0} {
+		if got, _ := m.Recent(time.Unix(second, 0)); got != want {
+			t.Errorf("at %d s: got %v ms, want %v", second, got, want)
+		}
+	}
+}

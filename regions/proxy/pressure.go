@@ -1,0 +1,131 @@
+package proxy
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/poderrors"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+)
+
+// maxReportedKeys is how many keys of a model a report names. It sums the rest.
+const maxReportedKeys = 32
+
+// Pressure returns the keys that hold and wait for the local pods, the recent times to first token, and the pods that keep
+// failing.
+func (p *Proxy) Pressure() pressure.Report {
+	now := p.opts.Now()
+	models := map[regions.ModelName]pressure.Model{}
+	for name, keys := range p.localKeys() {
+		models[name] = pressure.Model{Holders: pressure.Sum(maxReportedKeys, pressure.Holders{Keys: keys})}
+	}
+	for name, s := range p.metrics.models.All() {
+		m := models[name]
+		if m.TTFT, m.Samples = s.firstToken.Recent(now); m.Samples == 0 {
+			m.TTFT, m.Samples = s.firstByte.Recent(now)
+		}
+		models[name] = m
+	}
+	r := pressure.Report{Region: string(p.opts.Region), Pods: slices.DeleteFunc(p.podErrors.Failing(now), p.isGone)}
+	for _, name := range slices.Sorted(maps.Keys(models)) {
+		if m := models[name]; m.Samples > 0 || len(m.Keys) > 0 {
+			m.Name = string(name)
+			r.Models = append(r.Models, m)
+		}
+	}
+	return r
+}
+
+// localKeys returns terms that add up to each key's requests, less those in other regions, whose gateways count them.
+func (p *Proxy) localKeys() map[regions.ModelName][]pressure.Key {
+	terms := map[regions.ModelName][]pressure.Key{}
+	add := func(model regions.ModelName, key string, running, queued int) {
+		terms[model] = append(terms[model], pressure.Key{ID: key, Requests: pressure.Requests{Running: running, Queued: queued}})
+	}
+	p.admission.EachKey(add)
+	p.evicting.Lock()
+	defer p.evicting.Unlock()
+	for at, attempts := range p.inFlight.list() {
+		for _, a := range attempts {
+			if a.kind == retry.Peer && !a.x.req.Aside {
+				add(at.Model, a.x.req.Key, -1, 0)
+			}
+		}
+	}
+	return terms
+}
+
+func (p *Proxy) isGone(f pressure.FailingPod) bool {
+	pod, known := p.opts.Pool.Pod(regions.PodID(f.Pod), regions.ModelName(f.Model))
+	return !known || pod.State == regions.PodGone
+}
+
+// recordWait records how long the client has waited for a pod's first output. Low priority waits by choice.
+func (a *attempt) recordWait() {
+	x := a.x
+	if a.resuming || x.req.Class == regions.ClassLow {
+		return
+	}
+	mean := &x.series().firstByte
+	if a.streamed {
+		mean = &x.series().firstToken
+	}
+	now := a.begun.Add(a.ttft())
+	mean.Add(now, x.turn.age+now.Sub(x.begun))
+}
+
+// judgeAttempts passes the attempts that have ended since its last call to package poderrors.
+func (x *exchange) judgeAttempts() {
+	if x.req.Aside || x.account.Arrived.IsZero() { // without a gateway, attempts have no times
+		return
+	}
+	tries := x.account.Attempts
+	for len(tries) > 0 && tries[0].Judged {
+		tries = tries[1:]
+	}
+	for i := range tries {
+		try := &tries[i]
+		try.Judged = true
+		isRoutine := try.End == regions.EndServed && !x.proxy.podErrors.Any()
+		if isRoutine || try.Spilled {
+			continue
+		}
+		if result, counts := resultOnPod(try, tries); counts {
+			x.proxy.podErrors.Add(poderrors.Attempt{
+				Seat: regions.Seat{Pod: regions.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req),
+				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result, Error: try.Error,
+			})
+		}
+	}
+}
+
+// resultOnPod returns what one of a request's attempts says about its pod. A request that fails everywhere says nothing.
+func resultOnPod(try *meter.Attempt, all []meter.Attempt) (_ poderrors.Result, counts bool) {
+	elsewhere := func(is func(*meter.Attempt) bool) bool {
+		for i := range all {
+			if all[i].To != try.To && is(&all[i]) {
+				return true
+			}
+		}
+		return false
+	}
+	switch {
+	case !hasFailed(try):
+		return poderrors.Served, hasServed(try)
+	case elsewhere(hasServed):
+		return poderrors.Proven, true
+	default:
+		return poderrors.Failed, !elsewhere(hasFailed)
+	}
+}
+
+func hasFailed(try *meter.Attempt) bool { return try.End.Resumable() || try.End == regions.EndTimeout }
+
+func hasServed(try *meter.Attempt) bool {
+	return try.End == regions.EndServed && try.Status < http.StatusBadRequest
+}
