@@ -33,7 +33,7 @@ func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			isCall := c.body == ""
-			g := newRig(t, nil, startPod(t, func(w http.ResponseWriter, r *http.Request) {
+			pod := func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				w.Header().Set("Content-Type", c.kind)
 				if isCall {
@@ -42,7 +42,12 @@ func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {
 				}
 				w.WriteHeader(c.status)
 				_, _ = io.WriteString(w, c.body)
-			}))
+			}
+			addr := startPod(t, pod)
+			if isCall {
+				addr = startH2(t, pod)
+			}
+			g := newRig(t, nil, addr)
 			req := regions.Request{Model: llama, Frontend: regions.OpenAI, Streams: c.kind == events}
 			path, body := "/v1/completions", `{"prompt":"a","stream":true}`
 			if isCall {

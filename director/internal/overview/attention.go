@@ -153,18 +153,18 @@ func (f *findings) addReadyRegion(of scope, r *adminapi.Region, v *director.Verd
 // addPool reports the problems of one model in a region that gets clients.
 func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Model) {
 	of := scope{region: region, model: m.Name, rate: m.Rate}
-	add := func(k Kind, severity adminapi.Severity, problem, detail string) {
-		f.add(k, severity, of, fmt.Sprintf("%s %s for %s", region, problem, m.Name), detail, describeMoves(o, region, m.Name))
+	add := func(k Kind, severity adminapi.Severity, problem string, detail ...string) {
+		f.add(k, severity, of, fmt.Sprintf("%s %s for %s", region, problem, m.Name), append(detail, describeMoves(o, region, m.Name))...)
 	}
 	switch {
 	case m.Pods == 0:
-		add(noPods, adminapi.Warning, "has no pods", "")
+		add(noPods, adminapi.Warning, "has no pods")
 		return
 	case m.Failing == 1:
 		add(poolFailing, adminapi.Warning, "is failing", "Its pods pass their health checks, but fail or stall requests. Check its last rollout.")
 		return
 	case m.Wait >= longWait:
-		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m, describeFlood(o, poolKey{m.Name, region})))
+		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m), describeFlood(o, poolKey{m.Name, region}))
 	case m.Failing >= float64(evict.SilentShare)/float64(regions.Whole):
 		add(poolSlow, adminapi.Info, "is silent", "Its pods hold requests and send nothing. They are busy, or have stalled.")
 	case m.Failing > 0:
@@ -182,13 +182,12 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 	}
 }
 
-// describeQueue gives the length of a queue, followed by flood, which may be empty.
-func describeQueue(m *adminapi.Model, flood string) string {
+func describeQueue(m *adminapi.Model) string {
 	holds := "Its queue holds " + plural(int(m.Queued), "request")
 	if m.Wait < standingWait {
-		return strings.TrimSpace(fmt.Sprintf("%s, and a new one waits about %.1f s.\n%s", holds, m.Wait/1000, flood))
+		return fmt.Sprintf("%s, and a new one waits about %.1f s.", holds, m.Wait/1000)
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s, or about %.0f s of work.\n%s", holds, m.Wait/1000, flood)) + "\n" +
+	return fmt.Sprintf("%s, or about %.0f s of work.\n", holds, m.Wait/1000) +
 		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast."
 }
 
