@@ -47,7 +47,7 @@ func (p *Proxy) localKeys() map[regions.ModelName][]pressure.Key {
 	add := func(model regions.ModelName, key string, running, queued int) {
 		terms[model] = append(terms[model], pressure.Key{ID: key, Requests: pressure.Requests{Running: running, Queued: queued}})
 	}
-	p.admission.EachKey(add)
+	p.EachKey(add)
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	for at, attempts := range p.inFlight.list() {

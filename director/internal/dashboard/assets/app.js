@@ -551,7 +551,8 @@ To cap scraper: rhumb keys limit scraper --concurrent-streams 5
 \`\`\`
 
 The suggested limit is three quarters of what the key runs now, and covers all its models and regions. New requests
-beyond it get 429, and those already queued stay. \`rhumb status limits\` counts the refusals, and a limit of 0 removes the cap.
+beyond it get 429. Those already queued stay, so the finding lasts until they are served.
+\`rhumb status limits\` counts the refusals, and a limit of 0 removes the cap.
 
 | Caller | Remedy |
 |---|---|
