@@ -124,6 +124,7 @@ type Guest struct {
 	Model ModelName
 	Key   string // ID of the client's API key; empty if none
 	Team  string // that key's team, if any
+	User  string // see Request.User
 	Class Class
 	Same  Fingerprint // model fingerprint that the pod must have; see Request.Same
 	// Residency is the restriction under which the source chose this region.

@@ -26,7 +26,7 @@ import (
 func newUsage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage [FILE...]",
-		Short: "Show the tokens used and their cost, per key, team or model",
+		Short: "Show the tokens used and their cost, per key, user, team or model",
 		Long: `Show the tokens used and their cost. A director reports the whole fleet, and an
 agent reports its own clients. Warnings name any usage that may be missing.
 
@@ -44,7 +44,7 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 	cmd.Flags().String("month", "", "calendar `month` to report, like 2026-12")
 	cmd.Flags().String("since", "", "first `day` to include: "+daySyntax+" (default: the same as --until)")
 	cmd.Flags().String("until", "", "last `day` to include (default: today)")
-	cmd.Flags().String("by", "key,model", "`columns` to group by: any of month, day, team, key, model and region")
+	cmd.Flags().String("by", "key,model", "`columns` to group by: any of month, day, team, key, user, model and region")
 	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if any usage may be missing, or has no price")
 	addFilterFlags(cmd, "key", "model")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
@@ -161,7 +161,7 @@ func (t usageTable) cells(text func(string) string) [][]string {
 	}
 	for _, r := range t.Rows {
 		var line []string
-		names := map[string]string{"month": r.Month, "day": r.Day, "team": r.Team, "key": r.Key, "model": r.Model, "region": r.Region}
+		names := map[string]string{"month": r.Month, "day": r.Day, "team": r.Team, "key": r.Key, "user": r.User, "model": r.Model, "region": r.Region}
 		for _, column := range t.by {
 			line = append(line, text(names[column]))
 		}

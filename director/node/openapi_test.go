@@ -89,7 +89,7 @@ var operations = []operation{
 	{pattern: "GET /api/v1/clients", id: "getClients", summary: "Get request counts and measured RTTs of clients", response: adminapi.Clients{}},
 	{pattern: "GET /api/v1/usage", id: "getUsage", summary: "Get requests and tokens per API key in all regions", response: adminapi.Usage{}, params: []string{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
-		"by: The columns to group by, any of month,day,team,key,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
+		"by: The columns to group by, any of month,day,team,key,user,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
 	{pattern: "GET /api/v1/usage/preview", id: "previewCorrection", summary: "Show what a correction of a price would change", response: repricing.Preview{},
 		params: []string{"correction: The correction in JSON, as rhumb prices set sends it"}},

@@ -9,16 +9,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// Account names a key or a team.
+// Account names a key, a team, or one user of a key.
 type Account struct {
 	Name   string
 	IsTeam bool
+	User   string // if it is set, Name is the key's
 }
 
 // ID returns the account's ID in the ledgers.
 func (a Account) ID() string {
 	if a.IsTeam {
 		return "\x00team " + a.Name // no key or token has such an ID
+	}
+	if a.User != "" {
+		return "\x00user " + a.Name + " " + a.User
 	}
 	return a.Name
 }
@@ -74,7 +78,7 @@ func Spent(all usage.Limits) (accounts []string) {
 	isSpent := func(l usage.Limit) bool { return l.Name == "budget" && l.Used >= l.Limit }
 	for _, k := range slices.Concat(all.Teams, all.Keys) {
 		if slices.ContainsFunc(k.Limits, isSpent) {
-			accounts = append(accounts, Account{cmp.Or(k.Key, k.Team), k.Key == ""}.String())
+			accounts = append(accounts, Account{Name: cmp.Or(k.Key, k.Team), IsTeam: k.Key == ""}.String())
 		}
 	}
 	return accounts

@@ -13,9 +13,10 @@ type Basis struct {
 	Found bool `json:"found,omitempty"`
 	// Correction is the number of the latest correction to those prices that the cost includes.
 	Correction int64 `json:"correction,omitempty"`
-	// KeyBudget and TeamBudget name the budgets toward which the cost was counted.
+	// KeyBudget, TeamBudget and UserBudget name the budgets toward which the cost was counted.
 	KeyBudget  bool `json:"key_budget,omitempty"`
 	TeamBudget bool `json:"team_budget,omitempty"`
+	UserBudget bool `json:"user_budget,omitempty"`
 }
 
 // Lot describes usage that has one basis.

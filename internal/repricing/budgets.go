@@ -54,6 +54,9 @@ func AdjustBudgets(store *totals.Store, months *quota.Ledger, clock func() time.
 		}
 		add(budget.Account{Name: row.Key}, lot.KeyBudget)
 		add(budget.Account{Name: row.Team, IsTeam: true}, lot.TeamBudget)
+		if lot.UserBudget {
+			add(budget.UserAccount(row.Key, row.User).CountedAs(months, clock()), true)
+		}
 	})
 	for account, s := range all {
 		if later := clock().UTC(); later.Month() == now.Month() {

@@ -20,7 +20,7 @@ const (
 	maxPages = 20     // read at a time; a full ledger has 10
 )
 
-// encodePage returns the days that changed after a version, summed over all runs and teams.
+// encodePage returns the days that changed after a version, summed over all runs, teams and users.
 func (s *Store) encodePage(run string, after uint64) ([]byte, error) {
 	if run != s.own {
 		after = 0
@@ -42,7 +42,7 @@ func (s *Store) encodePage(run string, after uint64) ([]byte, error) {
 		var t table
 		for _, sh := range sheets[day] {
 			_, _, err := s.read(sh, func(row usage.Row, _ *pricing.Lot) {
-				row.Team, row.Cost = "", 0
+				row.Team, row.User, row.Cost = "", "", 0
 				t.add(row, new(pricing.Lot))
 			})
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -45,7 +46,8 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 	}
 	gaps = append(gaps, s.gapsLocked(q, members)...)
 	s.mu.Unlock()
-	needsKeys := q.Key != "" || slices.Contains(q.By, "key")
+	needsUsers := slices.Contains(q.By, "user")
+	needsKeys := needsUsers || q.Key != "" || slices.Contains(q.By, "key")
 	var row usage.Row
 	var lot pricing.Lot
 	for _, sh := range sheets {
@@ -57,9 +59,13 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 			row.Region = cmp.Or(region, row.Region)
 			lot = pricing.Lot{Basis: storedLot.Basis, First: cmp.Or(storedLot.First, first), Last: cmp.Or(storedLot.Last, last)}
 			overflowed = overflowed || row.Key == otherKey
-			if Selects(&q, &row) {
-				found(&row, &lot)
+			if !Selects(&q, &row) {
+				return
 			}
+			if needsUsers && row.User == enduser.Other {
+				gaps = append(gaps, fmt.Sprintf("%s had too many users, so some of the key %s are counted under %s; the usage files name them", sh.Period, row.Key, enduser.Other))
+			}
+			found(&row, &lot)
 		})
 		if err != nil {
 			gaps = append(gaps, fmt.Sprintf("usage of %s is missing: %v", sh.Period, err))

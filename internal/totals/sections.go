@@ -19,6 +19,8 @@ import (
 type section struct {
 	pricing.Lot
 	Rows int `json:"rows"`
+	// Users has the user of each row, or is empty if none has one. Release 0.6.0 ignores it, and sums their rows.
+	Users []string `json:"users,omitempty"`
 }
 
 // appendSections appends the list to a sheet.

@@ -12,6 +12,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/internal/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -39,7 +40,7 @@ type header struct {
 	Weight int64 `json:"weight"`
 	// Through is the sequence number of the last record that the sheet includes.
 	Through int64 `json:"through,omitempty"`
-	// HasSections is false if no row has a lot; see sections.go.
+	// HasSections is false if no row has a lot or a user; see sections.go.
 	HasSections bool `json:"has_sections,omitempty"`
 }
 
@@ -60,17 +61,20 @@ func plus(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 func Weight(r usage.Row) int64 { return plus(r.Requests, plus(r.Input, r.Output)) }
 
 type (
-	names  [4]string // team, key, model and region
+	names  [5]string // team, key, model, region and user
 	counts [7]int64
 )
 
+// Positions in names. The user is stored in the row's section.
+const keyAt, userAt = 1, 4
+
 func split(r usage.Row) (names, counts) {
-	return names{r.Team, r.Key, r.Model, r.Region}, counts{r.Requests, r.Input, r.Cached, r.Output, r.Estimated, r.Hosted, int64(r.Cost)}
+	return names{r.Team, r.Key, r.Model, r.Region, r.User}, counts{r.Requests, r.Input, r.Cached, r.Output, r.Estimated, r.Hosted, int64(r.Cost)}
 }
 
 func join(n names, c counts) usage.Row {
 	return usage.Row{
-		Team: n[0], Key: n[1], Model: n[2], Region: n[3],
+		Team: n[0], Key: n[1], Model: n[2], Region: n[3], User: n[userAt],
 		Requests: c[0], Input: c[1], Cached: c[2], Output: c[3], Estimated: c[4], Hosted: c[5], Cost: usage.Money(c[6]),
 	}
 }
@@ -78,7 +82,8 @@ func join(n names, c counts) usage.Row {
 // table holds the rows of a sheet while they change. The zero value is empty.
 type table struct {
 	lots       map[pricing.Lot]map[names]*counts
-	rows, text int
+	rows, text int // without those of named users
+	users      userRows
 	through    int64
 }
 
@@ -89,9 +94,12 @@ func (t *table) combine(r usage.Row, lot *pricing.Lot, f func(a, b int64) int64)
 	n, c := split(r)
 	rows := t.rowsOf(*lot)
 	row := rows[n]
-	if isFull := t.rows >= maxRows || t.text >= maxText; row == nil && isFull {
-		r.Key = otherKey
-		n, _ = split(r)
+	if row == nil && n.hasNamedUser() && !t.users.hasRoom(r.Key) {
+		n[userAt] = enduser.Other
+		row = rows[n]
+	}
+	if isFull := t.rows >= maxRows || t.text >= maxText; row == nil && isFull && !n.hasNamedUser() {
+		n[keyAt], n[userAt] = otherKey, ""
 		row = rows[n]
 	}
 	if row == nil {
@@ -116,13 +124,19 @@ func (t *table) rowsOf(lot pricing.Lot) map[names]*counts {
 }
 
 func (t *table) insert(rows map[names]*counts, n names) *counts {
+	text := 0
 	for i := range n {
 		n[i] = strings.Clone(n[i]) // it may be part of a request's head or of a whole sheet
-		t.text += len(n[i])
+		text += len(n[i])
 	}
 	row := new(counts)
 	rows[n] = row
-	t.rows++
+	if n.hasNamedUser() {
+		t.users.add(n[keyAt], text)
+	} else {
+		t.rows++
+		t.text += text
+	}
 	return row
 }
 
@@ -151,32 +165,42 @@ func (t *table) weight() (sum int64) {
 
 func (t *table) encode(run string, p period) *sheet {
 	h := header{Format: format, Run: run, Period: p, Weight: t.weight(), Through: t.through}
-	h.HasSections = len(t.lots[pricing.Lot{}]) < t.rows
-	plain, _ := json.Marshal(h) // has only plain values
-	plain = append(plain, '\n')
+	var plain []byte
 	var sections []section
 	for lot, rows := range t.lots {
-		sections = append(sections, section{lot, len(rows)})
+		s := section{Lot: lot}
 		for n, c := range rows {
-			for _, name := range n {
+			if n[userAt] != "" {
+				if s.Users == nil {
+					s.Users = make([]string, len(rows))
+				}
+				s.Users[s.Rows] = n[userAt]
+			}
+			s.Rows++
+			for _, name := range n[:userAt] {
 				plain = append(binary.AppendUvarint(plain, uint64(len(name))), name...)
 			}
 			for _, count := range c {
 				plain = binary.AppendUvarint(plain, uint64(count))
 			}
 		}
+		sections = append(sections, s)
+		h.HasSections = h.HasSections || lot != pricing.Lot{} || s.Users != nil
 	}
-	data := compress(plain)
+	line, _ := json.Marshal(h) // has only plain values
+	data := compress(append(line, '\n'), plain)
 	if h.HasSections {
 		data = appendSections(data, sections)
 	}
 	return &sheet{header: h, data: data}
 }
 
-func compress(plain []byte) []byte {
+func compress(parts ...[]byte) []byte {
 	var out bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&out, gzip.BestSpeed) // the level is valid, and writing to memory does not fail
-	_, _ = w.Write(plain)
+	for _, part := range parts {
+		_, _ = w.Write(part)
+	}
 	_ = w.Close()
 	return bytes.Clone(out.Bytes())
 }
@@ -229,7 +253,10 @@ func decodeRows(plain []byte, sections []section, wantWeight int64, found visito
 		}
 		var n names
 		var c counts
-		for i := range n {
+		if users := sections[0].Users; len(users) > 0 {
+			n[userAt], sections[0].Users = users[0], users[1:]
+		}
+		for i := range userAt {
 			length, size := binary.Uvarint(plain[at:])
 			if size <= 0 || length > uint64(len(plain)-at-size) {
 				return errDamaged

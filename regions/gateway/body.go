@@ -36,6 +36,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 	_ = v.deadlines.SetWriteDeadline(time.Time{})
 	v.fields = d.fieldsFor(v.key, v.class, v.route.frontend)
 	v.fields.Own = v.route.ownFields()
+	v.seekUser(r.Header)
 	var err error
 	if v.route.name == callStreamInfer {
 		limits.Until = deadline
@@ -45,6 +46,7 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		v.needsHashes = g.needsHashes(v)
 		err = v.readBody(r, limits)
 	}
+	v.takeUserFromBody()
 	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
 		return g.defaultModel(v, r)

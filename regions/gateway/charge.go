@@ -6,7 +6,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// charge gives a record its cost, charges it to the request's key, team and provider, and writes it. unbilled are
+// charge gives a record its cost, charges it to the request's user, key, team and provider, and writes it. unbilled are
 // further tokens that count only toward the limits per minute and day.
 func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
 	if rec.Total()+unbilled <= 0 {
@@ -14,7 +14,7 @@ func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
 		return
 	}
 	now, t := g.opts.Now(), g.tariffOf(v)
-	payer, tokens := t.payer(), rec.Total()+unbilled
+	payer, tokens := t.payer(v.user), rec.Total()+unbilled
 	g.setCost(v, t, rec)
 	if g.mayWaive(v) {
 		g.billUnlessMoved(v, payer, *rec)
@@ -45,9 +45,10 @@ func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
 	if !basis.Found {
 		g.unpricedUses.note(rec.Time, modelUse{v.route.model, v.asked, rec.Provider})
 	}
-	payer := t.payer()
+	payer := t.payer(v.user)
 	basis.KeyBudget = payer.Key.Limits.Budget > 0
 	basis.TeamBudget = payer.Team.Limits.Budget > 0
+	basis.UserBudget = payer.User.Limits.Budget > 0
 	rec.Pricing = basis
 	rec.Cost = g.rounder.Cost(rec.Key, price, rec.Tokens)
 }

@@ -482,6 +482,7 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		From:        v.spilled.From,
 		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
 		Key:         keyLabel(v.key),
+		User:        v.user,
 		Team:        g.tariffOf(v).team(),
 		Controls:    g.policy.Load().controls,
 		Only:        v.key.Bound(),

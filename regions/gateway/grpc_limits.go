@@ -247,7 +247,7 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 func (s *limitedStream) settle(p meter.Progress) {
 	g := s.gateway
 	if tokens := s.grants.settle(p); tokens > 0 {
-		g.accounts.Count(g.opts.Now(), g.tariffOf(s.rights.request).payer(), tokens)
+		g.accounts.Count(g.opts.Now(), g.tariffOf(s.rights.request).payer(s.rights.request.user), tokens)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // sets a queue timeout. It covers a long generation, and is half of the SDKs' default timeout.
 const maxBudgetWait = 5 * time.Minute
 
-// reserve checks a request against the limits of its key and team, and counts it if it is within them.
+// reserve checks a request against the limits of its user, key and team, and counts it if it is within them.
 // It skips requests that only look something up, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
 func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
@@ -47,13 +47,16 @@ func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.G
 	if no := t.checkTeam(); no != nil {
 		return nil, accounts.Decision{}, no
 	}
-	payer := t.payer()
+	payer := t.payer(v.user)
 	price, priced := g.quote(v, t)
 	if !priced && payer.HasBudget() {
 		return nil, accounts.Decision{}, g.unpriced(v)
 	}
 	if v.stream.enforces() && !v.stream.tracked { // the stream's first grant covers it as a whole
-		payer.Key.Limits.ConcurrentStreams, payer.Team.Limits.ConcurrentStreams, size = 0, 0, quota.Size{}
+		payer.Key.Limits.ConcurrentStreams = 0
+		payer.Team.Limits.ConcurrentStreams = 0
+		payer.User.Limits.ConcurrentStreams = 0
+		size = quota.Size{}
 	}
 	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
 	if isMonthly := d.Exceeded == accounts.Spent || d.Exceeded == accounts.Reserved; isMonthly && g.isFree(v, t) {
@@ -121,17 +124,24 @@ func (g *Gateway) awaitCounts(ctx context.Context, v *requestState) {
 		case <-ctx.Done():
 		}
 	}
-	p := g.tariffOf(v).payer()
-	if p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 {
+	p := g.tariffOf(v).payer(v.user)
+	if p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 || p.User.Limits.TokensPerDay > 0 {
 		await(g.opts.Ledger)
 	}
-	if p.Key.IsMonthly() || p.Team.IsMonthly() {
+	if p.Key.IsMonthly() || p.Team.IsMonthly() || p.User.IsMonthly() {
 		await(g.opts.Months)
 	}
 }
 
-// isLimited reports whether a key has fleet-wide limits, or a team that may have some.
-func isLimited(key *keyring.Key) bool { return key.Limits != quota.Limits{} || key.Team != "" }
+// isLimited reports whether a key or its users have fleet-wide limits, or it has a team that may have some.
+func isLimited(key *keyring.Key) bool {
+	return key.Limits != quota.Limits{} || key.Team != "" || limitsUsers(key)
+}
+
+// limitsUsers reports whether a key, which may be nil, has limits for each of its users.
+func limitsUsers(key *keyring.Key) bool {
+	return key != nil && key.UserFrom != "" && key.UserLimits != quota.Limits{}
+}
 
 // finish records a request that has ended. Its grant ends after its tokens have been counted, which for a
 // background response is later.

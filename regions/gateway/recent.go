@@ -12,7 +12,7 @@ func (g *Gateway) remember(v *requestState, model string, keep bool) {
 	v.rec.Aside = v.route.takesNoSlot()
 	v.rec.LowPriority = v.class == regions.ClassLow
 	g.recent.Add(&v.rec, model, keep)
-	if v.allowance == nil {
+	if v.allowance == nil || v.allowance.By.User != "" { // a user at its limit says nothing about the key's
 		return
 	}
 	if refused := v.allowance.Exceeded != ""; refused || isSubject(v.key.ID) {

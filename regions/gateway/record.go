@@ -41,6 +41,7 @@ func (g *Gateway) describe(v *requestState, rec *usage.Record) {
 	rec.Took = usage.Duration(rec.Time.Sub(v.begun))
 	rec.Key, rec.Client, rec.Route = keyLabel(v.key), v.client.String(), cmp.Or(v.route.name, routeNone)
 	rec.Team = g.tariffOf(v).team()
+	rec.User = v.user
 	rec.Model, rec.RequestedModel = clip(string(v.route.model)), clip(string(cmp.Or(v.asked, v.route.model)))
 	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(v.spilled.From), v.status
 	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider

@@ -29,6 +29,7 @@ type requestState struct {
 	direct    bool          // the client has not come through a proxy
 	forwards  bool          // the request has passed all checks, and is for the Forwarder
 	key       *keyring.Key  // nil if unauthenticated
+	user      string        // empty unless that key names its users
 	tokens    [2]string     // the credentials that gave that key; empty for a spilled request and the default key
 	spilled   regions.Guest // From is set if another region spilled the request over
 	continues offer.Offer   // of the stream that the client continues, if any

@@ -81,6 +81,9 @@ func limitsTokens(key *keyring.Key) bool {
 	if key == nil {
 		return false
 	}
-	l := key.Limits
-	return l.TokensPerMinute > 0 || l.TokensPerDay > 0 || l.TokensPerMonth > 0 || l.Budget > 0 || key.Team != ""
+	return hasTokenLimit(&key.Limits) || hasTokenLimit(&key.UserLimits) || key.Team != ""
+}
+
+func hasTokenLimit(l *quota.Limits) bool {
+	return l.TokensPerMinute > 0 || l.TokensPerDay > 0 || l.TokensPerMonth > 0 || l.Budget > 0
 }

@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
@@ -36,10 +38,13 @@ func (t tariff) team() string {
 	return t.key.Team
 }
 
-func (t tariff) payer() (p accounts.Payer) {
+func (t tariff) payer(user string) (p accounts.Payer) {
 	if t.key != nil {
 		p.Key = accounts.Account{Name: t.key.ID, Limits: t.key.Limits}
 		p.Team = accounts.Account{Name: t.key.Team, IsTeam: true, Limits: t.book.Teams[t.key.Team].Limits}
+	}
+	if limitsUsers(t.key) {
+		p.User = accounts.Account{Name: t.key.ID, User: cmp.Or(user, enduser.Unnamed), Limits: t.key.UserLimits}
 	}
 	return p
 }

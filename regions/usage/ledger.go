@@ -91,6 +91,7 @@ func (l *Ledger) Merge(p Page) {
 // no longer kept.
 func (l *Ledger) touchLocked(row Row) *entry {
 	g := row.group()
+	g.user = ""
 	if l.days[g.day][g] == nil && l.size >= maxRows {
 		if oldest := slices.Min(slices.Collect(maps.Keys(l.days))); oldest < g.day {
 			l.dropLocked(oldest)

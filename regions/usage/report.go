@@ -18,6 +18,7 @@ type Row struct {
 	Day    string `json:"day,omitempty"`   // in UTC, as 2006-01-02
 	Team   string `json:"team,omitempty"`
 	Key    string `json:"key,omitempty"`
+	User   string `json:"user,omitempty"`
 	Model  string `json:"model,omitempty"`
 	Region string `json:"region,omitempty"` // the region that counted it, normally the one that accepted the client
 
@@ -33,9 +34,9 @@ type Row struct {
 }
 
 // group holds the columns that identify a row.
-type group struct{ day, team, key, model, region string }
+type group struct{ day, team, key, user, model, region string }
 
-func (r *Row) group() group { return group{r.Day, r.Team, r.Key, r.Model, r.Region} }
+func (r *Row) group() group { return group{r.Day, r.Team, r.Key, r.User, r.Model, r.Region} }
 
 func (r *Row) add(s Row) {
 	r.Requests = plus(r.Requests, s.Requests)
@@ -60,7 +61,7 @@ func (r *Record) Row() (Row, bool) {
 		return Row{}, false
 	}
 	row := Row{
-		Day: dayOf(r.Time), Team: r.Team, Key: r.Key, Model: r.Model, Region: r.Region,
+		Day: dayOf(r.Time), Team: r.Team, Key: r.Key, User: r.User, Model: r.Model, Region: r.Region,
 		Input: r.Input, Cached: r.Cached, Output: r.Output, Cost: r.Cost,
 	}
 	if r.Outcome != Open && r.SpilledFrom == "" {
@@ -95,7 +96,7 @@ type Query struct {
 }
 
 // columns lists the columns that a query can group by, in the order in which rows are sorted.
-var columns = []string{"month", "day", "team", "key", "model", "region"}
+var columns = []string{"month", "day", "team", "key", "user", "model", "region"}
 
 // ParseQuery reads the parameters since, until, by, key and model. By default, a query covers the day
 // of now and groups by key and model.
@@ -123,7 +124,7 @@ func ParseQuery(v url.Values, now time.Time) (Query, error) {
 // Sum returns the report for the rows that q selects.
 func (q Query) Sum(rows iter.Seq[Row]) Report {
 	by := func(column string) bool { return slices.Contains(q.By, column) }
-	byMonth, byDay, byTeam, byKey, byModel, byRegion := by("month"), by("day"), by("team"), by("key"), by("model"), by("region")
+	byMonth, byDay, byTeam, byKey, byUser, byModel, byRegion := by("month"), by("day"), by("team"), by("key"), by("user"), by("model"), by("region")
 	report := Report{Since: q.Since, Until: q.Until, Rows: []Row{}}
 	index := map[group]int{}
 	for r := range rows {
@@ -131,18 +132,18 @@ func (q Query) Sum(rows iter.Seq[Row]) Report {
 			continue
 		}
 		month, day := keep(byMonth, r.Day[:min(len(r.Day), len("2006-01"))]), keep(byDay, r.Day)
-		g := group{cmp.Or(day, month), keep(byTeam, r.Team), keep(byKey, r.Key), keep(byModel, r.Model), keep(byRegion, r.Region)}
+		g := group{cmp.Or(day, month), keep(byTeam, r.Team), keep(byKey, r.Key), keep(byUser, r.User), keep(byModel, r.Model), keep(byRegion, r.Region)}
 		at, ok := index[g]
 		if !ok { // the names may be parts of a large buffer
-			g = group{g.day, strings.Clone(g.team), strings.Clone(g.key), strings.Clone(g.model), strings.Clone(g.region)}
+			g = group{g.day, strings.Clone(g.team), strings.Clone(g.key), strings.Clone(g.user), strings.Clone(g.model), strings.Clone(g.region)}
 			at = len(report.Rows)
 			index[g] = at
-			report.Rows = append(report.Rows, Row{Month: month, Day: day, Team: g.team, Key: g.key, Model: g.model, Region: g.region})
+			report.Rows = append(report.Rows, Row{Month: month, Day: day, Team: g.team, Key: g.key, User: g.user, Model: g.model, Region: g.region})
 		}
 		report.Rows[at].add(r)
 	}
 	slices.SortFunc(report.Rows, func(a, b Row) int {
-		return slices.Compare([]string{a.Month, a.Day, a.Team, a.Key, a.Model, a.Region}, []string{b.Month, b.Day, b.Team, b.Key, b.Model, b.Region})
+		return slices.Compare([]string{a.Month, a.Day, a.Team, a.Key, a.User, a.Model, a.Region}, []string{b.Month, b.Day, b.Team, b.Key, b.User, b.Model, b.Region})
 	})
 	return report
 }

@@ -49,6 +49,7 @@ type Voucher struct {
 	// rate-limited.
 	Key   string        `json:"key,omitempty"`
 	Team  string        `json:"team,omitempty"`
+	User  string        `json:"user,omitempty"`
 	Class regions.Class `json:"class,omitempty"`
 	// Same is the model fingerprint (version and configuration) that a pod must have to resume a
 	// response. The zero value accepts any.
@@ -64,7 +65,7 @@ type Voucher struct {
 // Guest returns the attributes that the token gives to a request spilled over
 // from another region.
 func (v *Voucher) Guest() regions.Guest {
-	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, Class: v.Class, Same: v.Same, Residency: v.Residency}
+	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Same: v.Same, Residency: v.Residency}
 }
 
 // nonceSize is the length of a nonce in bytes, enough to make collisions
@@ -74,7 +75,7 @@ const nonceSize = 12
 // Issue returns the header value for a request that spills over to the given region.
 func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
 	v := Voucher{
-		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, Class: req.Class, Same: req.Same,
+		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
 		Residency: req.Residency, At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
 	}
 	_, _ = rand.Read(v.Nonce)     // never fails

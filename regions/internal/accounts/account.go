@@ -1,4 +1,4 @@
-// Package accounts admits a request under all limits of its key and of that key's team, and charges both afterwards.
+// Package accounts admits a request under all limits of its user, its key and that key's team, and charges them afterwards.
 //
 // Limits per minute and day are kept in one [quota.Ledger] and count the work that a request has caused. Monthly limits
 // are kept in another and count what its usage record says, so that they agree with the bill.
@@ -13,14 +13,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// Account is a key or a team, with its limits.
+// Account is a key, a team or one user of a key, with its limits.
 type Account struct {
 	Name   string
 	IsTeam bool
+	User   string // if it is set, Name is the key's
 	Limits quota.Limits
 }
 
-func (a Account) named() budget.Account { return budget.Account{Name: a.Name, IsTeam: a.IsTeam} }
+func (a Account) named() budget.Account {
+	return budget.Account{Name: a.Name, IsTeam: a.IsTeam, User: a.User}
+}
 
 // id returns the account's ID in the ledgers.
 func (a Account) id() string { return a.named().ID() }
@@ -33,11 +36,13 @@ func (a Account) hasShortLimits() bool {
 	return a.Limits != quota.Limits{TokensPerMonth: a.Limits.TokensPerMonth, Budget: a.Limits.Budget}
 }
 
-// Payer holds the accounts of a request. Either may be the zero value.
-type Payer struct{ Key, Team Account }
+// Payer holds the accounts of a request. Each may be the zero value.
+type Payer struct{ Key, Team, User Account }
 
 // HasBudget reports whether the payer has a limit on money.
-func (p Payer) HasBudget() bool { return p.Key.Limits.Budget > 0 || p.Team.Limits.Budget > 0 }
+func (p Payer) HasBudget() bool {
+	return p.Key.Limits.Budget > 0 || p.Team.Limits.Budget > 0 || p.User.Limits.Budget > 0
+}
 
 // partsPerToken converts tokens to the amounts of a monthly ledger. Money needs no conversion.
 const partsPerToken = 1000
@@ -50,8 +55,11 @@ type monthlyLimit struct {
 
 // monthlyLimits yields the monthly limits that are set.
 func (p Payer) monthlyLimits(yield func(monthlyLimit) bool) {
-	for _, m := range [...]monthlyLimit{{p.Key, true}, {p.Key, false}, {p.Team, true}, {p.Team, false}} {
-		if m.limit() > 0 && !yield(m) {
+	for _, a := range [...]*Account{&p.User, &p.Key, &p.Team} {
+		if a.Limits.Budget > 0 && !yield(monthlyLimit{*a, true}) {
+			return
+		}
+		if a.Limits.TokensPerMonth > 0 && !yield(monthlyLimit{*a, false}) {
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/enduser"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
@@ -27,10 +28,18 @@ type Decision struct {
 
 // subject names the account in a refusal.
 func (a Account) subject() string {
-	if a.IsTeam {
+	switch {
+	case a.IsTeam:
 		return "the team " + a.Name
+	case a.User == enduser.Other:
+		return "the API key " + a.Name + " has too many users to count apart, so the latest count as one, which"
+	case a.User == enduser.Unnamed:
+		return "requests of the API key " + a.Name + " that name no user count as one user, which"
+	case a.User != "":
+		return "this user of the API key " + a.Name
+	default:
+		return "the API key " + a.Name
 	}
-	return "the API key " + a.Name
 }
 
 func (m monthlyLimit) spent(now time.Time) Decision {
@@ -51,7 +60,7 @@ func (m monthlyLimit) reserved() Decision {
 // overLimit describes a refusal by the daily ledger.
 func (a Account) overLimit(d quota.Decision) Decision {
 	subject, limit := "this API key", describeLimit(a.Limits, d.Exceeded)
-	if a.IsTeam {
+	if a.IsTeam || a.User != "" {
 		subject = a.subject()
 	}
 	if forTokens := d.Exceeded == quota.Tokens || d.Exceeded == quota.DailyTokens; forTokens && d.Tokens.Remaining > 0 {

@@ -19,6 +19,22 @@ type Ledgers struct {
 	Days, Months *quota.Ledger
 
 	admitting sync.Mutex // held from the first check of a request until it is counted
+	enrolling sync.Mutex
+}
+
+// enroll replaces a user's account by the shared one if the key has too many users.
+func (l *Ledgers) enroll(now time.Time, a *Account) {
+	if a.User == "" {
+		return
+	}
+	longest := l.Days
+	if a.IsMonthly() {
+		longest = l.Months
+	}
+	l.enrolling.Lock()
+	defer l.enrolling.Unlock()
+	a.named().Enroll(longest, now)
+	a.User = a.named().CountedAs(longest, now).User
 }
 
 // Grant is an admitted request's share of its accounts. It is not safe for concurrent use.
@@ -29,15 +45,22 @@ type Grant struct {
 // Admit checks a request against all limits of its payer, and counts it only if it is within them. price is the highest
 // that it can meet. The grant is nil if the request is stopped; otherwise the caller must call [Grant.End].
 func (l *Ledgers) Admit(now time.Time, p Payer, size quota.Size, price budget.Price) (*Grant, Decision) {
+	l.enroll(now, &p.User)
+	return l.admit(now, p, size, price)
+}
+
+func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Price) (*Grant, Decision) {
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
 	d := l.checkMonths(now, p)
 	if d.Exceeded != "" {
 		return nil, d
 	}
-	order := []Account{p.Key, p.Team}
-	if p.Team.hasShortLimits() && !l.Days.Allows(now, p.Team.id(), p.Team.Limits, size) {
-		slices.Reverse(order) // so that the team refuses before the key counts
+	order := [...]*Account{&p.Key, &p.Team, &p.User}
+	for i := 1; i < len(order); i++ {
+		if a := order[i]; a.hasShortLimits() && !l.Days.Allows(now, a.id(), a.Limits, size) {
+			order[0], order[i] = a, order[0] // so that it refuses before another counts
+		}
 	}
 	g := new(Grant)
 	for _, a := range order {
@@ -62,9 +85,11 @@ func (l *Ledgers) Admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 
 // AdmitFree is like [Ledgers.Admit] for a request that the caller keeps from costing anything. Budgets do not stop it.
 func (l *Ledgers) AdmitFree(now time.Time, p Payer, size quota.Size) (*Grant, Decision) {
+	l.enroll(now, &p.User) // while its budget still selects the ledger
+	p.User.Limits.Budget = 0
 	p.Key.Limits.Budget = 0
 	p.Team.Limits.Budget = 0
-	g, d := l.Admit(now, p, size, budget.Price{})
+	g, d := l.admit(now, p, size, budget.Price{})
 	d.OnlyFree = true
 	return g, d
 }
@@ -85,6 +110,7 @@ func (l *Ledgers) checkMonths(now time.Time, p Payer) (d Decision) {
 
 // Bill adds a record's tokens and cost to the payer's monthly limits. Call it before the request's reservation ends.
 func (l *Ledgers) Bill(now time.Time, p Payer, rec *usage.Record) {
+	l.enroll(now, &p.User)
 	for m := range p.monthlyLimits {
 		if nextMonth(rec.Time).After(now) { // a record that arrives late may be on last month's bill
 			l.Months.Spend(now, m.id(), m.amount(rec.Total(), rec.Cost))
@@ -94,6 +120,7 @@ func (l *Ledgers) Bill(now time.Time, p Payer, rec *usage.Record) {
 
 // Hold reserves the tokens and cost of a record that may yet be waived.
 func (l *Ledgers) Hold(now time.Time, p Payer, rec *usage.Record) *Grant {
+	l.enroll(now, &p.User)
 	g := new(Grant)
 	for m := range p.monthlyLimits {
 		amount := func(_, _ int64) int64 { return m.amount(rec.Total(), rec.Cost) }
@@ -104,7 +131,8 @@ func (l *Ledgers) Hold(now time.Time, p Payer, rec *usage.Record) *Grant {
 
 // Count adds tokens that no grant covers to the payer's limits per minute and day.
 func (l *Ledgers) Count(now time.Time, p Payer, tokens int64) {
-	for _, a := range [...]Account{p.Key, p.Team} {
+	l.enroll(now, &p.User)
+	for _, a := range [...]*Account{&p.Key, &p.Team, &p.User} {
 		if a.hasShortLimits() {
 			l.Days.Charge(now, a.id(), a.Limits, tokens)
 		}

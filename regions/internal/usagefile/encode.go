@@ -70,6 +70,7 @@ func appendBasis(b []byte, basis pricing.Basis) []byte {
 	}
 	b = appendIf(b, `,"key_budget":true`, basis.KeyBudget)
 	b = appendIf(b, `,"team_budget":true`, basis.TeamBudget)
+	b = appendIf(b, `,"user_budget":true`, basis.UserBudget)
 	b[firstComma] = '{'
 	return append(b, '}')
 }

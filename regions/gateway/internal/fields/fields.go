@@ -19,6 +19,8 @@ type Request struct {
 	Own Names
 	// Allows reports whether the client may send a guarded field. If it is nil, the client may send any.
 	Allows func(name string, kind Kind) bool
+	// User, if it is set, receives the fields that name the user.
+	User *User
 
 	Samples, Candidates int
 	Background          bool
@@ -154,6 +156,9 @@ func (r *Request) FormField() func(name, value string) error {
 		outer, _, _ := strings.Cut(name, "[") // as in fallbacks[]
 		if inside := kinds[outer]; inside == Nested || inside == Control {
 			r.require(outer, Control)
+		}
+		if r.User != nil && name == "user" {
+			r.User.user = value
 		}
 		r.set(name, kind, value)
 		return err

@@ -187,3 +187,20 @@ func FuzzOllamaReadsTheSameRequest(f *testing.F) {
 		}
 	})
 }
+
+// FuzzUser compares the name that the gateway reads with the one that encoding/json does.
+func FuzzUser(f *testing.F) {
+	for _, seed := range []string{`"ann"`, ` "\u00e9\n" `, `7`, `null`, `{"user_id":"a"}`, `""`, `"`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, value string) {
+		want, isText := as[string]([]byte(value))
+		for _, text := range []string{`{"user":` + value + `}`, `{"n":1,"metadata":{"user_id":` + value + `}}`} {
+			r := Request{User: new(User)}
+			err := r.ScanJSON(chunked(text), new(peek.Object))
+			if err == nil && isText && len(value) <= maxUser && r.User.Name() != want {
+				t.Errorf("%s: got %q, want %q", text, r.User.Name(), want)
+			}
+		}
+	})
+}

@@ -72,6 +72,9 @@ func (in *object) member(m peek.Member) (err error) {
 	} else if kind, err = in.seen.add(m.Name, in.own); err != nil {
 		return err
 	}
+	if in.User != nil && in.depth == 0 {
+		in.User.read(in.body, m)
+	}
 	value := span{in.start + m.Value, in.start + m.End}
 	if in.drops(m, kind) {
 		in.drop(m)

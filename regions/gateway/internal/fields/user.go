@@ -1,0 +1,50 @@
+package fields
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/regions/peek"
+)
+
+// maxUser is how many bytes of a user's name are read.
+const maxUser = 4 << 10
+
+// User collects the fields in which a request can name its user.
+type User struct {
+	safetyIdentifier, user string // OpenAI's present field, and its earlier one
+	metadataUserID         string // Anthropic's
+}
+
+// Name returns the user's name, or "" if the request has none.
+func (u *User) Name() string { return cmp.Or(u.safetyIdentifier, u.user, u.metadataUserID) }
+
+// read records a top-level member of a body.
+func (u *User) read(body Body, m peek.Member) {
+	switch {
+	case m.Name == "safety_identifier":
+		u.safetyIdentifier = nameIn(body, 0, m)
+	case m.Name == "user":
+		u.user = nameIn(body, 0, m)
+	case m.Name == "metadata" && m.First == '{':
+		metadata := peek.Object{Triton: true, Member: func(inner peek.Member) error {
+			if inner.Name == "user_id" {
+				u.metadataUserID = nameIn(body, m.Value, inner)
+			}
+			return nil
+		}}
+		_ = body.WriteRange(&metadata, m.Value, m.End) // the outer scan has checked the syntax
+	}
+}
+
+// nameIn returns the value of a member of the object at an offset, if that is a string or a number.
+func nameIn(body Body, offset int64, m peek.Member) string {
+	if strings.IndexByte(`"-0123456789`, m.First) < 0 {
+		return ""
+	}
+	var raw strings.Builder
+	if body.WriteRange(&raw, offset+m.Value, offset+min(m.End, m.Value+maxUser)) != nil {
+		return "" // a body that cannot be read is not sent either
+	}
+	return unquote(raw.String())
+}
