@@ -61,6 +61,8 @@ type Request struct {
 	Replayable bool
 	// Streams is true if the response is an event stream.
 	Streams bool
+	// OutOfReach means that only regions which may not serve the request have its model, which then counts as unknown.
+	OutOfReach bool
 	// From is the region that spilled the request over, or empty if it came from
 	// a client. A spilled-in request is never forwarded again, and queues only if that region cannot serve it.
 	From ID

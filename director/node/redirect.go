@@ -168,6 +168,22 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	return d, nil
 }
 
+// IsOutOfReach reports whether no region that a host name and a request allow has a model, or expects it back.
+func (a *answerer) IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool {
+	w := a.state.Load()
+	planned := w.view.Plan(model)
+	if s := w.table.At(w.rulesHost(w.table, label, planned)).Services[planned]; s != nil {
+		asked = asked.And(s.Residency)
+	}
+	geographies := func(id regions.ID) []string {
+		if r := w.inputs.Snapshot.Region(id); r != nil {
+			return r.Geographies
+		}
+		return nil
+	}
+	return w.complete && w.directory.IsOutOfReach(w.directory.Canonical(model), nil, asked, geographies)
+}
+
 // isBound reports whether s exists and is restricted to geographies.
 func isBound(s *director.Service) bool { return s != nil && s.Residency != "" }
 

@@ -170,6 +170,7 @@ type outcome struct {
 	allow        string // methods for the Allow header
 	authenticate string // scheme for the WWW-Authenticate header
 	retryAfter   int    // seconds
+	shouldRetry  string // X-Should-Retry, which the SDKs of OpenAI and Anthropic obey
 }
 
 // failed returns an error response that is not tied to a model.
@@ -205,7 +206,11 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 	client := h.Client(r)
 	d, err := h.decide(r, model, client)
 	if err != nil {
-		return h.refusal(err, model, namedBy)
+		no := h.refusal(err, model, namedBy)
+		if h.isFinal(err, r, model) {
+			no.shouldRetry = "false"
+		}
+		return no
 	}
 	first := reachable(d.Candidates, client)
 	base, err := h.base(first)
@@ -302,7 +307,7 @@ func (h *Handler) write(w http.ResponseWriter, r *http.Request, a outcome, start
 	head.Set("X-Content-Type-Options", "nosniff")
 	for name, value := range map[string]string{
 		"Location": a.location, "Rhumb-Decision": a.decision, "Allow": a.allow, "WWW-Authenticate": a.authenticate,
-		"Rhumb-Reason": a.reason,
+		"Rhumb-Reason": a.reason, "X-Should-Retry": a.shouldRetry,
 	} {
 		if value != "" {
 			head.Set(name, value)

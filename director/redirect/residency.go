@@ -49,6 +49,21 @@ func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.
 	return d, nil
 }
 
+// reachJudge is a Decider that can tell a model that some geographies lack from one that they expect back.
+type reachJudge interface {
+	IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool
+}
+
+// isFinal reports whether repeating a request cannot help against an error from decide.
+func (h *Handler) isFinal(err error, r *http.Request, model regions.ModelName) bool {
+	judge, ok := h.opts.Decider.(reachJudge)
+	if !ok || !errors.Is(err, ErrResidency) {
+		return false
+	}
+	asked, _ := regions.RequestedResidency(r.Header[regions.GeographyHeader], r.URL.RawQuery) // decide has checked it
+	return judge.IsOutOfReach(h.label(r.Host), model, asked)
+}
+
 // withResidency returns uri with a restriction as a query parameter.
 func withResidency(uri string, residency regions.Residency) string {
 	if residency == "" {

@@ -36,3 +36,23 @@ func TestRedirectsKeepToGeographies(t *testing.T) {
 		t.Errorf("got the route %s", body)
 	}
 }
+
+// neverInUS is a Decider whose models are expected back in all other geographies.
+type neverInUS struct{ *fakeDecider }
+
+func (neverInUS) IsOutOfReach(_ string, _ regions.ModelName, asked regions.Residency) bool {
+	return asked == "us"
+}
+
+func TestSDKsDoNotRetryForAModelThatIsOutOfReach(t *testing.T) {
+	decider := &fakeDecider{err: ErrResidency}
+	o := options(decider)
+	o.Decider = neverInUS{decider}
+	addr := serve(t, o)
+	for geography, want := range map[string]string{"us": "false", "eu": ""} {
+		res, body := ask(t, addr, post("/v2/models/llama/generate", "Rhumb-Geography: "+geography+"\r\n", "{}"))
+		if res.Header.Get("X-Should-Retry") != want {
+			t.Errorf("%s: got %v %s", geography, res.Header, body)
+		}
+	}
+}

@@ -44,6 +44,11 @@ type departure struct {
 	at time.Time
 }
 
+func departureOf(h Holder, now time.Time) departure {
+	identity := &listing.Model{Name: h.Name, Short: h.Short, Base: h.Base} // without the rest of its listing
+	return departure{Holder{h.Region, identity}, now}
+}
+
 // Of returns the table of one region that has the given models.
 func Of(region regions.ID, models ...listing.Model) *Table {
 	return Build(Sources{Agents: []Source{{region, &listing.Listing{Models: models}, true}}}, time.Time{})
@@ -64,6 +69,7 @@ func Build(s Sources, now time.Time) *Table {
 	}
 	if s.Previous != nil {
 		t.rememberDeparted(&s, now)
+		t.rememberAwaited(&s, now)
 	}
 	t.assignSpellings(now)
 	maps.DeleteFunc(t.removed, func(name regions.ModelName, at time.Time) bool {
@@ -116,8 +122,7 @@ func (t *Table) rememberDeparted(s *Sources, now time.Time) {
 		}
 		departed := slices.Clip(before.departed)
 		for _, h := range before.Holders {
-			identity := &listing.Model{Name: h.Name, Short: h.Short, Base: h.Base} // without the rest of its listing
-			departed = append(departed, departure{Holder{h.Region, identity}, now})
+			departed = append(departed, departureOf(h, now))
 		}
 		for _, d := range departed {
 			switch {

@@ -37,6 +37,8 @@ type Entry struct {
 
 	short    regions.ModelName // whether or not that is among the spellings
 	departed []departure
+	// awaited holds the regions that it has left with its pods, whether or not others still list it.
+	awaited []departure
 }
 
 // Holder is a region that lists a model.

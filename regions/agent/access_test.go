@@ -70,6 +70,9 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	row := spillRowFrom("us-east", "mistral", eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
+	regionstest.Eventually(t, testTimeout, func() bool {
+		return us.holdersOf(&regions.Request{Model: "mistral"}).IsAble("eu-west")
+	}, "the other region's listing has arrived")
 	token := login.Token(map[string]any{"groups": "ml"})
 
 	const path = "/v1/completions"
@@ -87,7 +90,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 		{"the alias's model", path, "mistral", token, 403},
 		{"no grant", path, "chat", login.Token(nil), 403},
 		{"wrong audience", path, "chat", login.Token(map[string]any{"groups": "ml", "aud": "mail"}), 401},
-		{"restricted to this region", path, "chat", login.Token(map[string]any{"groups": "us"}), 503},
+		{"restricted to this region", path, "chat", login.Token(map[string]any{"groups": "us"}), 404},
 	} {
 		headers := []string{"Rhumb-Max-Wait", "0"}
 		if tt.token != "" {

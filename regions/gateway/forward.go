@@ -60,6 +60,9 @@ func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *r
 	}
 	fallback := mayFallBack(v, *req) && g.affords(v, "", v.routing.route.Fallback)
 	v.resort = g.providersFor(v, req, fallback)
+	if fallback && v.resort == nil && g.isOutOfReach(v, v.routing.route.Fallback) {
+		fallback = false // its refusal would be final, although the chosen model may only be busy
+	}
 	engineResolves := v.routing.route == nil && v.route.isOllamaSpelling(v.asked, v.route.model)
 	keepsName := v.asked == "" || engineResolves
 	unchanged := keepsName && v.resort == nil && v.routing.stored.engine == "" && !g.addsModel(v, r)

@@ -487,5 +487,6 @@ func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
 		Controls:    g.policy.Load().controls,
 		Only:        v.key.Bound(),
 		Residency:   g.spillResidency(v),
+		OutOfReach:  v.spilled.From == "" && g.isOutOfReach(v, v.route.model),
 	}
 }

@@ -79,6 +79,12 @@ func (g *Gateway) isInFleet(v *requestState, model regions.ModelName) bool {
 	return listed
 }
 
+// isOutOfReach reports whether only regions that may not serve a request have a model. It ignores what
+// [Gateway.spillResidency] adds, which is temporary.
+func (g *Gateway) isOutOfReach(v *requestState, model regions.ModelName) bool {
+	return v.names.IsOutOfReach(model, v.key.Bound(), v.residency, g.opts.Geographies)
+}
+
 // fleetModels returns the models of the regions that may serve a request.
 func (g *Gateway) fleetModels(v *requestState) (models []regions.ModelName) {
 	scope := g.scopeOf(v)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -55,15 +56,37 @@ func (g *Gateway) resolve(v *requestState, r *http.Request) error {
 	switch {
 	case ok:
 	case len(route.Targets) == 1 || v.route.takesNoSlot():
-		target, ok = route.Heaviest(v.rights().Via(route))
+		target, ok = g.reachablePart(v).Heaviest(v.rights().Via(route))
 	default:
-		target, ok = route.Choose(v.rights().Via(route), g.splitHash(v, r))
+		target, ok = g.reachablePart(v).Choose(v.rights().Via(route), g.splitHash(v, r))
 	}
 	if !ok {
 		return forbidden()
 	}
 	g.serveBy(v, target)
 	return nil
+}
+
+// reachablePart returns a request's route, with no weight for the targets that are out of reach. They keep it if a fallback
+// or a provider may stand in for them, or if no other target is left.
+func (g *Gateway) reachablePart(v *requestState) *modelroute.Route {
+	route := v.routing.route
+	isBound := len(v.key.Bound()) > 0 || v.residency != ""
+	hasProviders := v.key != nil && len(v.key.Providers) > 0
+	if !isBound || hasProviders || route.Fallback != "" || len(route.Targets) == 1 {
+		return route
+	}
+	part := *route
+	part.Targets = slices.Clone(route.Targets)
+	for i, t := range part.Targets {
+		if g.isOutOfReach(v, t.Model) {
+			part.Targets[i].Weight = 0
+		}
+	}
+	if _, hasTarget := part.Heaviest(v.rights().Via(route)); !hasTarget {
+		return route
+	}
+	return &part
 }
 
 // serveBy makes target the model that serves a routed request.

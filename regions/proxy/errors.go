@@ -179,7 +179,11 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 	if f.closeConn && r.ProtoMajor == 1 {
 		h.Set("Connection", "close")
 	}
-	if x.req.Residency != "" && f.retry > 0 {
+	lacksModel := f.reason == pool.UnknownModel.String()
+	if len(x.req.Only) > 0 && lacksModel {
+		f.text += fmt.Sprintf(" (this API key may be served only in the regions %v; GET /v1/models lists their models)", x.req.Only)
+	}
+	if mayBeTheCause := f.retry > 0 || lacksModel; x.req.Residency != "" && mayBeTheCause {
 		f.text += " (the request may be served only in the geography " + x.req.Residency.String() + ")"
 	}
 	shape.Error{Status: f.status, Text: f.text, Code: f.code()}.WriteFor(w, x.req.Frontend, r)

@@ -33,3 +33,9 @@ func (s *Search) hasPortElsewhere() bool {
 	d, ok := s.directory()
 	return ok && len(s.Request.Not) == 0 && d.IsElsewhere(s.Request)
 }
+
+// isKnownElsewhere reports whether a model that the pool lacks is worth waiting for.
+func (s *Search) isKnownElsewhere() bool {
+	spill := s.Places.Spill
+	return spill != nil && !s.Request.OutOfReach && spill.Knows(s.Request.Model)
+}

@@ -88,7 +88,7 @@ func (s *Search) Begin(now time.Time) {
 // Try implements [admit.Try]. It returns Done once a destination is found or the request is
 // rejected.
 func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
-	req, spill := s.Request, s.Places.Spill
+	req := s.Request
 	if req.State.Kind == regions.StateResponse {
 		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
@@ -133,7 +133,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case refusal == pool.UnknownModel && req.LastResort != nil:
 		return admit.Pass
-	case refusal == pool.UnknownModel && (spill == nil || !spill.Knows(req.Model)):
+	case refusal == pool.UnknownModel && !s.isKnownElsewhere():
 		return s.refuse(refusal)
 	case refusal == pool.NoPort && !s.CanSpill(now) && !s.hasPortElsewhere():
 		return s.refuse(refusal)
@@ -263,7 +263,7 @@ func (s *Search) leased(now time.Time, lease SpillLease) {
 // refuse ends the search without a destination. A model that another region has is reported as
 // unavailable rather than unknown.
 func (s *Search) refuse(why pool.Refusal) admit.Verdict {
-	if spill := s.Places.Spill; why == pool.UnknownModel && spill != nil && spill.Knows(s.Request.Model) {
+	if why == pool.UnknownModel && s.isKnownElsewhere() {
 		why = pool.NoPod
 	}
 	s.refusal = why
