@@ -40,7 +40,7 @@ func identity(t testing.TB, a *fleet.Authority, role fleet.Role, name string) *f
 	return id
 }
 
-var request = regions.Request{Model: "llama", Key: "team-1", Class: regions.ClassHigh}
+var request = regions.Request{Model: "llama", Key: "team-1", User: "ann", Class: regions.ClassHigh}
 
 func TestVoucherIsSingleUse(t *testing.T) {
 	a := authority(t)
@@ -48,7 +48,7 @@ func TestVoucherIsSingleUse(t *testing.T) {
 	c := voucher.NewChecker("eu-west", fleet.NewRoots(a))
 	field := voucher.Issue(us, "eu-west", request, epoch)
 	v, err := c.Check(field, epoch.Add(time.Second))
-	if err != nil || v.From != "us-east" || v.To != "eu-west" || v.Model != "llama" || v.Key != "team-1" || v.Class != regions.ClassHigh {
+	if err != nil || v.From != "us-east" || v.To != "eu-west" || v.Model != "llama" || v.Key != "team-1" || v.Guest().User != "ann" || v.Class != regions.ClassHigh {
 		t.Fatalf("%+v, %v", v, err)
 	}
 	for _, later := range []time.Duration{time.Second, 20 * time.Second, 30 * time.Second} {
