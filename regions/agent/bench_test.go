@@ -100,6 +100,7 @@ func startInferAgent(b *testing.B) *Agent {
 	o.Admin.Listen = ""
 	o.Linger = 0
 	o.Models = []Model{{Name: "llama"}}
+	o.resumes(b) // with a profile, the agent counts the tokens
 	o.Sources = []discovery.Source{source}
 	o.Registry = prometheus.NewRegistry()
 	a, err := New(o)

@@ -55,11 +55,11 @@ func (m *members) script(o *Options, serve http.HandlerFunc) []*tritontest.Pod {
 }
 
 // resumes enables stream resumption.
-func (o *Options) resumes(t *testing.T) {
-	t.Helper()
+func (o *Options) resumes(tb testing.TB) {
+	tb.Helper()
 	profile, err := resume.NewProfile("vllm")
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	for i := range o.Models {
 		o.Models[i].Route = proxy.Route{Profile: profile}

@@ -13,9 +13,9 @@ import (
 func (c Counts) AskInfer(body []byte, jsonSize int) ([]byte, int) {
 	head, data := splitInfer(body, jsonSize)
 	shape := []byte("[1]")
-	for _, in := range decode[[]object](decode[object](head)["inputs"]) {
-		if decode[string](in["name"]) == textInput && in["shape"] != nil {
-			shape = in["shape"]
+	for _, in := range parseObjects(parseObject(head).get("inputs")) {
+		if in.text("name") == textInput && in.get("shape") != nil {
+			shape = in.get("shape")
 		}
 	}
 	for _, name := range c {
@@ -40,9 +40,9 @@ func (c Counts) HideInInfer(body []byte, jsonSize int) ([]byte, int) {
 	var hidden int
 	head = editList(head, "outputs", func(list [][]byte) (kept [][]byte) {
 		for _, raw := range list {
-			out := decode[object](raw)
+			out := parseObject(raw)
 			size := min(max(0, binarySize(out)), len(data))
-			if !slices.Contains(c, decode[string](out["name"])) {
+			if !slices.Contains(c, out.text("name")) {
 				kept, keptData = append(kept, raw), append(keptData, data[:size]...)
 			}
 			data = data[size:]
@@ -64,7 +64,7 @@ func splitInfer(body []byte, jsonSize int) (head, data []byte) {
 }
 
 func binarySize(tensor object) int {
-	return decode[int](decode[object](tensor["parameters"])["binary_data_size"])
+	return decode[int](parseObject(tensor.get("parameters")).get("binary_data_size"))
 }
 
 // editList replaces the elements of a JSON object's list, unless it is missing or empty. All other bytes stay.
@@ -80,10 +80,7 @@ func editList(text []byte, member string, edit func([][]byte) [][]byte) []byte {
 		if key != member {
 			continue
 		}
-		var list [][]byte
-		for _, element := range decode[[]json.RawMessage](raw) {
-			list = append(list, element)
-		}
+		list := splitList(raw)
 		if end := int(d.InputOffset()); list != nil {
 			return slices.Concat(text[:end-len(raw)], []byte("["), bytes.Join(edit(list), []byte(",")), []byte("]"), text[end:])
 		}

@@ -3,7 +3,6 @@ package tensors
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
@@ -26,45 +25,22 @@ var names = []string{
 // could not be read.
 type Values map[string][]any
 
-// object is a JSON object. Unlike a struct, it matches keys exactly, as Triton does.
-type object map[string]json.RawMessage
-
-// decode returns a JSON value, or the zero value if it has another type.
-func decode[T any](raw []byte) T {
-	var value, zero T
-	if json.Unmarshal(raw, &value) != nil {
-		return zero
-	}
-	return value
-}
-
 // FromGenerate reads the body of a generate request.
 func FromGenerate(body []byte) Values {
-	top := decode[object](body)
-	nested := decode[object](top["parameters"])
-	if top == nil || nested["parameters"] != nil {
+	top := parseObject(body)
+	nested := parseObject(top.get("parameters"))
+	if top == nil || nested.get("parameters") != nil {
 		return nil
 	}
 	v := Values{}
 	for _, name := range names {
 		for _, level := range []object{top, nested} {
-			if raw := level[name]; raw != nil {
-				v[name] = appendElements(v[name], decode[any](raw))
+			if raw := level.get(name); raw != nil {
+				v[name] = appendData(v[name], raw)
 			}
 		}
 	}
 	return v
-}
-
-func appendElements(list []any, value any) []any {
-	inner, isList := value.([]any)
-	if !isList {
-		return append(list, value)
-	}
-	for _, element := range inner {
-		list = appendElements(list, element)
-	}
-	return list
 }
 
 // FromInfer reads the "inputs" or "outputs" of an infer body. jsonSize is the length of its JSON if binary data
@@ -72,17 +48,17 @@ func appendElements(list []any, value any) []any {
 func FromInfer(body []byte, jsonSize int, member string) Values {
 	head, rest := splitInfer(body, jsonSize)
 	v := Values{}
-	for _, t := range decode[[]object](decode[object](head)[member]) {
+	for _, t := range parseObjects(parseObject(head).get(member)) {
 		size := binarySize(t)
 		if size < 0 || size > len(rest) {
 			return nil
 		}
-		switch name := decode[string](t["name"]); {
+		switch name := t.text("name"); {
 		case !slices.Contains(names, name):
 		case size > 0:
-			v[name] = append(v[name], unpack(decode[string](t["datatype"]), rest[:size])...)
+			v[name] = append(v[name], unpack(t.text("datatype"), rest[:size])...)
 		default:
-			v[name] = appendElements(v[name], decode[any](t["data"]))
+			v[name] = appendData(v[name], t.get("data"))
 		}
 		rest = rest[size:]
 	}
