@@ -9,6 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
@@ -111,6 +113,21 @@ func (p *planner) set(ref access.Ref) {
 	if formatItem(ref, record) != formatItem(ref, p.store.State[ref]) {
 		p.Edits = append(p.Edits, access.Edit{Ref: ref, Record: record})
 		p.after[ref] = record
+		p.checkModels(ref, record)
+	}
+}
+
+// checkModels reports names that no model can have. Single commands accept them, so an unchanged record may have one.
+func (p *planner) checkModels(ref access.Ref, record any) {
+	k, _ := record.(keyring.Key)
+	setting, models := "models", k.Models
+	if ref.Kind == gossip.PriceChange {
+		setting, models = "model", []regions.ModelName{budget.ParseItem(ref.Name).Model}
+	}
+	for _, model := range models {
+		if !model.Valid() {
+			p.at(ref).fail(setting, fmt.Sprintf("%+q is not a valid model name", model), "use a name that /v1/models lists")
+		}
 	}
 }
 
