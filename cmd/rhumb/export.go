@@ -4,14 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 )
 
@@ -56,27 +55,9 @@ func (e exported) String() string { return strings.TrimSuffix(string(e), "\n") }
 
 // MarshalJSON returns the same file as JSON, which rhumb apply reads too.
 func (e exported) MarshalJSON() ([]byte, error) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal([]byte(e), &doc); err != nil {
+	values, err := strict.Values(string(e))
+	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(exactValue(doc.Content[0]))
-}
-
-// exactValue decodes YAML without rounding its numbers.
-func exactValue(n *yaml.Node) any {
-	switch n.Tag {
-	case "!!map":
-		fields := map[string]any{}
-		for pair := range slices.Chunk(n.Content, 2) {
-			fields[pair[0].Value] = exactValue(pair[1])
-		}
-		return fields
-	case "!!seq":
-		return append([]any{}, mapSlice(n.Content, exactValue)...)
-	case "!!int", "!!float", "!!bool":
-		return json.RawMessage(n.Value)
-	default:
-		return n.Value
-	}
+	return json.Marshal(values)
 }

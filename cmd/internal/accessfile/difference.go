@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
@@ -84,30 +82,35 @@ func shorten(name, value string) string {
 func settingsOf(ref access.Ref, record any) map[string]string {
 	all := map[string]string{}
 	_, belowName, _ := strings.Cut(formatItem(ref, record), "\n")
-	var doc yaml.Node
-	if belowName != "" && yaml.Unmarshal([]byte(belowName), &doc) == nil {
-		flatten(doc.Content[0], "", all)
-	}
+	values, _ := strict.Values(belowName) // formatItem writes valid YAML
+	flatten(values, "", all)
 	return all
 }
 
-func flatten(n *yaml.Node, path string, into map[string]string) {
-	if n.Kind != yaml.MappingNode {
-		into[path] = inline(n)
-		return
+func flatten(value any, path string, into map[string]string) {
+	fields, isMapping := value.(map[string]any)
+	if !isMapping {
+		into[path] = inline(value)
 	}
-	for pair := range slices.Chunk(n.Content, 2) {
-		flatten(pair[1], strict.Join(path, pair[0].Value), into)
+	for name, field := range fields {
+		flatten(field, strict.Join(path, name), into)
 	}
 }
 
-func inline(n *yaml.Node) string {
+func inline(value any) string {
 	var parts []string
-	for _, child := range n.Content {
-		parts = append(parts, inline(child))
-	}
-	if n.Kind == yaml.SequenceNode {
+	switch v := value.(type) {
+	case []any:
+		for _, item := range v {
+			parts = append(parts, inline(item))
+		}
 		return "[" + strings.Join(parts, ", ") + "]"
+	case map[string]any:
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			parts = append(parts, name, inline(v[name]))
+		}
+		return strings.Join(parts, " ")
+	default:
+		return fmt.Sprintf("%s", v)
 	}
-	return n.Value + strings.Join(parts, " ")
 }
