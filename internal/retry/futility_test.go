@@ -44,7 +44,7 @@ func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
 		}
 	}
 	drop := func(p *Policy, rerun Rerun) bool {
-		return p.Next(now, Result{Dest: place.Place{Pod: lease}, At: Pod, Stage: Sent, Cause: Aborted}, Facts{Rerun: rerun, Fate: Alive}).Do != Fail
+		return p.Next(now, Result{Dest: place.Place{Pod: lease}, At: Pod, Stage: Sent, Cause: Aborted}, Facts{Rerun: rerun, Fate: Alive}).Do != Deliver
 	}
 	for range 20 { // spend the budgets
 		if bound := request("eu"); drop(bound, Always) {

@@ -22,7 +22,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	p.kills.note(now, r, f.Fate)
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
-	if step.Do == Fail && r.Cause.failure() && p.Search.Request.From == "" {
+	if step.Do == Deliver && r.Cause.failure() && p.Search.Request.From == "" {
 		p.Futility.record(now, p.futilityKey(p.retriedAfter))
 	}
 	return step
@@ -32,11 +32,11 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	switch {
 	case r.Cause != Final && p.Kills() >= MaxKills:
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	case f.Stream == Interrupted: // the resume limits apply instead of the budgets
 		return p.afterInterruption(now, r, f)
 	case r.Cause == Final, r.Stage == Shown, f.Held:
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	case r.Cause == NoState:
 		return Step{Do: Queue}
 	case r.Cause == TooLong:
@@ -44,7 +44,7 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	case r.Cause == Full, r.Cause == QueueFull:
 		return p.afterRefusal(now, r, f)
 	case f.Rerun == Never:
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	case r.Cause == NoRoom && r.At == Peer, r.Cause == Unfit: // the search bounds these
 		return p.goOn(now, r, f)
 	case r.Cause == NoRoom, r.Cause == NotBegun:
@@ -68,7 +68,7 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	case r.Cause == Lost, r.Cause == Aborted:
 		return p.afterDrop(now, r, f)
 	case r.Cause == Broken:
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	default:
 		return p.afterError(now, r, f)
 	}
@@ -88,7 +88,7 @@ func (p *Policy) afterInterruption(now time.Time, r Result, f Facts) Step {
 // afterTooLong decides about a request that exceeds its pod's context. Each retry rules out a size, which bounds them.
 func (p *Policy) afterTooLong(r Result, f Facts) Step {
 	if f.Rerun < IfRefused || !p.Search.NeedLargerContext(r.Dest) {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	return Step{Do: Queue}
 }
@@ -107,10 +107,10 @@ func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 		pod.Full()
 	}
 	if f.Rerun < IfRefused {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	if expired && !p.Tries.Miss() {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	// A pod that refuses its only request may be broken rather than full, as behind a sidecar. Waiting would then be
 	// futile, so find out.
@@ -126,7 +126,7 @@ func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 	if r.Cause == Unreached && p.Search.Expired(r.Begun) {
 		// The queue deadline had passed before the attempt began. A short deadline thus still allows one failover.
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	if r.At == Peer && !p.Search.Expired(now) && p.isLastPeer(now, r) {
 		return p.goOn(now, r, f) // its agent may be restarting; the queue's deadline bounds these tries
@@ -139,7 +139,7 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 	case !mayMiss && f.Fate == Unchecked:
 		return Step{Do: Check}
 	case !mayMiss && f.Fate != Dead:
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	default: // a connect timeout, or more dead pods than a request may miss
 		p.Avoid(now, r, f)
 		if to := p.vacancy(now, r); !to.None() {
@@ -148,7 +148,7 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 		if mayMiss && p.Tries.Budgets.Error(now, p.Tries.Model) {
 			return Step{Do: Queue}
 		}
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 }
 
@@ -163,7 +163,7 @@ func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 		to = p.vacancy(now, r)
 	}
 	if !p.again(now, budget.Attempt{How: budget.Lost, Repeatable: true, Paid: free || !to.None()}) {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	return next(r, to)
 }
@@ -192,7 +192,7 @@ func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
 			return next(r, to)
 		}
 	}
-	return Step{Do: Fail}
+	return Step{Do: Deliver}
 }
 
 // afterError decides about an error from a destination that passes a health check. The result of a retry shows whether
@@ -202,7 +202,7 @@ func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
 	first, how := p.errors == 0 && p.suspect == nil, r.Cause.how()
 	charged := first && p.charge(now, how)
 	if first && !charged && !p.Futility.none(now, p.futilityKey(how)) {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	var step Step
 	switch {
@@ -216,7 +216,7 @@ func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
 			step = next(r, to)
 		}
 	}
-	if step.Do != Fail {
+	if step.Do != Deliver {
 		p.errors++
 		p.retriedAfter = cmp.Or(p.retriedAfter, how)
 		p.suspectPod(r)
@@ -249,14 +249,14 @@ func (p *Policy) vacancy(now time.Time, r Result) place.Place {
 func (p *Policy) goOn(now time.Time, r Result, f Facts) Step {
 	hasResponse := r.Stage == Answered && !r.At.Local()
 	if other := p.Avoid(now, r, f); hasResponse && !other {
-		return Step{Do: Fail} // the response is better than a wait for nothing
+		return Step{Do: Deliver} // the response is better than a wait for nothing
 	}
 	return next(r, place.Place{})
 }
 
 func (p *Policy) goOnIf(now time.Time, r Result, f Facts, allowed bool) Step {
 	if !allowed {
-		return Step{Do: Fail}
+		return Step{Do: Deliver}
 	}
 	return p.goOn(now, r, f)
 }

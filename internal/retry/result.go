@@ -172,7 +172,7 @@ type Action uint8
 
 // Actions.
 const (
-	Fail      Action = iota // give the client the attempt's response or error
+	Deliver   Action = iota // give the client the attempt's response or error
 	Check                   // check the destination's health, and ask again with its Fate
 	Queue                   // find a destination, and wait for one if necessary
 	Send                    // send to Step.To, which has been claimed

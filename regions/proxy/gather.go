@@ -45,7 +45,7 @@ func (s *stream) gather() (*http.Response, error) {
 // events and could not be resumed. It reports whether that retry is allowed.
 func (s *stream) startOver() bool {
 	a := s.x.current
-	return s.lost != nil && s.x.decide(a, a.reached(), retry.NotResuming).Do != retry.Fail && s.restartObject()
+	return s.lost != nil && s.x.decide(a, a.reached(), retry.NotResuming).Do != retry.Deliver && s.restartObject()
 }
 
 // restartObject discards the events that have been assembled. It reports false if the body cannot be read again.

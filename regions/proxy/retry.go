@@ -55,9 +55,9 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		}
 		step := x.decide(a, stage, a.streamState())
 		switch {
-		case step.Do == retry.Fail && err != nil:
+		case step.Do == retry.Deliver && err != nil:
 			return nil, a.explain(err)
-		case step.Do == retry.Fail:
+		case step.Do == retry.Deliver:
 			x.accept(a, res)
 			return res, nil
 		case err == nil:
@@ -109,10 +109,10 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 	if step.Do == retry.Elsewhere {
 		var err error
 		if step.To, err = x.chooseRegion(false); err != nil {
-			step.Do = retry.Fail
+			step.Do = retry.Deliver
 		}
 	}
-	if step.Do == retry.Fail {
+	if step.Do == retry.Deliver {
 		return step
 	}
 	if step.Distrust {

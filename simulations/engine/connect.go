@@ -210,7 +210,7 @@ func (q *request) leaveRegion(stage retry.Stage, cause retry.Cause) {
 		result.Stage = retry.Shown
 	}
 	switch {
-	case r.policy.Next(q.w.clock.Time(), result, f).Do != retry.Fail:
+	case r.policy.Next(q.w.clock.Time(), result, f).Do != retry.Deliver:
 		q.moveOn()
 	case q.begun && cause != retry.NoRoom:
 		r.delivered += r.received

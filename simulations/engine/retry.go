@@ -36,7 +36,7 @@ func (s *exchange) decide(r retry.Result, fate retry.Fate) {
 	switch step := s.policy.Next(s.now(), r, f); {
 	case step.Do == retry.Send:
 		s.send(step.To)
-	case step.Do != retry.Fail:
+	case step.Do != retry.Deliver:
 		s.acquire()
 	case s.started:
 		f.Stream = retry.Interrupted
