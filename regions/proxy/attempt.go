@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // attempt is one try of a request on one pod or peer region, from claiming a slot to releasing
@@ -295,9 +293,6 @@ func (a *attempt) hasOutput() bool {
 	return !alone || code == rpc.OK
 }
 
-// payload is a request body: the client's, or one derived from it.
-type payload = answer.Payload
-
 // checkResponse returns an error if the headers show that the response must not be relayed.
 func (a *attempt) checkResponse(res *http.Response) error {
 	switch {
@@ -328,44 +323,6 @@ func (a *attempt) checkResponse(res *http.Response) error {
 	}
 }
 
-// rejectedByGateway reports whether a peer's gateway, and not its pod, has rejected the request as invalid.
-func rejectedByGateway(res *http.Response) bool {
-	return res.StatusCode >= http.StatusBadRequest && res.StatusCode < http.StatusInternalServerError && res.Header.Get(ReasonHeader) != ""
-}
-
-// lacksRoute reports whether a peer's gateway, and not its pod, has found no route for the request.
-func lacksRoute(res *http.Response) bool {
-	return res.StatusCode == http.StatusNotFound && res.Header.Get(RegionHeader) == ""
-}
-
-// openBody opens the request body. Sending it restarts the stall watchdog.
-func (a *attempt) openBody() io.ReadCloser {
-	if a.x.duplex() {
-		return a.load.requests(a.sent.Open(a.onInput))
-	}
-	return a.sent.Open(func() {
-		if !a.answered() {
-			a.watchdog.Again()
-		}
-	})
-}
-
-// reopenBody is openBody for a transport that sends the request again.
-func (a *attempt) reopenBody() io.ReadCloser {
-	a.awake.Lock()
-	defer a.awake.Unlock()
-	return a.openBody()
-}
-
-// onInput starts the timeout for the response to new input on a gRPC stream.
-func (a *attempt) onInput() {
-	if a.answered() {
-		a.watchdog.Wait(a.x.limits.Token, errStalled)
-	} else {
-		a.watchdog.Wait(a.x.limits.FirstByte+a.turn.limit, errFirstByteTimeout)
-	}
-}
-
 // cancelCause returns why the attempt was canceled, or nil.
 func (a *attempt) cancelCause() error { return context.Cause(a.ctx) }
 
@@ -378,65 +335,6 @@ func (a *attempt) withCause(err error) error {
 	return cmp.Or(a.cancelCause(), err)
 }
 
-// answerBody reads the upstream response and records the error that ends it. Limits.FirstByte
-// bounds the wait for the first token, and Limits.Token bounds each later read.
-type answerBody struct{ a *attempt }
-
-// Read reads from the pod.
-func (b answerBody) Read(p []byte) (int, error) {
-	b.await()
-	b.a.awake.Unlock()
-	n, err := b.a.body.Read(p)
-	b.a.awake.Lock()
-	if b.a.overtaken(p[:n], err) {
-		n, err = 0, errOvertaken
-	}
-	return n, b.received(p[:n], err)
-}
-
-// await starts the timeout for a read.
-func (b answerBody) await() {
-	switch {
-	case b.a.lastRead == onlyComments: // the wait goes on
-	case b.a.awaitsToken():
-		b.a.watchdog.Wait(time.Until(b.a.tokenDue), errFirstByteTimeout)
-	case b.a.x.awaitsPod():
-		b.a.watchdog.Wait(b.a.x.limits.Token, errStalled)
-	}
-}
-
-// received records the result of a read, and returns the error to report.
-func (b answerBody) received(p []byte, err error) error {
-	b.a.read += len(p)
-	// A keep-alive shows that the server runs, not that its engine does.
-	if b.a.streamed && !b.a.x.duplex() && b.a.lastRead != midLine && isComment(p) {
-		b.a.lastRead = onlyComments
-		b.a.hearComment(p)
-	} else {
-		b.a.watchdog.Pause()
-		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
-			b.a.dest.Pod.Progress().Mark()
-		}
-		b.a.lastRead = b.a.lastRead.after(p)
-	}
-	if b.a.status >= http.StatusBadRequest {
-		b.a.keepError(p)
-	}
-	b.a.scanErrors(p)
-	b.a.meterBody(p)
-	err = b.a.withCause(err)
-	if err != nil && b.a.bodyErr == nil {
-		b.a.bodyErr = err
-	}
-	if err != nil && b.a.x.req.Frontend == regions.GRPC && b.a.x.stream == nil {
-		err = b.a.callEnded(err)
-	}
-	return err
-}
-
-// Close closes the upstream response body.
-func (b answerBody) Close() error { return b.a.body.Close() }
-
 // ttft returns the time to a stream's first token, or to the first byte of any other response. It
 // returns 0 if nothing arrived.
 func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Load()-1)) }
@@ -444,91 +342,4 @@ func (a *attempt) ttft() time.Duration { return time.Duration(max(0, a.first.Loa
 // nothingWritten reports whether it is certain that no byte of the request was sent.
 func (a *attempt) nothingWritten() bool {
 	return !a.resent && a.first.Load() == 0 && (a.connection == noConn || a.conn != nil && a.conn.Wrote() == a.wrote)
-}
-
-// observe reports a passive health observation. It does nothing for a peer region.
-func (a *attempt) observe(s regions.Sight, took time.Duration) {
-	if a.dest.Pod != nil {
-		a.x.proxy.opts.Observe(regions.Observation{Pod: a.dest.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
-	}
-}
-
-// settle records the outcome and releases the slot. Only the first call has an effect.
-func (a *attempt) settle(end regions.End) {
-	if a.settled {
-		return
-	}
-	a.settled = true
-	x := a.x
-	x.end, x.written = end, x.written || a.answered() || !a.nothingWritten()
-	now := x.proxy.opts.Now()
-	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
-	a.took = outcome.Took
-	// Record the time to first token (TTFT) only for inference. Metadata requests and rejections
-	// say nothing about the pod's load.
-	if a.hasOutput() && !x.req.Aside {
-		outcome.TTFT = a.ttft()
-		if a.producing.Load() {
-			a.flowed = max(outcome.Took-outcome.TTFT, time.Nanosecond)
-		}
-		if !x.produced {
-			waited := a.begun.Sub(x.account.Arrived) - x.account.Received // also before a fallback or a provider
-			x.produced, x.account.TTFT = true, usage.Duration(waited+a.ttft())
-		}
-		if !a.resuming {
-			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
-		}
-	}
-	x.account.Queue += usage.Duration(a.turn.waited.Load())
-	a.addCacheReport(&outcome)
-	a.addToAccount(&outcome)
-	a.reportWork(now, outcome)
-	peerLacks := a.kind == retry.Peer && slices.Contains([]retry.Cause{retry.TooLong, retry.NoState}, a.cause)
-	if a.cause == retry.Aborted || a.cause == retry.Unfit || peerLacks {
-		// The request itself may be at fault, or may need an API that the region lacks, so do not
-		// count the failure against the pod or region.
-		outcome.End = regions.EndFailed
-	}
-	if a.finished != nil && (end == regions.EndClientGone || end == regions.EndOverdue) {
-		go func() {
-			a.linger()
-			a.release(outcome)
-		}()
-		return
-	}
-	a.compareWithPeers(now, end)
-	if end.Resumable() && !a.nothingWritten() {
-		x.search.Ran(outcome.Took, a.hasOutput())
-		x.search.Failed(a.dest, end, a.hasOutput())
-		if a.leftUnfinished() {
-			x.search.Unfinished()
-		}
-	}
-	a.release(outcome)
-}
-
-// release cancels the upstream request and frees its slot.
-func (a *attempt) release(outcome regions.Outcome) {
-	x := a.x
-	if a.stop != nil {
-		a.watchdog.Rest()
-		if !a.halfClosed {
-			a.stop(nil)
-		}
-		x.proxy.inFlight.end(a)
-	}
-	if a.load != nil {
-		a.releaseStream(outcome)
-		return
-	}
-	x.count(-1)
-	now := x.proxy.opts.Now()
-	a.dest.Done(now, outcome)
-	if x.req.From != "" && a.dest.Pod != nil {
-		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
-	}
-	if a.dest.Region != nil {
-		x.proxy.admission.Free(x.req.Model)
-	}
-	x.series().inFlight.Dec()
 }

@@ -1,9 +1,6 @@
 package proxy
 
 import (
-	"net/http"
-	"slices"
-
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -15,16 +12,4 @@ func (x *exchange) declined() bool {
 	isHandedBack := x.req.From != "" && x.failure.notStarted && lacksPod
 	isReturned := isHandedBack || x.turn.over
 	return isReturned && x.end == regions.EndNotStarted
-}
-
-// lastPeerLacksPort reports whether the attempt's region does not serve the request's API, and nothing else could.
-func (a *attempt) lastPeerLacksPort() bool {
-	x := a.x
-	if x.fleet != nil || a.status != http.StatusNotImplemented || x.req.LastResort != nil {
-		return false
-	}
-	req := x.req
-	req.Not = append(slices.Clip(req.Not), a.dest.Region.Region())
-	rest := x.search.Fork(&req)
-	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.opts.Pool.Takes(req.Model)
 }

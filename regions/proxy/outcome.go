@@ -9,7 +9,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -120,32 +119,6 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		a.observe(regions.SawLost, took)
 	}
 	return regions.EndPodLost, a.lost(err)
-}
-
-// mayBeRejected reports whether the engine may have closed the connection to reject the request. If so,
-// the failure counts against the pod only if a probe fails or the same request succeeds on another pod.
-// A close before the response status can be a rejection only on OpenAI-compatible servers. On Triton's
-// KServe HTTP port, it means that the pod is draining or dead.
-func (a *attempt) mayBeRejected() bool {
-	switch {
-	case a.dest.Pod == nil, a.x.req.Frontend == regions.GRPC:
-		return false
-	case !a.answered():
-		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
-	default:
-		beforeToken := isEventStream(a.res) && !a.producing.Load()
-		rejects := a.status >= http.StatusBadRequest && a.status <= http.StatusNotImplemented
-		return beforeToken || rejects || a.read == 0 || a.told != toldNothing
-	}
-}
-
-// leftUnfinished reports whether the pod has ended a stream in good order but without its final event, as its engine
-// does for some prompts.
-func (a *attempt) leftUnfinished() bool {
-	if a.dest.Pod == nil || !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
-		return false
-	}
-	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).LeavesUnfinished
 }
 
 // classifyTimeout classifies an attempt that hit the total timeout before

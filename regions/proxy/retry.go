@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
@@ -188,9 +186,6 @@ func (a *attempt) rerun() retry.Rerun {
 	}
 }
 
-// checkWait bounds how long a failed request waits for a health check of a nearby pod.
-const checkWait = time.Second
-
 // checkHealth finds out what has become of the attempt's destination. It checks only once.
 func (a *attempt) checkHealth() {
 	x := a.x
@@ -210,37 +205,6 @@ func (a *attempt) checkHealth() {
 	case a.podIsPaused():
 		a.fate = retry.Paused
 	}
-}
-
-// check runs a health check of a lease's pod, and reports whether it ended in time.
-func (x *exchange) check(lease *pool.Lease) bool {
-	pod := lease.Pod().ID
-	ctx, cancel := context.WithTimeout(x.ctx, x.proxy.opts.CheckWait(pod, checkWait))
-	defer cancel()
-	x.proxy.opts.Check(ctx, pod)
-	return ctx.Err() == nil
-}
-
-// isDead reports whether a lease's pod is down. It waits for a health check unless that is known.
-func (x *exchange) isDead(lease *pool.Lease) bool {
-	if !lease.Lost() {
-		x.check(lease)
-	}
-	return lease.Lost()
-}
-
-// responds reports whether a lease's pod ends a health check in time, and has passed it or delivers output.
-func (x *exchange) responds(lease *pool.Lease) bool {
-	return x.check(lease) && !lease.Condition(x.proxy.opts.Now()).MissedCheck
-}
-
-// podIsDead reports whether the attempt's pod is down.
-func (a *attempt) podIsDead() bool {
-	if !a.kind.Local() {
-		return false
-	}
-	a.checkHealth()
-	return a.dest.Pod.Lost()
 }
 
 // explain returns the client's error for an attempt that is not retried. A dead pod has not rejected the request.
@@ -272,9 +236,4 @@ func (x *exchange) outputSent(a *attempt) bool {
 func (x *exchange) countRetry() {
 	x.account.Retries++
 	x.proxy.metrics.replays.WithLabelValues(string(x.req.Model)).Inc()
-}
-
-// podIsPaused reports whether the attempt's pod may yet go on with its requests.
-func (a *attempt) podIsPaused() bool {
-	return a.kind.Local() && a.dest.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
 }

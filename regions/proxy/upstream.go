@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/internal/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
@@ -149,3 +150,34 @@ func (t attemptTrace) GotFirstByte() {
 }
 
 func (t attemptTrace) Got1xx(status int, h http.Header) { t.a.hear1xx(status, h) }
+
+// payload is a request body: the client's, or one derived from it.
+type payload = answer.Payload
+
+// openBody opens the request body. Sending it restarts the stall watchdog.
+func (a *attempt) openBody() io.ReadCloser {
+	if a.x.duplex() {
+		return a.load.requests(a.sent.Open(a.onInput))
+	}
+	return a.sent.Open(func() {
+		if !a.answered() {
+			a.watchdog.Again()
+		}
+	})
+}
+
+// reopenBody is openBody for a transport that sends the request again.
+func (a *attempt) reopenBody() io.ReadCloser {
+	a.awake.Lock()
+	defer a.awake.Unlock()
+	return a.openBody()
+}
+
+// onInput starts the timeout for the response to new input on a gRPC stream.
+func (a *attempt) onInput() {
+	if a.answered() {
+		a.watchdog.Wait(a.x.limits.Token, errStalled)
+	} else {
+		a.watchdog.Wait(a.x.limits.FirstByte+a.turn.limit, errFirstByteTimeout)
+	}
+}
