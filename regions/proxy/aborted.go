@@ -75,7 +75,7 @@ const noResponse = "null"
 // with it.
 func (a *attempt) checkAborted(res *http.Response) error {
 	isAborted := abortChecks[a.x.in.URL.Path]
-	replaceable := a.repeatable || a.x.copyOf != nil
+	replaceable := a.terms.repeatable || a.x.copyOf != nil
 	inspects := replaceable || res.ContentLength == int64(len(noResponse))
 	if !inspects || a.status != http.StatusOK || isAborted == nil || res.ContentLength <= 0 || res.ContentLength > maxInspected {
 		return nil

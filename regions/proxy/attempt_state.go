@@ -1,6 +1,76 @@
 package proxy
 
-import "sync/atomic"
+import (
+	"net/http"
+	"sync/atomic"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+)
+
+// terms says whether, and where, an attempt's request could be sent again. They never change.
+type terms struct {
+	whole      bool            // the body was complete when the attempt began
+	size       int             // of the body, in bytes
+	repeatable bool            // the request may be resent even if it has started to run
+	replayable bool            // like repeatable, but the request may have no retry left
+	bound      bool            // the request must stay on this pod, or takes no slot on it
+	allowed    []regions.PodID // the pods that may serve the request; nil for all
+}
+
+func (x *exchange) termsFor(body payload) terms {
+	t := terms{
+		whole:   body.Whole(),
+		size:    max(x.prompt, int(body.Length())),
+		bound:   x.req.Aside || pool.Pinned(x.req),
+		allowed: x.req.Pods,
+	}
+	t.replayable = x.req.Replayable && !x.route.NoReplay && x.policy.Tries.Replays > 0 && t.whole
+	t.repeatable = t.replayable && x.policy.Tries.Repeatable()
+	return t
+}
+
+// wireState is what the transport has reported about an attempt's connection.
+type wireState struct {
+	connection connection
+	conn       *link.Conn                  // nil before connecting, and with TLS
+	wrote      int64                       // bytes written to conn before this request
+	resent     bool                        // the request was also written to an earlier connection
+	delivered  atomic.Bool                 // the whole request was written
+	peerLink   atomic.Pointer[outage.Link] // nil unless the connection leads to a peer, and has pings
+}
+
+func (w *wireState) forgetConn() {
+	w.connection = noConn
+	w.conn = nil
+}
+
+// grpcState is the part of an attempt that only gRPC uses.
+type grpcState struct {
+	load         *streamLoad    // nil unless the request is a stream to a pod
+	clientRes    *http.Response // the client's copy of the response
+	errorScanner answer.Told    // finds errors in a stream that is relayed unparsed
+	halfClosed   bool           // the slot is released, and the pod is left to end the stream
+}
+
+// metering counts an attempt's tokens; see usage.go.
+type metering struct {
+	asksUsage bool         // the request asks for token counts that the client did not
+	tokens    meter.Meter  // counts the tokens of a response that is not streamed
+	opaque    meter.Opaque // measures a response whose format is unknown
+	message   []byte       // a response with tensors, kept to count its tokens
+}
+
+// copyState tracks an attempt's copies; see copy.go.
+type copyState struct {
+	latest   *copyRun                    // may have ended
+	past     atomic.Pointer[copyHistory] // nil if no copy was sent during this silence
+	demanded bool                        // the region that the request came from was asked for a copy; guarded by Proxy.evicting
+}
 
 // connection says what connection an attempt has obtained.
 type connection uint8

@@ -19,22 +19,13 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 		return retry.Final
 	case a.x.lacksState(res):
 		return retry.NoState
-	case a.kind == retry.Provider: // the gateway chooses among providers
-		return retry.Final
-	case a.kind == retry.Region:
-		return a.regionCause(res)
-	case a.kind == retry.Peer && res.Header.Get(ReasonHeader) != "":
-		return gatewayCause(res.Header)
-	case a.kind.Local() && a.hasUnloadedModel(res) && a.x.hasAlternative(a.dest):
-		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
-		return retry.NotBegun
-	case a.needsLargerContext(res):
-		return retry.TooLong
-	case a.kind.Local():
-		if cause := a.refusal(res); cause != retry.Final {
-			return cause
-		}
+	default:
+		return a.to.causeOf(res)
 	}
+}
+
+// engineCause classifies a response that an engine has generated, and that is no refusal.
+func (a *attempt) engineCause(res *http.Response) retry.Cause {
 	if a.hidesFailure(res) {
 		a.note(toldError)
 	}

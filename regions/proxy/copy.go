@@ -55,7 +55,7 @@ type copyHistory struct {
 }
 
 func (a *attempt) pastCopies() copyHistory {
-	if past := a.copies.Load(); past != nil {
+	if past := a.copies.past.Load(); past != nil {
 		return *past
 	}
 	return copyHistory{}
@@ -63,12 +63,12 @@ func (a *attempt) pastCopies() copyHistory {
 
 func (a *attempt) countCopy(sent time.Time, ran time.Duration) {
 	past := a.pastCopies()
-	a.copies.Store(&copyHistory{count: past.count + 1, latest: sent, ran: past.ran + ran})
+	a.copies.past.Store(&copyHistory{count: past.count + 1, latest: sent, ran: past.ran + ran})
 }
 
 // chargeCopies charges the attempt's copies to the budget, because they were not needed.
 func (a *attempt) chargeCopies() {
-	if past := a.copies.Swap(nil); past != nil {
+	if past := a.copies.past.Swap(nil); past != nil {
 		a.x.proxy.copies.Waste(a.x.req.Model, past.ran)
 	}
 }
@@ -83,8 +83,8 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 	if a.relaying && a.mobility() < evict.Replayed { // it has gone on since the decision
 		return
 	}
-	if a.copy != nil {
-		a.copy.join()
+	if a.copies.latest != nil {
+		a.copies.latest.join()
 		if !x.policy.MayCopyAgain(a.watchdog.Silence()) {
 			return
 		}
@@ -93,7 +93,7 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 		first: a, number: a.pastCopies().count + 1, fork: x.fork(a, why), why: why,
 		midStream: a.relaying, continues: a.relaying && resumable, done: make(chan struct{}),
 	}
-	c.fork.claimed = c.fork.claimSpareAfter(now, a.copy)
+	c.fork.claimed = c.fork.claimSpareAfter(now, a.copies.latest)
 	if c.fork.claimed.None() && !c.mayGetSlot(now) {
 		a.demandCopy(now)
 		return
@@ -107,7 +107,7 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 		}
 		return
 	}
-	a.copy, c.fork.copyOf = c, c
+	a.copies.latest, c.fork.copyOf = c, c
 	c.fork.ctx, c.cancel = context.WithCancel(x.ctx)
 	c.wanted, c.orphan = context.WithCancelCause(context.WithoutCancel(x.ctx))
 	context.AfterFunc(c.fork.ctx, func() { c.orphan(errNoSpareSlot) }) // with this cause, the queue counts no client as gone
@@ -292,7 +292,7 @@ func (c *copyRun) send() (res *http.Response, err error) {
 // overtaken is called with the result of each read. It cancels a copy that the read makes obsolete, and reports whether
 // the copy has delivered first, in which case the read must be dropped.
 func (a *attempt) overtaken(p []byte, err error) bool {
-	if a.copy == nil || !a.copy.midStream {
+	if a.copies.latest == nil || !a.copies.latest.midStream {
 		return false
 	}
 	delivers := len(p) > 0 && !isComment(p) || errors.Is(err, io.EOF)
@@ -301,10 +301,10 @@ func (a *attempt) overtaken(p []byte, err error) bool {
 
 // outrunCopy cancels the attempt's copy, if it has one. It reports false if the copy has delivered first.
 func (a *attempt) outrunCopy() bool {
-	if a.copy == nil {
+	if a.copies.latest == nil {
 		return true
 	}
-	if !a.copy.giveUp() {
+	if !a.copies.latest.giveUp() {
 		return false
 	}
 	a.joinCopy()
@@ -314,8 +314,8 @@ func (a *attempt) outrunCopy() bool {
 
 // joinCopy waits for the end of the attempt's copy, and detaches it.
 func (a *attempt) joinCopy() *copyRun {
-	c := a.copy
-	a.copy = nil
+	c := a.copies.latest
+	a.copies.latest = nil
 	c.join()
 	return c
 }
@@ -342,9 +342,9 @@ func (c *copyRun) join() {
 func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 	timedOut := errors.Is(failure, errStalled) || errors.Is(failure, errFirstByteTimeout)
 	if timedOut {
-		a.copy.giveUp()
+		a.copies.latest.giveUp()
 	}
-	a.copy.orphan(errNoSpareSlot)
+	a.copies.latest.orphan(errNoSpareSlot)
 	c = a.joinCopy()
 	if c.res == nil {
 		if a.x.cause() != nil && a.x.req.From == "" { // a peer also leaves when its own copy has won

@@ -55,7 +55,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 // try implements [admit.Try]. The copy leaves the queue without a slot if it is not needed, or has nothing to wait for.
 func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 	y := c.fork
-	if !evict.KeepsWaiting(c.first.condition(now), c.why, y.proxy.copies.Credit(now, y.req.Model)) {
+	if !evict.KeepsWaiting(c.first.to.condition(now), c.why, y.proxy.copies.Credit(now, y.req.Model)) {
 		return admit.Done
 	}
 	if y.current == nil || now.Sub(y.current.begun) >= copyPause {

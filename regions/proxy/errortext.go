@@ -7,7 +7,6 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -50,7 +49,7 @@ func (a *attempt) keepStreamError(h *answer.Heard, read []byte) {
 
 // errorText returns the start of the engine's error, or "".
 func (a *attempt) errorText() string {
-	mayQuoteCredential := a.kind == retry.Provider || a.status == http.StatusUnauthorized || a.status == http.StatusForbidden
+	mayQuoteCredential := a.status == http.StatusUnauthorized || a.status == http.StatusForbidden
 	switch isError := a.status >= http.StatusBadRequest; {
 	case mayQuoteCredential, a.res == nil:
 		return ""

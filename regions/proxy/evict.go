@@ -29,7 +29,7 @@ func (p *Proxy) MoveStalled() {
 	passed := min(now.Sub(p.reviewed), time.Second)
 	p.reviewed = now
 	for seat, attempts := range p.inFlight.list() {
-		at := attempts[0].condition(now)
+		at := attempts[0].to.condition(now)
 		if at.Kind == evict.Remote {
 			continue
 		}
@@ -67,7 +67,7 @@ func (a *attempt) timeOut(why error) {
 	now := p.opts.Now()
 	r := a.describe(now)
 	r.TimedOut, r.Elsewhere = true, a.hasDestination(now, r.Mobility == evict.Resumable, true)
-	if do, _ := evict.Decide(a.condition(now), r); do == evict.Move {
+	if do, _ := evict.Decide(a.to.condition(now), r); do == evict.Move {
 		a.abandon()
 		return
 	}
@@ -82,11 +82,11 @@ func (a *attempt) abandon() {
 
 // review applies the decision about a silent attempt.
 func (a *attempt) review(now time.Time) {
-	at, r := a.condition(now), a.describe(now)
+	at, r := a.to.condition(now), a.describe(now)
 	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
 	if a.dest.Pod != nil && at.Health != evict.Working {
 		streams := a.x.stream != nil && r.EveryToken
-		r.Usual = a.dest.Pod.Usual(now, a.size, streams)
+		r.Usual = a.dest.Pod.Usual(now, a.terms.size, streams)
 	}
 	if at.Health == evict.Frozen {
 		r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
@@ -114,8 +114,11 @@ func (a *attempt) replaceCopy(now time.Time) {
 		a.demandCopy(now)
 		return
 	}
-	judge, judges := a.x.proxy.opts.Spill.(peerJudge)
-	peerHasOtherPods := judges && a.kind == retry.Peer && judge.HealthOf(a.dest.Region.Region(), a.x.req.Model) == evict.Working
+	peerHasOtherPods := false
+	if a.kind == retry.Peer {
+		health, isKnown := a.x.proxy.healthOf(a.region, a.x.req.Model)
+		peerHasOtherPods = isKnown && health == evict.Working
+	}
 	if peerHasOtherPods || a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
 		a.x.copyOf.giveUp()
 	}
@@ -146,39 +149,19 @@ type peerJudge interface {
 
 var _ peerJudge = spilling.Optional(nil)
 
-// condition describes the attempt's destination.
-func (a *attempt) condition(now time.Time) evict.Destination {
-	switch judge, judges := a.x.proxy.opts.Spill.(peerJudge); {
-	case a.dest.Pod != nil:
-		at := a.dest.Pod.Condition(now)
-		if a.kind == retry.Router {
-			at.Kind = evict.Router
-		}
-		if at.Health == evict.Unanswering && !at.Redundant {
-			at.Redundant = a.x.proxy.places.CanMove(now, regions.Request{Model: a.x.req.Model}, pool.Stall{}, false)
-		}
-		return at
-	case a.peerNeedsCopy():
-		return evict.Destination{Kind: evict.Peer, Health: evict.Unanswering}
-	case a.kind == retry.Peer && judges:
-		return evict.Destination{Kind: evict.Peer, Health: judge.HealthOf(a.dest.Region.Region(), a.x.req.Model)}
-	default:
-		return evict.Destination{Kind: evict.Remote}
+// healthOf returns what a peer reports about a model.
+func (p *Proxy) healthOf(peer regions.ID, model regions.ModelName) (health evict.Health, isKnown bool) {
+	judge, judges := p.opts.Spill.(peerJudge)
+	if !judges {
+		return health, false
 	}
-}
-
-// router returns the description of the attempt's pod if that is a router's frontend, or else nil.
-func (a *attempt) router() *engine.Router {
-	if a.dest.Pod == nil {
-		return nil
-	}
-	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Router
+	return judge.HealthOf(peer, model), true
 }
 
 // describe describes the attempt's request.
 func (a *attempt) describe(now time.Time) evict.Request {
 	x := a.x
-	name, _ := a.engineName()
+	name, _ := a.to.engineName()
 	r := evict.Request{
 		Stage:      a.stage(),
 		Mobility:   a.mobility(),
@@ -219,15 +202,15 @@ func (a *attempt) stage() evict.Stage {
 
 func (a *attempt) mobility() evict.Mobility {
 	switch s := a.x.stream; {
-	case a.bound:
+	case a.terms.bound:
 		return evict.Stateful
 	case a.lingering.Load():
 		return evict.Unique
 	case a.readsEvents() && s.begun.Load() && !s.spent.Load() && s.movable(a):
 		return evict.Resumable
-	case a.repeatable && !a.x.outputSent(a):
+	case a.terms.repeatable && !a.x.outputSent(a):
 		return evict.Restartable
-	case a.replayable && !a.x.outputSent(a):
+	case a.terms.replayable && !a.x.outputSent(a):
 		return evict.Replayed
 	default:
 		return evict.Unique
@@ -238,11 +221,11 @@ func (a *attempt) mobility() evict.Mobility {
 func (a *attempt) elsewhere(resumes bool) regions.Request {
 	req := &a.x.req
 	next := regions.Request{
-		Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter, Pods: a.allowed,
+		Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter, Pods: a.terms.allowed,
 		From: req.From, Only: req.Only, Residency: req.Residency,
 	}
 	if a.kind == retry.Peer {
-		next.Not = []regions.ID{a.dest.Region.Region()}
+		next.Not = []regions.ID{a.region}
 	}
 	if resumes {
 		next.Same = a.fingerprint()
@@ -254,7 +237,7 @@ func (a *attempt) elsewhere(resumes bool) regions.Request {
 func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	p, req := a.x.proxy, a.elsewhere(resumes)
 	others := local && p.opts.Pool.HasOther(req, a.dest.PodID())
-	return !a.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
+	return !a.terms.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
 }
 
 // holdCauses keeps the requests that may have caused a pod's pause from being sent to another pod.
@@ -262,9 +245,9 @@ func holdCauses(running map[*attempt]struct{}) {
 	var attempts []*attempt
 	var requests []vigil.Unanswered
 	for a := range running {
-		if !a.answered() && a.whole && !a.bound {
+		if !a.answered() && a.terms.whole && !a.terms.bound {
 			attempts = append(attempts, a)
-			requests = append(requests, vigil.Unanswered{Bytes: a.size, Sent: a.begun})
+			requests = append(requests, vigil.Unanswered{Bytes: a.terms.size, Sent: a.begun})
 		}
 	}
 	if len(attempts) == 0 {

@@ -166,8 +166,8 @@ func (x *exchange) fail(err error) {
 // finish releases resources and records the outcome. It also runs after a panic.
 func (x *exchange) finish() {
 	x.beat.stop()
-	if a := x.current; a != nil && a.copy != nil {
-		a.copy.giveUp()
+	if a := x.current; a != nil && a.copies.latest != nil {
+		a.copies.latest.giveUp()
 		a.yieldToCopy(nil)
 	}
 	if !x.claimed.None() {

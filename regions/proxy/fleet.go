@@ -58,7 +58,7 @@ func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 }
 
 // checkWeights returns an error if a region has begun a continuation with weights that may differ.
-func (a *attempt) checkWeights(res *http.Response) error {
+func (a *remoteAttempt) checkWeights(res *http.Response) error {
 	if same := a.x.req.Same; same == (regions.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (x *exchange) holder(at place.Place) regions.PodID {
 
 // clientHeader returns the headers of a request that is relayed for a client.
 func (x *exchange) clientHeader() http.Header {
-	h := x.outboundHeader()
+	h := x.outboundHeader(func(string) bool { return false }) // the region decides on engine controls
 	h.Del("X-Forwarded-Proto")
 	h.Del("X-Forwarded-Host")
 	for name, values := range x.in.Header {

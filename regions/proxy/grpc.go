@@ -20,10 +20,10 @@ import (
 // checkGRPCResponse inspects a trailers-only gRPC response. It returns
 // errDraining if the pod is shutting down and the request can be resent. Such a
 // pod has not started the request.
-func (a *attempt) checkGRPCResponse(res *http.Response) error {
+func (a *podAttempt) checkGRPCResponse(res *http.Response) error {
 	shortenStatus(res.Header)
 	code, ok := rpc.Answered(res.Header)
-	if !ok || a.dest.Pod == nil {
+	if !ok {
 		return nil
 	}
 	message := statusMessage(res.Header)
@@ -46,14 +46,14 @@ func (a *attempt) callEnded(err error) error {
 	if errors.Is(err, io.EOF) {
 		if code, ok := rpc.Answered(a.res.Trailer); ok {
 			a.status = codeStatus(code)
-			a.clientRes.Trailer = a.callTrailer(nil)
+			a.grpc.clientRes.Trailer = a.callTrailer(nil)
 		}
 		return err
 	}
 	if cause := x.cause(); x.w.Failed() != nil || errors.Is(cause, errClientGone) {
 		return err // the client has disconnected
 	}
-	a.clientRes.Trailer = a.callTrailer(err)
+	a.grpc.clientRes.Trailer = a.callTrailer(err)
 	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.dest.String(), "err", err)
 	return io.EOF
 }
@@ -64,7 +64,7 @@ func (a *attempt) scanErrors(p []byte) {
 	if !x.duplex() || x.stream != nil {
 		return
 	}
-	errs := a.errorScanner.Hear(p)
+	errs := a.grpc.errorScanner.Hear(p)
 	x.proxy.metrics.countInBandErrors(x.req.Model, len(errs))
 	if len(errs) > 0 {
 		a.note(toldError)
@@ -107,7 +107,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 			code = rpc.DeadlineExceeded
 		}
 		return rpc.Trailer(code, "stream_interrupted: "+interruptionMessage(lost)+a.x.killsNote())
-	case !hasStatus, a.halfClosed && code != rpc.OK: // the proxy closed the stream after its last response
+	case !hasStatus, a.grpc.halfClosed && code != rpc.OK: // the proxy closed the stream after its last response
 		return rpc.Trailer(rpc.OK, "")
 	default:
 		h := a.trailer().Clone()
@@ -118,12 +118,8 @@ func (a *attempt) callTrailer(lost error) http.Header {
 }
 
 // slots returns the functions that claim and release a slot for each additional
-// concurrent request on a gRPC stream. They impose no limit for a peer region,
-// which enforces its own.
-func (a *attempt) slots() answer.Slots {
-	if a.dest.Pod == nil {
-		return answer.Unbounded()
-	}
+// concurrent request on a gRPC stream.
+func (a *podAttempt) slots() answer.Slots {
 	return answer.Slots{Take: func() bool { return a.dest.Pod.More(a.x.proxy.opts.Now()) }, Give: a.dest.Pod.Less}
 }
 
@@ -143,7 +139,7 @@ func (s *stream) releaseIfIdle() bool {
 	}
 	a, parted := s.x.current, make(chan struct{})
 	a.bodyErr, s.idle, s.podClosed = io.EOF, true, parted
-	a.halfClosed = whole
+	a.grpc.halfClosed = whole
 	a.settle(a.classifyEnd())
 	go func() { // in the background, so that the next request is not delayed
 		defer close(parted)

@@ -31,11 +31,8 @@ type streamLoad struct {
 	reported int                 // requests in the proxy's gauges
 }
 
-// newStreamLoad returns nil unless the attempt is a gRPC stream to a pod.
+// newStreamLoad returns the load of a gRPC stream to a pod.
 func newStreamLoad(a *attempt) *streamLoad {
-	if !a.x.duplex() || a.dest.Pod == nil {
-		return nil
-	}
 	first := &a.x.req
 	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.dest.Pod: 0}, reported: 1, request: regions.Request{
 		Model: first.Model, Frontend: first.Frontend, Pods: []regions.PodID{a.dest.PodID()},
@@ -234,6 +231,6 @@ func (l *streamLoad) close(outcome regions.Outcome) (wasIdle bool) {
 
 // releaseStream frees the slots of a gRPC stream to a pod.
 func (a *attempt) releaseStream(outcome regions.Outcome) {
-	wasIdle := a.load.close(outcome)
+	wasIdle := a.grpc.load.close(outcome)
 	a.x.account.IdledOut = wasIdle && errors.Is(a.bodyErr, errStalled)
 }

@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/unary"
-	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -48,23 +47,19 @@ const maxResends = 3
 
 // call sends a unary call whose body is in memory. A pod may retire a connection or lower its stream limit at any
 // time. That is no failure, so a call that it refuses on a used connection goes to it again.
-func (a *attempt) call(req *http.Request) (*http.Response, error) {
+func (a *podAttempt) call(req *http.Request) (*http.Response, error) {
 	for resends := 0; ; resends++ {
-		a.connection = noConn
-		res, err := a.x.proxy.links.Calls().Do(a.ctx, req, attemptTrace{a})
-		if !errors.Is(err, unary.ErrRefused) || a.connection == newConn || resends == maxResends {
+		a.wire.connection = noConn
+		res, err := a.x.proxy.links.Calls().Do(a.ctx, req, attemptTrace{&a.attempt})
+		if !errors.Is(err, unary.ErrRefused) || a.wire.connection == newConn || resends == maxResends {
 			return res, err
 		}
 		req.Body = a.reopenBody()
 	}
 }
 
-// oversizedStatus returns the response that stands for one whose headers were too long to read, or nil if err is
-// another error. It applies only to a call that is large enough to have caused that.
-func (a *attempt) oversizedStatus(to link.Target, req *http.Request, err error) *http.Response {
-	if !to.GRPC || to.Region || to.Whole || !headTooLong(err) {
-		return nil
-	}
+// oversizedStatus returns the response that stands for one whose headers were too long to read.
+func oversizedStatus(req *http.Request) *http.Response {
 	h := rpc.Trailer(rpc.Unknown, "the pod ended the call without a readable status; its error may quote a very long field of the request")
 	h.Set("Content-Type", "application/grpc")
 	return &http.Response{StatusCode: http.StatusOK, Proto: "HTTP/2.0", ProtoMajor: 2, Header: h, Body: http.NoBody, Request: req}

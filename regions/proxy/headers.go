@@ -55,8 +55,9 @@ func isHopByHop(name string) bool {
 	}
 }
 
-// outboundHeader returns the headers of the outbound request that do not depend on its destination.
-func (x *exchange) outboundHeader() http.Header {
+// outboundHeader returns the headers of the outbound request that do not depend on its destination, less the client's
+// headers that withholds selects.
+func (x *exchange) outboundHeader(withholds func(name string) bool) http.Header {
 	in, call := x.in.Header, x.req.Frontend == regions.GRPC
 	h := make(http.Header, len(in)+4)
 	for name, values := range in {
@@ -76,7 +77,7 @@ func (x *exchange) outboundHeader() http.Header {
 		default:
 			// Drop names with underscores too: many HTTP/1.1 servers read X_Forwarded_For as X-Forwarded-For.
 			ambiguous := !call && strings.Contains(name, "_")
-			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && !ambiguous && !x.withholds(name) {
+			if !isHopByHop(name) && !strings.HasPrefix(name, "Rhumb-") && !ambiguous && !withholds(name) {
 				h[name] = values
 			}
 		}
@@ -107,10 +108,9 @@ func (x *exchange) outboundHeader() http.Header {
 	return h
 }
 
-// withholds reports whether a header is an engine control that the client may not send. A client's own proxy leaves
-// that to the region.
-func (x *exchange) withholds(name string) bool {
-	return x.fleet == nil && engine.IsRouterControl(name) && !slices.Contains(x.req.Controls, strings.ToLower(name))
+// isForbiddenControl reports whether a header is an engine control that the client may not send.
+func (x *exchange) isForbiddenControl(name string) bool {
+	return engine.IsRouterControl(name) && !slices.Contains(x.req.Controls, strings.ToLower(name))
 }
 
 // editResponse removes hop-by-hop headers and the Rhumb-* headers of a pod, and adds the proxy's own.
@@ -125,23 +125,11 @@ func (x *exchange) editResponse(res *http.Response) {
 		}
 	}
 	for name := range res.Header {
-		if isHopByHop(name) || a.dest.Pod != nil && strings.HasPrefix(name, "Rhumb-") {
+		if isHopByHop(name) {
 			delete(res.Header, name)
 		}
 	}
-	if a.dest.Pod != nil {
-		for name := range res.Trailer {
-			if strings.HasPrefix(name, "Rhumb-") && name != ResumedHeader {
-				delete(res.Trailer, name)
-			}
-		}
-		x.reportLoad(a, res.Header)
-		x.shareEcho(res)
-		res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
-		if x.proxy.opts.ExposePod {
-			res.Header.Set(PodHeader, string(a.dest.PodID()))
-		}
-	}
+	a.to.editResponse(res)
 	x.makeOffer(a, res.Header)
 	if a.cause != retry.Final {
 		x.reportKills(res.Header)

@@ -19,7 +19,7 @@ type inFlight struct {
 func (f *inFlight) begin(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := a.seat()
+	s := a.seat
 	if f.at[s] == nil {
 		f.at[s] = map[*attempt]struct{}{}
 	}
@@ -29,10 +29,15 @@ func (f *inFlight) begin(a *attempt) {
 func (f *inFlight) end(a *attempt) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := a.seat()
-	delete(f.at[s], a)
-	if a.dest.Pod == nil && len(f.at[s]) == 0 { // a pod's entry is used again, until Proxy.Keep deletes it
-		delete(f.at, s)
+	delete(f.at[a.seat], a)
+}
+
+// dropIfEmpty frees the entry of a destination without attempts. A pod's entry is instead used again, until [Proxy.Keep].
+func (f *inFlight) dropIfEmpty(at regions.Seat) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.at[at]) == 0 {
+		delete(f.at, at)
 	}
 }
 

@@ -12,22 +12,22 @@ import (
 // as a pod that read the request and failed. A request that is safe to run twice is resent on a new
 // connection. Any other request avoids connections that the pod may be about to close.
 
-// usesKeepAlive reports whether the attempt goes to a pod over HTTP/1.1.
-func (a *attempt) usesKeepAlive() bool {
-	return a.dest.Pod != nil && a.x.req.Frontend != regions.GRPC
+// usesKeepAlive reports whether the attempt uses HTTP/1.1.
+func (a *podAttempt) usesKeepAlive() bool {
+	return a.x.req.Frontend != regions.GRPC
 }
 
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
-func (a *attempt) needsNewConn() bool {
+func (a *podAttempt) needsNewConn() bool {
 	afterLoss := a.x.policy.Tries.Replayed() || a.x.policy.Wary()
-	unique := a.usesKeepAlive() && !a.repeatable && a.x.req.Frontend == regions.OpenAI
-	return a.kind.Local() && (afterLoss || unique)
+	unique := a.usesKeepAlive() && !a.terms.repeatable && a.x.req.Frontend == regions.OpenAI
+	return afterLoss || unique
 }
 
 // maxIdle returns the longest that the attempt's connection may have been idle, or 0 for no limit.
-func (a *attempt) maxIdle() time.Duration {
-	if a.repeatable {
+func (a *podAttempt) maxIdle() time.Duration {
+	if a.terms.repeatable {
 		return 0
 	}
 	return http1.SafeIdle
@@ -35,11 +35,11 @@ func (a *attempt) maxIdle() time.Duration {
 
 // lostKeptConn reports whether a failed round trip should be retried on a new connection to the
 // same pod. Such a retry counts against neither the pod nor the retry budgets.
-func (a *attempt) lostKeptConn() bool {
-	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || a.connection != keptConn || a.first.Load() != 0 {
+func (a *podAttempt) lostKeptConn() bool {
+	if a.x.cause() != nil || a.cancelCause() != nil || !a.usesKeepAlive() || a.wire.connection != keptConn || a.first.Load() != 0 {
 		return false
 	}
-	harmless := a.repeatable || a.x.in.Method == http.MethodGet
+	harmless := a.terms.repeatable || a.x.in.Method == http.MethodGet
 	closedAtOnce := harmless && a.x.proxy.opts.Now().Sub(a.begun) < quickClose
 	return a.nothingWritten() || closedAtOnce
 }

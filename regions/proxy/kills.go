@@ -39,10 +39,7 @@ func parseKills(text string) int {
 }
 
 // reportedKills returns the count that the attempt's region has reported.
-func (a *attempt) reportedKills() int {
-	if a.kind != retry.Peer && a.kind != retry.Region {
-		return 0
-	}
+func (a *remoteAttempt) reportedKills() int {
 	var message string
 	if podErr, ok := errors.AsType[*resume.PodError](a.bodyErr); ok {
 		message = podErr.Text
@@ -51,6 +48,13 @@ func (a *attempt) reportedKills() int {
 	}
 	_, count, _ := strings.Cut(message, killsMark)
 	return max(a.kills, parseKills(count))
+}
+
+// shareKill tells another region that a pod has died with the request.
+func (x *exchange) shareKill(h http.Header) {
+	if x.policy.Wary() {
+		h.Set(killsHeader, "1")
+	}
 }
 
 // reportKills adds the count to the headers of an error response.

@@ -6,22 +6,22 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
-// outlivesClient reports whether the pod would keep working on the request after a
-// disconnect. The end of its response is then the only sign that the slot is free.
-func (a *attempt) outlivesClient() bool {
+// Some engines keep working on a request after a disconnect. The end of the response is then the only sign that the slot
+// is free.
+
+// startsWork reports whether such an engine would go on with the request.
+func (a *podAttempt) startsWork() bool {
 	x := a.x
-	return a.dest.Pod != nil && x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost &&
-		engine.Named(x.proxy.opts.Engine(a.dest.PodID())).IgnoresDisconnect
+	return x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost
 }
 
 // roundTripDetached sends a request whose context does not end with the client's.
 // The call and reads of the body return when the client's context ends, while a
 // goroutine reads the response to its end and then closes a.finished.
-func (a *attempt) roundTripDetached(to link.Target, req *http.Request) (*http.Response, error) {
+func (a *podAttempt) roundTripDetached(to link.Target, req *http.Request) (*http.Response, error) {
 	type result struct {
 		res *http.Response
 		err error
@@ -51,17 +51,18 @@ func (a *attempt) roundTripDetached(to link.Target, req *http.Request) (*http.Re
 		return got.res, got.err
 	case <-client.Done():
 	}
-	if !a.delivered.Load() { // the request was not fully sent, so the pod cannot have started it
+	if !a.wire.delivered.Load() { // the request was not fully sent, so the pod cannot have started it
 		a.stop(context.Cause(client))
 		<-finished
 	}
 	return nil, context.Cause(client)
 }
 
-// linger waits until the pod has finished a request whose client has disconnected. It gives up if
+// linger releases a request whose client has disconnected, once the pod has finished it. It gives up if
 // Limits.FirstByte (the time allowed for a whole unstreamed response) passes, the pod leaves
 // rotation, or the proxy shuts down.
-func (a *attempt) linger() {
+func (a *podAttempt) linger(outcome regions.Outcome) {
+	defer a.release(outcome)
 	a.lingering.Store(true)
 	a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)
 	defer context.AfterFunc(a.x.proxy.dismissed, func() { a.stop(errShuttingDown) })()

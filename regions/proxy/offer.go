@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 )
@@ -19,31 +18,20 @@ func (a *attempt) fingerprint() regions.Fingerprint {
 	return a.dest.Fingerprint()
 }
 
-// engineName returns the name of the engine that serves the attempt. known is false for a region that made no offer.
-func (a *attempt) engineName() (name string, known bool) {
-	if a.dest.Pod != nil {
-		return a.x.proxy.opts.Engine(a.dest.PodID()), true
-	}
-	if o := a.offer.Load(); o != nil {
-		return o.Engine, true
-	}
-	return "", false
-}
+// needsOffer reports whether this proxy or its caller may continue the response elsewhere.
+func (x *exchange) needsOffer() bool { return x.stream != nil || x.wantsOffer() }
 
-// askForOffer adds the header to a request for another region. A peer learns the weights of a continuation from the
-// spillover token instead. A client's proxy always sends it, to show that it can move the request.
-func (a *attempt) askForOffer(h http.Header) {
-	switch x := a.x; {
-	case x.stream == nil && !x.wantsOffer() && a.kind != retry.Region:
-	case x.fleet != nil && x.req.Same != (regions.Fingerprint{}):
-		h.Set(offer.Header, x.continued.String())
-	default:
+// askFleetForOffer asks a region of the Fleet for its offer, and names the weights that a continuation needs.
+func (x *exchange) askFleetForOffer(h http.Header) {
+	if x.req.Same == (regions.Fingerprint{}) {
 		h.Set(offer.Header, offer.Ask)
+		return
 	}
+	h.Set(offer.Header, x.continued.String())
 }
 
 // takeOffer records and removes the offer in another region's response.
-func (a *attempt) takeOffer(h http.Header) {
+func (a *remoteAttempt) takeOffer(h http.Header) {
 	if o := offer.Parse(h.Get(offer.Header)); o != (offer.Offer{}) {
 		a.offer.Store(&o)
 	}
@@ -60,7 +48,7 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 		return
 	}
 	o := offer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}
-	o.Engine, _ = a.engineName()
+	o.Engine, _ = a.to.engineName()
 	if x.stream != nil && x.stream.openai != nil {
 		o.PromptTokens = int(x.stream.openai.Usage().Input)
 		o.Measures, o.Measured = true, x.stream.openai.Measurement()

@@ -80,12 +80,12 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, a.lost(err)
 	case errors.Is(err, errDraining):
-		a.observe(regions.SawClosed, took)
+		a.to.observe(regions.SawClosed, took)
 		fallthrough
 	case errors.Is(err, link.ErrNotBegun):
 		a.cause = retry.NotBegun
 		return regions.EndNotStarted, a.lost(err)
-	case errors.Is(err, errUnfit) && a.lastPeerLacksPort():
+	case errors.Is(err, errNoPortAnywhere):
 		return regions.EndFailed, noPortError(&a.x.req) // EndNotStarted would mark the region as full
 	case errors.Is(err, errUnfit):
 		a.cause = retry.Unfit
@@ -98,25 +98,25 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		return regions.EndTimeout, a.lost(err)
 	case errors.Is(err, vigil.ErrAbandoned): // nothing to report: the pod is already out of rotation
 		a.cause = retry.Stalled
-	case a.connection == noConn && link.Scarce(err):
+	case a.wire.connection == noConn && link.Scarce(err):
 		return regions.EndNotStarted, fmt.Errorf("%w: %w", errLocalResources, err)
-	case a.connection == noConn && link.TimedOut(err):
+	case a.wire.connection == noConn && link.TimedOut(err):
 		a.cause = retry.Unreached
-		a.observe(regions.SawTimeout, took)
+		a.to.observe(regions.SawTimeout, took)
 		err = fmt.Errorf("%w: %w", errNoConnection, err)
-	case a.connection == noConn:
+	case a.wire.connection == noConn:
 		a.cause = retry.Lost
-		a.observe(regions.SawRefused, took)
-	case a.mayBeRejected():
+		a.to.observe(regions.SawRefused, took)
+	case a.to.mayBeRejected():
 		a.cause = retry.Aborted
-		a.observe(regions.SawAborted, took)
+		a.to.observe(regions.SawAborted, took)
 		err = fmt.Errorf("%w: %w", errAborted, err)
-	case a.connection == newConn && a.first.Load() == 0 && took < quickClose:
+	case a.wire.connection == newConn && a.first.Load() == 0 && took < quickClose:
 		a.cause = retry.Lost
-		a.observe(regions.SawClosed, took)
+		a.to.observe(regions.SawClosed, took)
 	default:
 		a.cause = retry.Lost
-		a.observe(regions.SawLost, took)
+		a.to.observe(regions.SawLost, took)
 	}
 	return regions.EndPodLost, a.lost(err)
 }
@@ -126,7 +126,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 // half of that time. Otherwise the queue, the client or another pod used up the
 // time.
 func (a *attempt) classifyTimeout(took time.Duration) regions.End {
-	if a.whole && 2*took >= a.x.limits.Total {
+	if a.terms.whole && 2*took >= a.x.limits.Total {
 		return regions.EndTimeout
 	}
 	return regions.EndOverdue
@@ -158,13 +158,13 @@ func (a *attempt) classifyEnd() regions.End {
 		return regions.EndOverdue
 	case a.bodyErr == nil, errors.Is(a.bodyErr, errOvertaken), a.x.w.Failed() != nil, a.x.cause() != nil, a.x.body.Failure() != nil:
 		return regions.EndClientGone
-	case a.mayBeRejected(), a.leftUnfinished():
+	case a.to.mayBeRejected(), a.to.leftUnfinished():
 		a.cause = retry.Aborted
-		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		a.to.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	default:
 		a.cause = retry.Lost
-		a.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
+		a.to.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	}
 }

@@ -37,7 +37,7 @@ func (a *attempt) peerMakesCopies() bool {
 
 // peerNeedsCopy reports whether the attempt's region has demanded a copy, or may be unable to.
 func (a *attempt) peerNeedsCopy() bool {
-	return a.departure.Load() == copyDemanded || a.peerLink.Load().IsSilent()
+	return a.departure.Load() == copyDemanded || a.wire.peerLink.Load().IsSilent()
 }
 
 // isPeersCopy reports whether the request is another region's copy. One that has output has won, and is a copy no more.
@@ -48,10 +48,10 @@ func (a *attempt) isPeersCopy() bool {
 // demandCopy asks the region that the request came from for a copy, once.
 func (a *attempt) demandCopy(now time.Time) {
 	x := a.x
-	if x.req.From == "" || x.in.Header.Get(copyHeader) == "" || a.demanded {
+	if x.req.From == "" || x.in.Header.Get(copyHeader) == "" || a.copies.demanded {
 		return
 	}
-	a.demanded = true
+	a.copies.demanded = true
 	a.countCopy(now, 0)
 	go func() { // the write may block
 		if !x.beat.comment(copyDemand) {
@@ -65,20 +65,4 @@ func (a *attempt) hearComment(p []byte) {
 	if a.dest.Region != nil && bytes.Contains(p, []byte(copyDemand)) {
 		a.departure.CompareAndSwap(staying, copyDemanded)
 	}
-}
-
-// hear1xx notes a peer's demand for a copy or its report on the request's turn, and relays any other informational response.
-func (a *attempt) hear1xx(status int, h http.Header) {
-	switch {
-	case h[copyHeader] == nil && h[turnHeader] == nil:
-		a.x.relay1xx(status, h)
-		return
-	case a.dest.Region == nil:
-		return
-	case h[turnHeader] != nil:
-		a.hearTurn(h.Get(turnHeader))
-	default:
-		a.departure.CompareAndSwap(staying, copyDemanded)
-	}
-	a.first.Store(0) // the client has none of it
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
@@ -13,34 +15,62 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// observe reports a passive health observation. It does nothing for a peer region.
-func (a *attempt) observe(s regions.Sight, took time.Duration) {
-	if a.dest.Pod != nil {
-		a.x.proxy.opts.Observe(regions.Observation{Pod: a.dest.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+// This file has the [evidence] of a pod.
+
+func (a *podAttempt) condition(now time.Time) evict.Destination {
+	at := a.dest.Pod.Condition(now)
+	if a.router != nil {
+		at.Kind = evict.Router
+	}
+	if at.Health == evict.Unanswering && !at.Redundant {
+		at.Redundant = a.x.proxy.places.CanMove(now, regions.Request{Model: a.x.req.Model}, pool.Stall{}, false)
+	}
+	return at
+}
+
+func (a *podAttempt) engineName() (name string, known bool) {
+	return a.x.proxy.opts.Engine(a.dest.PodID()), true
+}
+
+func (a *podAttempt) findFate() retry.Fate {
+	switch {
+	case a.x.isDead(a.dest.Pod):
+		for _, earlier := range a.x.policy.FailedOn() { // an earlier pod may have been dying when it was checked
+			a.x.isDead(earlier)
+		}
+		return retry.Dead
+	case a.podIsPaused():
+		return retry.Paused
+	default:
+		return retry.Alive
 	}
 }
 
+func (*podAttempt) reportedKills() int { return 0 }
+
+// observe reports a passive health observation.
+func (a *podAttempt) observe(s regions.Sight, took time.Duration) {
+	a.x.proxy.opts.Observe(regions.Observation{Pod: a.dest.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+}
+
 // podIsDead reports whether the attempt's pod is down.
-func (a *attempt) podIsDead() bool {
-	if !a.kind.Local() {
-		return false
-	}
+func (a *podAttempt) podIsDead() bool {
 	a.checkHealth()
 	return a.dest.Pod.Lost()
 }
 
 // podIsPaused reports whether the attempt's pod may yet go on with its requests.
-func (a *attempt) podIsPaused() bool {
-	return a.kind.Local() && a.dest.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
+func (a *podAttempt) podIsPaused() bool {
+	return a.dest.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
 }
 
 // mayBeRejected reports whether the engine may have closed the connection to reject the request. If so,
 // the failure counts against the pod only if a probe fails or the same request succeeds on another pod.
 // A close before the response status can be a rejection only on OpenAI-compatible servers. On Triton's
 // KServe HTTP port, it means that the pod is draining or dead.
-func (a *attempt) mayBeRejected() bool {
+func (a *podAttempt) mayBeRejected() bool {
 	switch {
-	case a.dest.Pod == nil, a.x.req.Frontend == regions.GRPC:
+	case a.x.req.Frontend == regions.GRPC:
 		return false
 	case !a.answered():
 		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
@@ -53,8 +83,8 @@ func (a *attempt) mayBeRejected() bool {
 
 // leftUnfinished reports whether the pod has ended a stream in good order but without its final event, as its engine
 // does for some prompts.
-func (a *attempt) leftUnfinished() bool {
-	if a.dest.Pod == nil || !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
+func (a *podAttempt) leftUnfinished() bool {
+	if !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
 		return false
 	}
 	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).LeavesUnfinished

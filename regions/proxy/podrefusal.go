@@ -23,7 +23,7 @@ var (
 
 // hasUnloadedModel reports whether Triton has rejected the request because its model is not loaded, so that nothing ran.
 // The whole message must match: one about a step of an ensemble may follow steps that did run.
-func (a *attempt) hasUnloadedModel(res *http.Response) bool {
+func (a *podAttempt) hasUnloadedModel(res *http.Response) bool {
 	var message string
 	switch {
 	case a.x.unaryCall():
@@ -62,7 +62,7 @@ func isBusy(message string) bool {
 
 // refusal returns how a pod's response says that it had no room, or retry.Final if it does not. It also notes a router's
 // 404 that may be its own failure.
-func (a *attempt) refusal(res *http.Response) retry.Cause {
+func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 	x := a.x
 	if a.cause == retry.Busy { // see checkGRPCResponse
 		message := statusMessage(res.Header)
@@ -72,7 +72,7 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 		}
 		return retry.Busy
 	}
-	if res.StatusCode == http.StatusNotFound && a.kind == retry.Router && !x.req.Aside && a.router().ForgetsModels {
+	if res.StatusCode == http.StatusNotFound && a.router != nil && !x.req.Aside && a.router.ForgetsModels {
 		a.note(toldError) // its last worker may just have left
 	}
 	if res.StatusCode == http.StatusBadRequest && x.in.URL.Path == responsesPath {
@@ -105,7 +105,7 @@ func (a *attempt) refusal(res *http.Response) retry.Cause {
 }
 
 // restoreStatus corrects the status of a response in which SGLang reports its full queue as an invalid request.
-func (a *attempt) restoreStatus(res *http.Response) {
+func (a *podAttempt) restoreStatus(res *http.Response) {
 	text, _ := peekError(res) // a partial body does not parse
 	if podErr := resume.ParsePodError(text); podErr != nil && podErr.Code == http.StatusServiceUnavailable {
 		a.status, res.StatusCode = podErr.Code, podErr.Code

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -14,11 +13,9 @@ import (
 
 // notePodWait adds an attempt that has ended to its pod's history. If its client has left before any output, the
 // request's account learns how long it had waited inside the pod.
-func (a *attempt) notePodWait(outcome *regions.Outcome) {
+func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
 	x, f := a.x, &a.x.proxy.inFlight
-	waitedInPeer := a.turn.place.Load() == presumedWaiting && !x.produced
-	x.account.PodWait = meter.PodWait{Only: waitedInPeer, Presumed: waitedInPeer}
-	if !a.takesTurnInPod() {
+	if a.router != nil || !a.takesTurnInPod() {
 		return
 	}
 	r := podqueue.Request{Sent: a.begun, Ended: a.begun.Add(outcome.Took)}
@@ -33,22 +30,22 @@ func (a *attempt) notePodWait(outcome *regions.Outcome) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	history := f.historyLocked(a.seat())
+	history := f.historyLocked(a.seat)
 	if showsWidth {
 		history.Widen(r, f.othersLocked(a))
 	}
 	history.End(r)
 	if !a.detached {
-		delete(f.at[a.seat()], a) // at once, so that it is never both held and in the history
+		delete(f.at[a.seat], &a.attempt) // at once, so that it is never both held and in the history
 	}
 }
 
-func (a *attempt) podIsSerial() bool {
+func (a *podAttempt) podIsSerial() bool {
 	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Serial
 }
 
 // podWidth returns how many requests the pod runs at once while it holds r, or 0 if that is unknown.
-func (a *attempt) podWidth(r podqueue.Request) (width int, presumed bool) {
+func (a *podAttempt) podWidth(r podqueue.Request) (width int, presumed bool) {
 	facts, configured := a.dest.Pod.Facts()
 	if width := podqueue.ReportedWidth(&facts, r); width > 0 || !a.podIsSerial() {
 		return width, false
@@ -56,16 +53,16 @@ func (a *attempt) podWidth(r podqueue.Request) (width int, presumed bool) {
 	f := &a.x.proxy.inFlight
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return max(configured, f.historyLocked(a.seat()).Width(r.Ended)), true
+	return max(configured, f.historyLocked(a.seat).Width(r.Ended)), true
 }
 
 // podWait returns how long an attempt without output has waited inside its pod. It is safe for any goroutine.
-func (a *attempt) podWait(r podqueue.Request) meter.PodWait {
+func (a *podAttempt) podWait(r podqueue.Request) meter.PodWait {
 	width, presumed := a.podWidth(r)
 	f := &a.x.proxy.inFlight
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	took, only := f.historyLocked(a.seat()).Wait(r, f.othersLocked(a), width)
+	took, only := f.historyLocked(a.seat).Wait(r, f.othersLocked(a), width)
 	return meter.PodWait{Took: took, Only: only, Presumed: presumed}
 }
 
@@ -73,17 +70,17 @@ func (a *attempt) podWait(r podqueue.Request) meter.PodWait {
 const podTurnEvery = 100 * time.Millisecond
 
 // reportPodTurn tells the region that bills the request when the pod starts it. That region cannot ask once its client has left.
-func (a *attempt) reportPodTurn() {
+func (a *podAttempt) reportPodTurn() {
 	x := a.x
 	if !x.turn.granted {
 		return
 	}
 	var width int
 	var presumed bool
-	if a.kind == retry.Pod && !a.detached {
+	if a.router == nil && !a.detached {
 		width, presumed = a.podWidth(podqueue.Request{Sent: a.begun, Ended: a.begun})
 	}
-	if width == 0 || x.proxy.inFlight.count(a.seat()) <= width {
+	if width == 0 || x.proxy.inFlight.count(a.seat) <= width {
 		x.reportTurn(turnStarted)
 		return
 	}
@@ -99,7 +96,7 @@ func (a *attempt) reportPodTurn() {
 	}
 }
 
-func (a *attempt) awaitPodTurn(ctx context.Context) {
+func (a *podAttempt) awaitPodTurn(ctx context.Context) {
 	for waits := true; waits; {
 		select {
 		case <-ctx.Done():
@@ -111,9 +108,9 @@ func (a *attempt) awaitPodTurn(ctx context.Context) {
 	a.x.reportTurn(turnStarted)
 }
 
-// takesTurnInPod reports whether the attempt is one request in the line of one engine. It is safe for any goroutine.
+// takesTurnInPod reports whether an attempt at an engine is one request in its line. It is safe for any goroutine.
 func (a *attempt) takesTurnInPod() bool {
-	return a.kind == retry.Pod && !a.bound && a.load == nil && a.delivered.Load()
+	return !a.terms.bound && a.grpc.load == nil && a.wire.delivered.Load()
 }
 
 func (f *inFlight) historyLocked(at regions.Seat) *podqueue.History {
@@ -127,10 +124,10 @@ func (f *inFlight) historyLocked(at regions.Seat) *podqueue.History {
 }
 
 // othersLocked returns the other requests that an attempt's pod holds for the model.
-func (f *inFlight) othersLocked(a *attempt) (held []podqueue.Request) {
-	for other := range f.at[a.seat()] {
+func (f *inFlight) othersLocked(a *podAttempt) (held []podqueue.Request) {
+	for other := range f.at[a.seat] {
 		isComplete := other.answered() && !other.readsEvents() // only its client is slow
-		if other == a || isComplete || !other.takesTurnInPod() {
+		if other == &a.attempt || isComplete || !other.takesTurnInPod() {
 			continue
 		}
 		r := podqueue.Request{Sent: other.begun}

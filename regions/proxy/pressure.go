@@ -66,7 +66,7 @@ func (p *Proxy) isGone(f pressure.FailingPod) bool {
 }
 
 // recordWait records how long the client has waited for a pod's first output. Low priority waits by choice.
-func (a *attempt) recordWait() {
+func (a *podAttempt) recordWait() {
 	x := a.x
 	if a.resuming || x.req.Class == regions.ClassLow {
 		return

@@ -5,10 +5,10 @@
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
 //   - retry.go: the retry loop. The rules are in internal/retry.
+//   - choose.go: queueing for a pod, or spilling over by one hop. fleet.go chooses for a client's own proxy.
+//   - destination.go, attempt.go: the phases of one attempt. The to_*.go files implement them for each destination.
+//   - outcome.go, cause.go, settle.go: classifying an attempt's end, and reporting it exactly once.
 //   - evict.go, copy.go, move.go: requests whose destination is silent, or is about to be stopped.
-//   - destination.go: queueing for a pod, or spilling over by one hop.
-//   - fleet.go: running beside a client, with whole regions as the destinations.
-//   - attempt.go, upstream.go, outcome.go, cause.go: sending once, and reporting the outcome exactly once.
 //   - relay.go, headers.go: copying the response to the client.
 //   - stream.go, resume.go: relaying a stream, and continuing it on another pod. follow.go is the loop
 //     that most tokens take.

@@ -44,7 +44,7 @@ func (s *stream) resumeOrFail() {
 			return
 		}
 		s.settleCut(a)
-		if a.copy != nil && s.goOnWithCopy(a) {
+		if a.copies.latest != nil && s.goOnWithCopy(a) {
 			return
 		}
 		out, err := s.prepareContinuation(a)
@@ -197,12 +197,13 @@ func (s *stream) countResume(from *attempt) {
 // interrupted the stream, and why is the reason that the stream was not
 // resumed.
 func (s *stream) endWithError(cut, why error) {
+	message := interruptionMessage(cut)
 	if s.x.fleet != nil {
 		cut = regionError{cut}
-	}
-	message := interruptionMessage(cut)
-	if refused, ok := errors.AsType[*resume.RefusalError](why); ok && s.x.fleet != nil {
-		message += "; " + refused.Error()
+		message = interruptionMessage(cut)
+		if refused, ok := errors.AsType[*resume.RefusalError](why); ok {
+			message += "; " + refused.Error()
+		}
 	}
 	callerDecides := errors.Is(why, errNoDestination) || errors.Is(why, resume.ErrSpent) || s.x.policy.Kills() >= retry.MaxKills
 	if callerDecides && s.x.wantsOffer() {
@@ -252,7 +253,7 @@ func interruptionMessage(cut error) string {
 // supports resumption.
 func (s *stream) noteEngine() {
 	x := s.x
-	name, known := x.current.engineName()
+	name, known := x.current.to.engineName()
 	if s.openai == nil || !known {
 		return
 	}

@@ -39,7 +39,7 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 			end, err = a.classifyFailure(err)
 			a.settle(end)
 		}
-		if a.copy != nil && (err != nil || a.classifyResponse() != regions.EndServed || !a.outrunCopy()) {
+		if a.copies.latest != nil && (err != nil || a.classifyResponse() != regions.EndServed || !a.outrunCopy()) {
 			if c, adopted := a.yieldToCopy(err); adopted {
 				x.countRetry()
 				a, res, err = x.current, c.res, nil
@@ -114,7 +114,7 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 		return step
 	}
 	if step.Distrust {
-		a.observe(regions.SawAborted, x.proxy.opts.Now().Sub(a.begun))
+		a.to.observe(regions.SawAborted, x.proxy.opts.Now().Sub(a.begun))
 		x.proxy.opts.Pool.Suspect(x.req.Model)
 	}
 	switch {
@@ -131,9 +131,9 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 
 // result describes the attempt, which has got as far as stage.
 func (a *attempt) result(stage retry.Stage) retry.Result {
-	r := retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.connection == keptConn}
+	r := retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.wire.connection == keptConn}
 	if a.cause != retry.Final {
-		r.Flowed, r.Kills = a.flowed, a.reportedKills()
+		r.Flowed, r.Kills = a.flowed, a.to.reportedKills()
 	}
 	return r
 }
@@ -154,7 +154,7 @@ func (a *attempt) reached() retry.Stage {
 
 func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	held := time.Duration(a.hold.Load()) == vigil.Forever && !a.answered()
-	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.whole, Held: held}
+	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
 		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id regions.ID) bool {
 			return id != a.dest.Region.Region() && !slices.Contains(x.req.Not, id)
@@ -173,7 +173,7 @@ func (a *attempt) streamState() retry.Stream {
 // rerun returns when the request may be sent again.
 func (a *attempt) rerun() retry.Rerun {
 	switch x := a.x; {
-	case a.repeatable:
+	case a.terms.repeatable:
 		return retry.Always
 	case !a.sent.Whole() && !x.body.Intact():
 		return retry.Never
@@ -188,28 +188,14 @@ func (a *attempt) rerun() retry.Rerun {
 
 // checkHealth finds out what has become of the attempt's destination. It checks only once.
 func (a *attempt) checkHealth() {
-	x := a.x
-	if a.fate != retry.Unchecked {
-		return
-	}
-	a.fate = retry.Alive
-	switch {
-	case a.kind == retry.Region && x.fleet.Lost(x.ctx, a.dest.Region.Region()):
-		a.fate = retry.Dead
-	case !a.kind.Local():
-	case x.isDead(a.dest.Pod):
-		a.fate = retry.Dead
-		for _, earlier := range x.policy.FailedOn() { // it may have been dying when it was checked
-			x.isDead(earlier)
-		}
-	case a.podIsPaused():
-		a.fate = retry.Paused
+	if a.fate == retry.Unchecked {
+		a.fate = a.to.findFate()
 	}
 }
 
 // explain returns the client's error for an attempt that is not retried. A dead pod has not rejected the request.
 func (a *attempt) explain(err error) error {
-	if errors.Is(err, errAborted) && a.podIsDead() {
+	if errors.Is(err, errAborted) && a.to.podIsDead() {
 		return a.lost(errPodDied)
 	}
 	return err

@@ -14,8 +14,8 @@ import (
 // attempt, because a model's pods may differ in it.
 
 // ownName returns the destination's name for the request's model, or "" if the request already has it.
-func (a *attempt) ownName() string {
-	if a.dest.Pod == nil || a.x.req.Adapter != "" {
+func (a *podAttempt) ownName() string {
+	if a.x.req.Adapter != "" {
 		return ""
 	}
 	if pod := a.dest.Pod.Pod(); pod.ServeAs == a.x.req.Model && pod.OwnName != pod.ServeAs {
@@ -25,7 +25,7 @@ func (a *attempt) ownName() string {
 }
 
 // renameInPath replaces the model in a KServe path, which may follow the pod's prefix.
-func (a *attempt) renameInPath(u *url.URL) {
+func (a *podAttempt) renameInPath(u *url.URL) {
 	const models = "/v2/models/"
 	if own := a.ownName(); own != "" {
 		if rest, ok := strings.CutPrefix(a.x.path, models+string(a.x.req.Model)); ok {
@@ -35,7 +35,7 @@ func (a *attempt) renameInPath(u *url.URL) {
 }
 
 // withOwnName returns the body to send to the destination.
-func (a *attempt) withOwnName(body payload) payload {
+func (a *podAttempt) withOwnName(body payload) payload {
 	own := a.ownName()
 	if own == "" || a.x.req.Frontend == regions.HTTP || body.Length() == 0 {
 		return body

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
@@ -37,54 +36,39 @@ func (a *attempt) settle(end regions.End) {
 	}
 	x.account.Queue += usage.Duration(a.turn.waited.Load())
 	a.addCacheReport(&outcome)
-	a.addToAccount(&outcome)
-	a.reportWork(now, outcome)
-	peerLacks := a.kind == retry.Peer && slices.Contains([]retry.Cause{retry.TooLong, retry.NoState}, a.cause)
-	if a.cause == retry.Aborted || a.cause == retry.Unfit || peerLacks {
-		// The request itself may be at fault, or may need an API that the region lacks, so do not
-		// count the failure against the pod or region.
-		outcome.End = regions.EndFailed
-	}
-	if a.finished != nil && (end == regions.EndClientGone || end == regions.EndOverdue) {
-		go func() {
-			a.linger()
-			a.release(outcome)
-		}()
-		return
-	}
-	a.compareWithPeers(now, end)
-	if end.Resumable() && !a.nothingWritten() {
-		x.search.Ran(outcome.Took, a.hasOutput())
-		x.search.Failed(a.dest, end, a.hasOutput())
-		if a.leftUnfinished() {
-			x.search.Unfinished()
-		}
-	}
-	a.release(outcome)
+	a.to.finish(now, outcome)
 }
 
-// release cancels the upstream request and frees its slot.
-func (a *attempt) release(outcome regions.Outcome) {
-	x := a.x
-	if a.stop != nil {
-		a.watchdog.Rest()
-		if !a.halfClosed {
-			a.stop(nil)
-		}
-		x.proxy.inFlight.end(a)
-	}
-	if a.load != nil {
-		a.releaseStream(outcome)
+// recordLoss tells the search if the destination has lost a request that it had received.
+func (a *attempt) recordLoss(outcome *regions.Outcome) {
+	if !outcome.End.Resumable() || a.nothingWritten() {
 		return
 	}
-	x.count(-1)
-	now := x.proxy.opts.Now()
-	a.dest.Done(now, outcome)
-	if x.req.From != "" && a.dest.Pod != nil {
-		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
+	search := &a.x.search
+	search.Ran(outcome.Took, a.hasOutput())
+	search.Failed(a.dest, outcome.End, a.hasOutput())
+	if a.to.leftUnfinished() {
+		search.Unfinished()
 	}
-	if a.dest.Region != nil {
-		x.proxy.admission.Free(x.req.Model)
+}
+
+// excused returns the outcome that counts against the destination. The destination is not blamed if the request itself may
+// be at fault, or needs an API that the destination lacks.
+func (a *attempt) excused(outcome regions.Outcome) regions.Outcome {
+	if a.cause == retry.Aborted || a.cause == retry.Unfit {
+		outcome.End = regions.EndFailed
 	}
-	x.series().inFlight.Dec()
+	return outcome
+}
+
+// hangUp cancels the request to the destination, if it was sent.
+func (a *attempt) hangUp() {
+	if a.stop == nil {
+		return
+	}
+	a.watchdog.Rest()
+	if !a.grpc.halfClosed {
+		a.stop(nil)
+	}
+	a.x.proxy.inFlight.end(a)
 }

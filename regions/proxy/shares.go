@@ -16,7 +16,7 @@ func (x *exchange) count(by int) {
 // reportWork tells the queue how much of an attempt's time its tokens account for.
 func (a *attempt) reportWork(now time.Time, out regions.Outcome) {
 	x := a.x
-	if x.fleet != nil || x.req.Aside || out.Took < notableWait {
+	if x.req.Aside || out.Took < notableWait {
 		return
 	}
 	var generated int64

@@ -103,7 +103,7 @@ func (s *stream) use(a answer.Answer) {
 	switch {
 	case s.openai != nil:
 		s.openai = a.(*answer.Events)
-		s.openai.PodFailed = func() bool { return s.x.current.podIsDead() }
+		s.openai.PodFailed = func() bool { return s.x.current.to.podIsDead() }
 	case s.object != nil:
 		s.object = a.(*answer.Object)
 	}
@@ -224,7 +224,7 @@ func (s *stream) hasComments() bool {
 // can be resumed, or it cannot be retried and the client should see the error.
 func (s *stream) opensWithError() bool {
 	_, isPodErr := errors.AsType[*resume.PodError](s.cut)
-	return isPodErr && (s.movable(s.x.current) || !s.x.current.repeatable)
+	return isPodErr && (s.movable(s.x.current) || !s.x.current.terms.repeatable)
 }
 
 // next returns the next bytes for the client, resuming the stream if necessary. They are valid until the

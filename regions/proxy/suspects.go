@@ -43,9 +43,9 @@ func (x *exchange) hasPodBesides(these []regions.PodID) bool {
 }
 
 // compareWithPeers records how the attempt has ended.
-func (a *attempt) compareWithPeers(now time.Time, end regions.End) {
+func (a *podAttempt) compareWithPeers(now time.Time, end regions.End) {
 	switch x := a.x; {
-	case a.dest.Pod == nil, x.req.Aside:
+	case x.req.Aside:
 	case a.hasUnexplainedError(end):
 		x.proxy.suspects.Erred(now, x.requestOn(a.dest.PodID(), a.begun), attemptPool{a})
 	case x.proxy.suspects.Any() && end == regions.EndServed && a.hasOutput():
@@ -54,7 +54,7 @@ func (a *attempt) compareWithPeers(now time.Time, end regions.End) {
 }
 
 // hasUnexplainedError reports whether the attempt has ended with an error that may be the pod's, and is never retried.
-func (a *attempt) hasUnexplainedError(end regions.End) bool {
+func (a *podAttempt) hasUnexplainedError(end regions.End) bool {
 	switch x := a.x; {
 	case x.duplex(), a.res == nil:
 		return false
@@ -69,7 +69,7 @@ func (a *attempt) hasUnexplainedError(end regions.End) bool {
 }
 
 // attemptPool implements [suspect.Pool].
-type attemptPool struct{ a *attempt }
+type attemptPool struct{ a *podAttempt }
 
 func (p attemptPool) HasOther(than []regions.PodID) bool { return p.a.x.hasPodBesides(than) }
 

@@ -1,9 +1,130 @@
 package proxy
 
 import (
+	"errors"
+	"net"
 	"net/http"
 	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
+
+// peerAttempt is an attempt at the gateway of another region, to which the request spills over.
+//
+// Three places give the cause for which such an attempt is retried: check for a peer that has not started the request,
+// causeOf for its other responses, and classifyFailure in outcome.go for a lost connection.
+type peerAttempt struct{ remoteAttempt }
+
+func newPeerAttempt(x *exchange, at place.Place, body payload) *attempt {
+	a := new(peerAttempt)
+	a.initRemote(a, retry.Peer, x, at, body)
+	a.expectTurn()
+	return &a.attempt
+}
+
+func (a *peerAttempt) prepare(out *http.Request) {
+	x := a.x
+	a.askGatewayForUsage()
+	out.Header = x.outboundHeader(x.isForbiddenControl)
+	out.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.region, x.req))
+	if x.needsOffer() {
+		out.Header.Set(offer.Header, offer.Ask) // the spillover token names the weights of a continuation
+	}
+	choice := x.toolCalls()
+	if choice != "" { // the peer can then generate a cut call again by itself
+		out.Header.Set(toolCallsHeader, choice)
+	}
+	a.askForTurn(out.Header)
+	x.shareCopy(out.Header)
+	a.askPeerForUsage(out.Header)
+	x.shareKill(out.Header)
+}
+
+func (a *peerAttempt) send(target link.Target, out *http.Request) (*http.Response, error) {
+	return a.sendToGateway(target, out, peerTrace{a.trace()})
+}
+
+// peerTrace also keeps the link whose pings show that the peer is reachable.
+type peerTrace struct{ remoteTrace }
+
+func (t peerTrace) GotConn(conn net.Conn, reused bool) {
+	t.remoteTrace.GotConn(conn, reused)
+	t.a.wire.peerLink.Store(outage.LinkOf(conn))
+}
+
+func (a *peerAttempt) check(res *http.Response) error {
+	notStarted := res.Header.Get(NotStartedHeader)
+	reason := res.Header.Get(ReasonHeader)
+	willNeverServe := reason == pool.NoPort.String() || reason == stalledReason
+	switch {
+	case a.turn.limit > 0 && notStarted == turnOver:
+		return a.x.queueRefusal(res.Header)
+	case a.turn.limit > 0 && reason == pool.UnknownModel.String():
+		return errNoRoom // the peer has restarted, or this region is about to learn that the model is gone
+	case notStarted != "" && willNeverServe:
+		return a.unfit()
+	case notStarted != "":
+		return errNoRoom
+	case a.x.req.Engine != "" && lacksRoute(res): // the peer runs an earlier release
+		a.status = http.StatusNotImplemented
+		return a.unfit()
+	case rejectedByGateway(res) && a.x.hasLocalPods():
+		// The peer lacks the model, or has other limits. The local pods may still serve the request.
+		return a.unfit()
+	case a.x.req.Frontend == regions.GRPC:
+		shortenStatus(res.Header)
+	}
+	return nil
+}
+
+func (a *peerAttempt) causeOf(res *http.Response) retry.Cause {
+	switch {
+	case res.Header.Get(ReasonHeader) != "":
+		return gatewayCause(res.Header)
+	case a.needsLargerContext(res):
+		return retry.TooLong
+	default:
+		return a.engineCause(res)
+	}
+}
+
+func (a *peerAttempt) finish(now time.Time, outcome regions.Outcome) {
+	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText()})
+	a.reportWork(now, outcome)
+	a.recordLoss(&outcome)
+	if a.cause == retry.TooLong || a.cause == retry.NoState {
+		outcome.End = regions.EndFailed // EndNotStarted would mark the peer as full
+	}
+	a.release(a.excused(outcome))
+}
+
+func (a *peerAttempt) condition(now time.Time) evict.Destination {
+	health, isKnown := a.x.proxy.healthOf(a.region, a.x.req.Model)
+	if !isKnown || a.peerNeedsCopy() {
+		return a.remoteAttempt.condition(now)
+	}
+	return evict.Destination{Kind: evict.Peer, Health: health}
+}
+
+// errNoPortAnywhere is the error of the last peer that could have served the request's API.
+var errNoPortAnywhere = errors.New("no region serves the request's API")
+
+// unfit returns the error for a peer that will never serve the request.
+func (a *peerAttempt) unfit() error {
+	if a.lastPeerLacksPort() {
+		return errNoPortAnywhere
+	}
+	return errUnfit
+}
 
 // rejectedByGateway reports whether a peer's gateway, and not its pod, has rejected the request as invalid.
 func rejectedByGateway(res *http.Response) bool {
@@ -16,13 +137,13 @@ func lacksRoute(res *http.Response) bool {
 }
 
 // lastPeerLacksPort reports whether the attempt's region does not serve the request's API, and nothing else could.
-func (a *attempt) lastPeerLacksPort() bool {
+func (a *peerAttempt) lastPeerLacksPort() bool {
 	x := a.x
-	if x.fleet != nil || a.status != http.StatusNotImplemented || x.req.LastResort != nil {
+	if a.status != http.StatusNotImplemented || x.req.LastResort != nil {
 		return false
 	}
 	req := x.req
-	req.Not = append(slices.Clip(req.Not), a.dest.Region.Region())
+	req.Not = append(slices.Clip(req.Not), a.region)
 	rest := x.search.Fork(&req)
 	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.opts.Pool.Takes(req.Model)
 }

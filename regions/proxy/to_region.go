@@ -3,13 +3,40 @@ package proxy
 import (
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
-// regionCause classifies a region's response to a client's proxy.
-func (a *attempt) regionCause(res *http.Response) retry.Cause {
-	switch h, reason := res.Header, res.Header.Get(ReasonHeader); {
+// regionAttempt is an attempt of a client's own proxy at a region of its [Fleet].
+type regionAttempt struct{ remoteAttempt }
+
+func newRegionAttempt(x *exchange, at place.Place, body payload) *attempt {
+	a := new(regionAttempt)
+	a.initRemote(a, retry.Region, x, at, body)
+	return &a.attempt
+}
+
+func (a *regionAttempt) prepare(out *http.Request) {
+	a.askGatewayForUsage()
+	out.Header = a.x.clientHeader()
+	a.x.askFleetForOffer(out.Header) // always, to show that this proxy can move the request
+	a.x.shareKill(out.Header)
+}
+
+func (a *regionAttempt) send(target link.Target, out *http.Request) (*http.Response, error) {
+	return a.sendToGateway(target, out, a.trace())
+}
+
+func (a *regionAttempt) check(res *http.Response) error { return a.checkWeights(res) }
+
+func (a *regionAttempt) causeOf(res *http.Response) retry.Cause {
+	h := res.Header
+	switch reason := h.Get(ReasonHeader); {
 	case h.Get(NotStartedHeader) != "", res.StatusCode == http.StatusMisdirectedRequest:
 		return retry.NoRoom
 	case reason == "queue-timeout" && a.x.in.Header[maxWaitHeader] != nil: // the client's own limit has passed
@@ -18,11 +45,24 @@ func (a *attempt) regionCause(res *http.Response) retry.Cause {
 		return retry.Crowded
 	case reason != "":
 		return gatewayCause(h)
-	case isAiling(res.StatusCode): // its pods fail, or its load balancer has found no gateway
+	case isAiling(res.StatusCode): // the region's pods fail, or its load balancer has found no gateway
 		return retry.Ailing
 	case res.StatusCode == http.StatusInternalServerError, a.hidesFailure(res):
 		return retry.Erred
 	default:
 		return retry.Final
 	}
+}
+
+func (a *regionAttempt) finish(_ time.Time, outcome regions.Outcome) {
+	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText()})
+	a.recordLoss(&outcome)
+	a.release(a.excused(outcome))
+}
+
+func (a *regionAttempt) findFate() retry.Fate {
+	if a.x.fleet.Lost(a.x.ctx, a.region) {
+		return retry.Dead
+	}
+	return retry.Alive
 }

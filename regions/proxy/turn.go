@@ -38,8 +38,8 @@ const (
 	presumedWaiting
 )
 
-// expectTurn prepares an attempt whose region may queue it, and returns the longest that it may wait there.
-func (a *attempt) expectTurn() time.Duration {
+// expectTurn sets the longest that the request may wait, if the peer may queue it.
+func (a *peerAttempt) expectTurn() {
 	if lease, ok := a.dest.Region.(*remotequeue.Lease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
 		a.turn.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
@@ -47,11 +47,10 @@ func (a *attempt) expectTurn() time.Duration {
 			a.turn.place.Store(waitingThere)
 		}
 	}
-	return a.turn.limit
 }
 
 // askForTurn passes on the request's age, and what is left of any timeout for its wait.
-func (a *attempt) askForTurn(h http.Header) {
+func (a *peerAttempt) askForTurn(h http.Header) {
 	if a.turn.limit <= 0 {
 		return
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -8,67 +9,68 @@ import (
 	"net/textproto"
 	"net/url"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/unary"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
-// request returns the request for the attempt's destination. It has no context; see transmit.
-func (a *attempt) request() *http.Request {
-	x, body := a.x, a.sent
-	req := &http.Request{Method: x.in.Method, Host: a.host}
-	req.URL = &url.URL{Scheme: a.scheme, Host: a.host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
-	switch {
-	case a.dest.Pod != nil:
-		req.Header = x.outboundHeader()
-		x.proxy.opts.Prepare(req)
-		if prioritize := x.proxy.opts.Prioritize; prioritize != nil {
-			prioritize(a.dest.PodID(), x.req.Class, req.Header)
-		}
-	case x.fleet != nil:
-		req.Header = x.clientHeader()
-		a.askForOffer(req.Header)
-	default:
-		req.Header = x.outboundHeader()
-		req.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.dest.Region.Region(), x.req))
-		a.askForOffer(req.Header)
-		if choice := x.toolCalls(); choice != "" { // the peer can then generate a cut call again by itself
-			req.Header.Set(toolCallsHeader, choice)
-		}
-		a.askForTurn(req.Header)
-		x.shareCopy(req.Header)
-		a.askPeerForUsage(req.Header)
-	}
-	if x.policy.Wary() && (a.kind == retry.Peer || a.kind == retry.Region) {
-		req.Header.Set(killsHeader, "1")
-	}
+// newRequest returns the request for the attempt's destination, without headers, body or context.
+func (a *attempt) newRequest() (link.Target, *http.Request) {
+	x := a.x
+	scheme, host := a.dest.Address(x.req.Frontend)
+	out := &http.Request{Method: x.in.Method, Host: host}
+	out.URL = &url.URL{Scheme: scheme, Host: host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
+	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == regions.GRPC}, out
+}
+
+// complete adds the body to a prepared request, and the headers that every destination gets.
+func (a *attempt) complete(out *http.Request) {
+	x := a.x
 	if !x.req.Until.IsZero() {
-		req.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(x.req.Until.Sub(a.begun)))
+		out.Header.Set(rpc.TimeoutHeader, rpc.FormatTimeout(x.req.Until.Sub(a.begun)))
 	}
-	if a.dest.Pod != nil && x.proxy.opts.Load != nil && x.req.Replayable && x.req.Frontend == regions.HTTP && x.proxy.opts.ReportsLoad(a.dest.PodID(), x.req.Model) {
-		req.Header.Set(loadFormatHeader, "text")
-	}
-	a.describeInfer(req.Header)
+	a.describeInfer(out.Header)
+	out.Body = a.openBody()
+	out.ContentLength = a.sent.Length() // a chunked body has been stored by now
 	if x.duplex() {
-		req.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
+		out.Header.Set(rpc.AcceptEncodingHeader, "identity") // the proxy parses the messages
+		// The transport does not notice cancellation while it is blocked reading from the client.
+		context.AfterFunc(a.ctx, func() { _ = out.Body.Close() })
 	}
-	if x.stream != nil && x.stream.calls != nil {
-		x.stream.calls.Hold(a.slots())
-		x.stream.calls.DelegateCounts(a.dest.Pod == nil)
+}
+
+// allowResend lets net/http resend a request that an HTTP/2 server has refused. It also resends some requests that may
+// have started, so this is only for replayable ones.
+func (a *attempt) allowResend(out *http.Request) {
+	if a.x.req.Replayable && a.sent.Whole() {
+		out.GetBody = func() (io.ReadCloser, error) { return a.reopenBody(), nil }
 	}
-	// A chunked body has been stored by now, and is sent with its length.
-	req.Body, req.ContentLength = a.openBody(), body.Length()
-	if !a.usesKeepAlive() && x.req.Replayable && body.Whole() {
-		// Let net/http resend requests that an HTTP/2 peer refused. It also resends some that may
-		// have started, so this is only for replayable requests.
-		req.GetBody = func() (io.ReadCloser, error) { return a.reopenBody(), nil }
+}
+
+// repeat returns a copy of a request to send again, because the transport may still be reading the original.
+func (a *attempt) repeat(out *http.Request) *http.Request {
+	again := *out
+	again.Body = a.openBody()
+	return &again
+}
+
+// forNetHTTP returns a request with the attempt's context, whose progress net/http reports to trace.
+func (a *attempt) forNetHTTP(out *http.Request, trace http1.Trace) *http.Request {
+	if _, ok := out.Header["User-Agent"]; !ok {
+		out.Header["User-Agent"] = nil // or net/http would send its own
 	}
-	return req
+	return out.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
+		GetConn:              func(string) { a.wire.forgetConn() }, // net/http redials when it is sure that nothing was sent
+		GotConn:              func(info httptrace.GotConnInfo) { trace.GotConn(info.Conn, info.Reused) },
+		WroteRequest:         func(info httptrace.WroteRequestInfo) { trace.WroteRequest(info.Err) },
+		GotFirstResponseByte: trace.GotFirstByte,
+		Got1xxResponse: func(status int, h textproto.MIMEHeader) error {
+			trace.Got1xx(status, http.Header(h))
+			return nil
+		},
+	}))
 }
 
 // cleanQuery drops the parameters that Go does not parse, such as those with a semicolon or an invalid
@@ -83,73 +85,31 @@ func cleanQuery(query string) string {
 	return query
 }
 
-// roundTrip sends the request once.
-func (a *attempt) roundTrip(to link.Target, req *http.Request) (*http.Response, error) {
-	a.awake.Unlock()
-	defer a.awake.Lock()
-	if a.detached {
-		return a.roundTripDetached(to, req)
-	}
-	return a.transmit(to, req)
-}
-
-// transmit passes the request to the transport for its target.
-func (a *attempt) transmit(to link.Target, req *http.Request) (*http.Response, error) {
-	links, t := a.x.proxy.links, attemptTrace{a}
-	if a.usesKeepAlive() {
-		a.connection, a.conn = noConn, nil
-		return links.Pods().Do(a.ctx, req, http1.Options{Fresh: to.Fresh, MaxIdle: a.maxIdle(), Trace: t})
-	}
-	if to.GRPC && !to.Region && !to.Fresh && to.Whole && !a.x.duplex() && unary.Fits(req) {
-		return a.call(req)
-	}
-	if _, ok := req.Header["User-Agent"]; !ok {
-		req.Header["User-Agent"] = nil // or net/http would send its own
-	}
-	transport := a.x.provider()
-	if transport == nil {
-		transport = links.To(to)
-	}
-	// net/http redials by itself when it is sure that nothing was sent.
-	res, err := transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(a.ctx, &httptrace.ClientTrace{
-		GetConn:              func(string) { a.connection, a.conn = noConn, nil },
-		GotConn:              func(info httptrace.GotConnInfo) { t.GotConn(info.Conn, info.Reused) },
-		WroteRequest:         func(info httptrace.WroteRequestInfo) { t.WroteRequest(info.Err) },
-		GotFirstResponseByte: t.GotFirstByte,
-		Got1xxResponse: func(status int, h textproto.MIMEHeader) error {
-			t.Got1xx(status, http.Header(h))
-			return nil
-		},
-	})))
-	if standIn := a.oversizedStatus(to, req, err); standIn != nil {
-		return standIn, nil
-	}
-	return res, err
-}
-
 // attemptTrace records a transport's progress. It implements [http1.Trace]. All methods but GotConn may
 // run on a goroutine of the transport.
 type attemptTrace struct{ a *attempt }
 
 func (t attemptTrace) GotConn(conn net.Conn, reused bool) {
-	if t.a.connection = newConn; reused {
-		t.a.connection = keptConn
+	if t.a.wire.connection = newConn; reused {
+		t.a.wire.connection = keptConn
 	}
 	if c, ok := conn.(*link.Conn); ok {
-		t.a.conn, t.a.wrote = c, c.Wrote()
-	}
-	if t.a.kind == retry.Peer {
-		t.a.peerLink.Store(outage.LinkOf(conn))
+		t.a.wire.conn, t.a.wire.wrote = c, c.Wrote()
 	}
 }
 
-func (t attemptTrace) WroteRequest(err error) { t.a.delivered.Store(err == nil) }
+func (t attemptTrace) WroteRequest(err error) { t.a.wire.delivered.Store(err == nil) }
 
 func (t attemptTrace) GotFirstByte() {
 	t.a.first.CompareAndSwap(0, int64(t.a.x.proxy.opts.Now().Sub(t.a.begun))+1)
 }
 
-func (t attemptTrace) Got1xx(status int, h http.Header) { t.a.hear1xx(status, h) }
+// Got1xx relays an informational response, except for those that only gateways may send.
+func (t attemptTrace) Got1xx(status int, h http.Header) {
+	if h[copyHeader] == nil && h[turnHeader] == nil {
+		t.a.x.relay1xx(status, h)
+	}
+}
 
 // payload is a request body: the client's, or one derived from it.
 type payload = answer.Payload
@@ -157,7 +117,7 @@ type payload = answer.Payload
 // openBody opens the request body. Sending it restarts the stall watchdog.
 func (a *attempt) openBody() io.ReadCloser {
 	if a.x.duplex() {
-		return a.load.requests(a.sent.Open(a.onInput))
+		return a.grpc.load.requests(a.sent.Open(a.onInput))
 	}
 	return a.sent.Open(func() {
 		if !a.answered() {

@@ -12,7 +12,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
-	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -35,9 +34,9 @@ func (x *exchange) originAsks(value string) bool {
 
 // askPeerForUsage adds usageHeader to a request that spills over. Tensors can be counted only with the model's
 // profile, which the peer may have although this region does not.
-func (a *attempt) askPeerForUsage(h http.Header) {
+func (a *peerAttempt) askPeerForUsage(h http.Header) {
 	switch x := a.x; {
-	case a.asksUsage:
+	case a.metering.asksUsage:
 		h.Set(usageHeader, runningUsage)
 	case x.req.Frontend != regions.OpenAI && x.stream == nil && !x.readsText():
 		h.Set(usageHeader, delegatedUsage)
@@ -68,25 +67,18 @@ const (
 )
 
 // askUsage arranges for the attempt to get the token counts of an OpenAI stream, in case the client
-// did not ask for them.
-func (a *attempt) askUsage() {
+// did not ask for them. fill says how the destination is asked.
+func (a *attempt) askUsage(fill func(answer.UsageRequest) answer.UsageRequest) {
 	x := a.x
-	a.meter.Expect(x.account.Shape)
-	if x.stream == nil || x.stream.openai == nil {
-		return
+	if x.stream != nil && x.stream.openai != nil {
+		a.metering.asksUsage = x.stream.openai.AskUsage(fill(answer.UsageRequest{Shape: x.account.Shape}))
 	}
-	r := answer.UsageRequest{Shape: x.account.Shape}
-	switch rejected, _ := x.proxy.rejecters.Get(a.usageSource()); {
-	case x.provider() != nil: // its daily cap needs the counts, whatever the setting
-		r.Option = a.begun.Sub(rejected) > rejectionMemory
-		r.AddsNull = r.Option
-	case !x.proxy.opts.AskUsage:
-	case a.dest.Pod == nil:
-		r.Peer, r.Shape.Running = true, meter.RunningPeer
-	case a.begun.Sub(rejected) > rejectionMemory:
-		askEngine(&r, x.proxy.opts.Engine(a.dest.PodID()))
-	}
-	a.asksUsage = x.stream.openai.AskUsage(r)
+}
+
+// acceptsUsageOption reports whether the attempt's pod or provider has not recently rejected stream_options.
+func (a *attempt) acceptsUsageOption() bool {
+	rejected, _ := a.x.proxy.rejecters.Get(a.usageSource())
+	return a.begun.Sub(rejected) > rejectionMemory
 }
 
 // usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
@@ -114,24 +106,26 @@ func askEngine(r *answer.UsageRequest, name string) {
 
 // mayRejectUsage reports whether res may be the pod's rejection of the option that askUsage added.
 func (a *attempt) mayRejectUsage(res *http.Response) bool {
-	return a.asksUsage && (a.dest.Pod != nil || a.x.provider() != nil) &&
-		(res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity)
+	isInvalid := res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity
+	return a.metering.asksUsage && isInvalid
 }
 
-// resendWithoutUsage repeats a rejected request on the same pod without the added option. If the
-// request itself is invalid, the client thus gets the error that it would have got from the pod.
-func (a *attempt) resendWithoutUsage(to link.Target, req *http.Request) (*http.Response, error) {
-	a.asksUsage = a.x.stream.openai.AskUsage(answer.UsageRequest{Shape: a.x.account.Shape})
+// repeatWithoutUsage returns a rejected request without the added option, for the same destination. If the
+// request itself is invalid, the client thus gets the error that it would have got directly.
+func (a *attempt) repeatWithoutUsage(out *http.Request) *http.Request {
+	a.metering.asksUsage = a.x.stream.openai.AskUsage(answer.UsageRequest{Shape: a.x.account.Shape})
 	a.first.Store(0)
-	again := *req // copy, because the transport may still be reading req
-	again.Body, again.ContentLength = a.openBody(), a.sent.Length()
-	to.Fresh = true // servers may close a connection after an error
-	res, err := a.roundTrip(to, &again)
+	again := a.repeat(out)
+	again.ContentLength = a.sent.Length()
+	return again
+}
+
+// noteUsageRejected remembers a destination that has accepted the request without the option.
+func (a *attempt) noteUsageRejected(res *http.Response, err error) {
 	if err == nil && res.StatusCode == http.StatusOK {
 		a.x.proxy.rejecters.Add(a.usageSource(), a.begun)
 		a.x.proxy.log.Info("the pod rejects stream_options, so the token counts of its streams may be estimates", "model", a.x.req.Model, "at", a.dest.String())
 	}
-	return res, err
 }
 
 // maxMeteredCall is the size of the largest request or response whose tensors are read.
@@ -141,7 +135,7 @@ const maxMeteredCall = 1 << 20
 func (a *attempt) meterBody(p []byte) {
 	x := a.x
 	if a.status == http.StatusOK && x.isOpaque() {
-		a.opaque.Scan(p)
+		a.metering.opaque.Scan(p)
 	}
 	switch {
 	case x.duplex() && x.stream == nil && len(p) > 0 && x.route.Profile.Name != "" && x.account.Progress != nil:
@@ -149,12 +143,12 @@ func (a *attempt) meterBody(p []byte) {
 	case a.streamed || a.status != http.StatusOK || x.req.Aside:
 	case x.req.Frontend == regions.GRPC:
 		if x.readsText() && a.read <= maxMeteredCall {
-			a.message = append(a.message, p...)
+			a.metering.message = append(a.metering.message, p...)
 		}
 	case x.req.Frontend == regions.OpenAI || x.readsText():
-		a.meter.Body(p)
+		a.metering.tokens.Body(p)
 		if x.infersText() && a.read <= maxMeteredCall {
-			a.message = append(a.message, p...)
+			a.metering.message = append(a.metering.message, p...)
 		}
 	}
 }
@@ -184,7 +178,7 @@ func (x *exchange) isOpaque() bool {
 func (x *exchange) reportedTokens() usage.Tokens {
 	a, s := x.current, cmp.Or(x.adopted, x.stream)
 	a.meterMessage()
-	t := a.meter.Tokens()
+	t := a.metering.tokens.Tokens()
 	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
 		if streamed, ok := s.Answer.(interface{ Usage() usage.Tokens }); ok {
 			t = streamed.Usage()
@@ -205,7 +199,7 @@ func (x *exchange) tokens() usage.Tokens {
 	case x.isOpaque() && isWhole && t.Input > 0:
 		t = withoutEstimate(t) // an engine that counts the input would count any output too
 	case x.isOpaque() && t.Input == 0 && (t.Estimated || t.Output == 0) && a.res != nil:
-		t.Output = max(t.Output, a.opaque.Tokens(a.res.Header.Get("Content-Type")))
+		t.Output = max(t.Output, a.metering.opaque.Tokens(a.res.Header.Get("Content-Type")))
 		t.Estimated = t.Output > 0
 	}
 	if x.readsText() {
@@ -241,23 +235,21 @@ func (s *stream) reportProgress() {
 	}
 }
 
-// addToAccount adds an attempt that has ended to the request's path.
-func (a *attempt) addToAccount(outcome *regions.Outcome) {
+// addToAccount adds an attempt that has ended to the request's path. try has the fields that depend on the destination.
+func (a *attempt) addToAccount(outcome *regions.Outcome, try meter.Attempt) {
 	account := a.x.account
-	try := meter.Attempt{
-		To: string(a.dest.PodID()), Start: a.begun.Sub(account.Arrived), FirstOutput: outcome.TTFT, Took: outcome.Took, Status: int16(a.status), End: outcome.End,
-		Moved: a.departure.Load() == moving && outcome.End == regions.EndClientGone && a.x.cause() == nil,
-	}
-	if a.dest.Region != nil {
-		try.To, try.Spilled = string(a.dest.Region.Region()), true
-	}
-	try.Hosted = a.x.provider() != nil
-	try.Error = a.errorText()
+	try.Start = a.begun.Sub(account.Arrived)
+	try.FirstOutput = outcome.TTFT
+	try.Took = outcome.Took
+	try.Status = int16(a.status)
+	try.End = outcome.End
+	try.Moved = a.departure.Load() == moving && outcome.End == regions.EndClientGone && a.x.cause() == nil
 	account.AddAttempt(try)
 	if a.x.duplex() { // its next attempt may be for another request
 		a.x.judgeAttempts()
 	}
-	a.notePodWait(outcome)
+	waitedInPeer := a.turn.place.Load() == presumedWaiting && !a.x.produced
+	account.PodWait = meter.PodWait{Only: waitedInPeer, Presumed: waitedInPeer}
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
 }
 
@@ -269,10 +261,8 @@ func (x *exchange) fillRecord() {
 		return
 	}
 	x.judgeAttempts()
-	rec.Pod, rec.SpilledTo = string(a.dest.PodID()), ""
-	if a.dest.Region != nil {
-		rec.SpilledTo = string(a.dest.Region.Region())
-	}
+	rec.Pod = string(a.dest.PodID())
+	rec.SpilledTo = string(a.region)
 	if s != nil && s.calls != nil {
 		rec.Tokens, rec.Resumes = s.calls.TakeUsage(true), s.resumes
 		return
@@ -284,7 +274,7 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	// So has one whose handover is rejected after a probe.
 	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
-	hasStarted := a.delivered.Load() && a.turn.place.Load() != waitingThere
+	hasStarted := a.wire.delivered.Load() && a.turn.place.Load() != waitingThere
 	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
 	switch wait := &x.account.PodWait; {
@@ -303,7 +293,7 @@ func (x *exchange) fillRecord() {
 func (x *exchange) timeOnPod(gaveUp bool) {
 	account, a := x.account, x.current
 	queued := time.Duration(a.turn.waited.Load()) + account.PodWait.Took
-	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.podIsPaused()
+	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.to.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began
 		account.OnPod = a.ttft() - queued

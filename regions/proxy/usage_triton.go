@@ -160,18 +160,18 @@ func (x *exchange) hideCounts(res *http.Response) {
 
 // meterMessage counts the infer response or the gRPC message that meterBody has kept.
 func (a *attempt) meterMessage() {
-	message := a.message
-	if a.message = nil; len(message) == 0 {
+	message := a.metering.message
+	if a.metering.message = nil; len(message) == 0 {
 		return
 	}
 	if m := new(inferencepb.ModelInferResponse); a.x.req.Frontend == regions.GRPC {
 		if decodeMessage(message, m) {
-			a.meter.Tensors(m)
+			a.metering.tokens.Tensors(m)
 		}
 	} else if size, input, output := tensors.FromInfer(message, jsonSize(a.res.Header), "outputs").Output(); size > 0 {
-		a.meter.Reset() // it has scanned only the JSON, in case the response is too long to keep
-		a.meter.Event(size)
-		a.meter.Step(input, output)
+		a.metering.tokens.Reset() // it has scanned only the JSON, in case the response is too long to keep
+		a.metering.tokens.Event(size)
+		a.metering.tokens.Step(input, output)
 	}
 }
 
