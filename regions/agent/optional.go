@@ -1,13 +1,11 @@
 package agent
 
 import (
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/internal/forwarding"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 var (
-	_ forwarding.Optional   = &forwarder{}
-	_ spilling.Optional     = spillover{}
-	_ remotequeue.Forwarder = spillover{}
+	_ forwarding.Optional = &forwarder{}
+	_ spilling.Optional   = spillover{}
 )

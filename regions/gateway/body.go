@@ -71,18 +71,9 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 
 // bodyLimits returns the limits for a request's body.
 func (g *Gateway) bodyLimits(v *requestState) client.Limits {
-	l := g.forwarderLimits()
+	l := g.forwarder.BodyLimits()
 	l.Sender = uint64(sender.Of(&regions.Request{Key: keyLabel(v.key), Client: v.client}))
 	return l
-}
-
-// forwarderLimits returns the forwarder's limits if it has any, or else the proxy's defaults.
-func (g *Gateway) forwarderLimits() client.Limits {
-	if f, ok := g.opts.Forward.(bodyLimiter); ok {
-		return f.BodyLimits()
-	}
-	l := proxy.DefaultLimits()
-	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
 }
 
 // readBody receives a request body and scans it for routing fields. gRPC

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -10,11 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
-
-// describer is a Forwarder that knows what the pods report about their models, as the agent's does.
-type describer interface {
-	Statistics(context.Context) (modelstats.Report, error)
-}
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
 // request's key may reach.
@@ -40,12 +34,9 @@ func (r route) asksStatistics() bool { return r.name == routeStats || r.name == 
 // if they have none for the requested model. The request is then forwarded, for the engine's own error or
 // another region's answer.
 func (g *Gateway) statistics(v *requestState, r *http.Request) bool {
-	var all modelstats.Report
-	if pods, ok := g.opts.Forward.(describer); ok {
-		var err error
-		if all, err = pods.Statistics(r.Context()); err != nil {
-			return true // the client has left
-		}
+	all, err := g.forwarder.Statistics(r.Context())
+	if err != nil {
+		return true // the client has left
 	}
 	selected := modelstats.Report{Models: []modelstats.Model{}}
 	for _, m := range all.Models {

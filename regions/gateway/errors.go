@@ -114,7 +114,7 @@ func noModel(m regions.ModelName) error {
 
 // unlessLoading returns err, a refusal for lack of a model, or one that SDKs retry if that model may still be loading.
 func (g *Gateway) unlessLoading(err error) error {
-	if f, ok := g.opts.Forward.(loader); ok && f.Loading() {
+	if g.forwarder.Loading() {
 		return &refusal{status: http.StatusServiceUnavailable, reason: "no-pod", text: "the pods have not listed their models yet, try again", retry: 1}
 	}
 	return err

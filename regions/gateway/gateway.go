@@ -247,6 +247,7 @@ type accessPolicy struct {
 // use.
 type Gateway struct {
 	opts          Options
+	forwarder     fullForwarder
 	policy        atomic.Pointer[accessPolicy]
 	started       time.Time
 	badSpillToken sync.Once // logs the first invalid spillover token
@@ -271,6 +272,7 @@ func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{
 		opts:       o,
+		forwarder:  withDefaults(o.Forward),
 		started:    o.Now(),
 		log:        o.Logger.With("component", "gateway"),
 		metrics:    newMetrics(o.Registry),

@@ -10,9 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// namer is a Forwarder that knows the models of the whole fleet, as the agent's does.
-type namer interface{ Names() *names.Table }
-
 // routedNames is a table with a policy's routes, and what it was made from.
 type routedNames struct {
 	table  *names.Table
@@ -24,8 +21,8 @@ type routedNames struct {
 func (g *Gateway) namesUnder(d *accessPolicy) *names.Table {
 	var fleet *names.Table
 	var models []regions.ModelName
-	if source, ok := g.opts.Forward.(namer); ok {
-		fleet = source.Names()
+	if g.forwarder.namer != nil {
+		fleet = g.forwarder.Names()
 	} else {
 		models = g.opts.Models()
 	}

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"net/http"
 	"slices"
 
@@ -9,11 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
 )
-
-// ollamaPods is a Forwarder that can ask the fleet's Ollama pods, as the agent's can.
-type ollamaPods interface {
-	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
-}
 
 // describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because
 // applications use them to recognize Ollama.
@@ -32,7 +26,7 @@ func (g *Gateway) describeOllama(v *requestState, r *http.Request) error {
 		writeBody(v, http.StatusOK, "text/plain; charset=utf-8", []byte("Ollama is running"))
 		return nil
 	}
-	pages, err := g.opts.Forward.(ollamaPods).OllamaPages(r.Context(), path, from, g.request(v, r))
+	pages, err := g.forwarder.OllamaPages(r.Context(), path, from, g.request(v, r))
 	switch {
 	case err != nil:
 		return &refusal{status: http.StatusServiceUnavailable, reason: "no-pod", text: err.Error(), retry: 1}
@@ -46,7 +40,7 @@ func (g *Gateway) describeOllama(v *requestState, r *http.Request) error {
 
 // ollamaRegions returns the regions whose Ollama pods may serve a request. Another region asks only about this one.
 func (g *Gateway) ollamaRegions(v *requestState) []regions.ID {
-	if _, ok := g.opts.Forward.(ollamaPods); !ok {
+	if g.forwarder.ollamaPods == nil {
 		return nil
 	}
 	found := v.names.RegionsWith(engine.Ollama, g.scopeOf(v))

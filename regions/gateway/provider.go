@@ -14,18 +14,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// relayer is a Forwarder that can send requests to providers, as the proxy does.
-type relayer interface {
-	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
-}
-
 // providersFor returns the hosted providers that may serve a request, or nil. A request that another region has spilled
 // over is that region's to place, and one that continues a stream needs the weights that began it.
 func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback bool) *provider.Resort {
 	if v.key == nil || len(v.key.Providers) == 0 || g.opts.Providers == nil {
 		return nil
 	}
-	_, relays := g.opts.Forward.(relayer)
+	relays := g.forwarder.relayer != nil
 	hosted := v.route.name == routeChat || v.route.name == routeCompletions || v.route.name == routeEmbeddings
 	if !relays || !hosted || v.route.isOllama() || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.fields.Adapters) > 0 {
 		return nil
@@ -75,7 +70,7 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 		v.rec.Pod, v.rec.SpilledTo = "", ""
 		v.rec.Provider, v.rec.Geography = claim.Name, strings.Join(claim.Geographies, ",")
 	}()
-	g.opts.Forward.(relayer).Relay(w, r, regions.Request{
+	g.forwarder.Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		Only: req.Only, Residency: req.Residency,
 	}, claim)

@@ -23,11 +23,6 @@ type terms struct {
 	NoResume bool   `json:"no_resume,omitempty"`
 }
 
-// recoverer is a Forwarder that knows how each model recovers from a lost pod.
-type recoverer interface {
-	RouteOf(regions.ModelName) proxy.Route
-}
-
 // serveTerms needs a key, but does not count against its rate: the request that follows must not be refused because
 // of this one. It is also served in regions that the key may not use.
 func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) error {
@@ -51,9 +46,9 @@ func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) 
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
 func (g *Gateway) recoveryOf(v *requestState, name regions.ModelName) proxy.Route {
-	models, ok := g.opts.Forward.(recoverer)
+	models := g.forwarder.recoverer
 	switch route := v.rights().Route(name); {
-	case !ok, !v.rights().MaySend(name):
+	case !v.rights().MaySend(name):
 		return proxy.Route{}
 	case route == nil:
 		return models.RouteOf(v.names.Canonical(name))

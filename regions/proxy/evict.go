@@ -116,7 +116,7 @@ func (a *attempt) replaceCopy(now time.Time) {
 	}
 	peerHasOtherPods := false
 	if a.kind == retry.Peer {
-		health, isKnown := a.x.proxy.healthOf(a.region, a.x.req.Model)
+		health, isKnown := spilling.HealthOf(a.x.proxy.opts.Spill, a.region, a.x.req.Model)
 		peerHasOtherPods = isKnown && health == evict.Working
 	}
 	if peerHasOtherPods || a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
@@ -140,22 +140,6 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 		})
 	}
 	a.abandon()
-}
-
-// peerJudge is a Spiller that knows what other regions report about themselves.
-type peerJudge interface {
-	HealthOf(region regions.ID, model regions.ModelName) evict.Health
-}
-
-var _ peerJudge = spilling.Optional(nil)
-
-// healthOf returns what a peer reports about a model.
-func (p *Proxy) healthOf(peer regions.ID, model regions.ModelName) (health evict.Health, isKnown bool) {
-	judge, judges := p.opts.Spill.(peerJudge)
-	if !judges {
-		return health, false
-	}
-	return judge.HealthOf(peer, model), true
 }
 
 // describe describes the attempt's request.

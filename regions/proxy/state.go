@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
@@ -62,21 +61,14 @@ func (x *exchange) searchOn() {
 	}
 }
 
-// responseFinder is a Spiller that knows which other regions may hold a stored response.
-type responseFinder interface {
-	HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool
-}
-
-var _ responseFinder = spilling.Optional(nil)
-
 // mayBeInAnotherRegion reports whether a region other than the current attempt's could have the request's stored response.
 // Sequences are not searched for, because clients of different regions may choose the same IDs.
 func (x *exchange) mayBeInAnotherRegion() bool {
-	finder, ok := x.proxy.opts.Spill.(responseFinder)
-	if state := x.req.State; !ok || state.Kind != regions.StateResponse || state.ID == "" || x.req.From != "" {
+	state := x.req.State
+	if state.Kind != regions.StateResponse || state.ID == "" || x.req.From != "" {
 		return false
 	}
-	return finder.HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
+	return spilling.Responses(x.proxy.opts.Spill).HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
 }
 
 func (x *exchange) attemptedRegion() regions.ID {

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
 	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -108,7 +109,7 @@ func (a *peerAttempt) finish(now time.Time, outcome regions.Outcome) {
 }
 
 func (a *peerAttempt) condition(now time.Time) evict.Destination {
-	health, isKnown := a.x.proxy.healthOf(a.region, a.x.req.Model)
+	health, isKnown := spilling.HealthOf(a.x.proxy.opts.Spill, a.region, a.x.req.Model)
 	if !isKnown || a.peerNeedsCopy() {
 		return a.remoteAttempt.condition(now)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
 // This file has both ends of a request that waits in another region's queue; see place/forward.go.
@@ -89,7 +90,7 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 // awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
 // region that can serve it. It goes on waiting until the new agent has found its pods.
 func (x *exchange) awaitsRestart(now time.Time) bool {
-	if peers, ok := x.proxy.opts.Spill.(remotequeue.Forwarder); ok && x.req.From == "" && peers.Expects(now, x.req) {
+	if peers, ok := spilling.Forwarder(x.proxy.opts.Spill); ok && x.req.From == "" && peers.Expects(now, x.req) {
 		x.outlastsRestart = true
 	}
 	return x.outlastsRestart
@@ -109,7 +110,7 @@ func (x *exchange) grantTurn() {
 	}
 	if age, err := strconv.ParseUint(x.in.Header.Get(turnHeader), 10, 40); err == nil {
 		x.turn = guestTurn{granted: true, age: time.Duration(age) * time.Millisecond}
-		remotequeue.GrantTurn(&x.search, x.begun, x.turn.age)
+		x.search.GrantTurn(x.begun, x.turn.age)
 		x.reportTurn(turnWaiting)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -18,13 +17,8 @@ import (
 // forwarder is a Spiller as a [remotequeue.Forwarder].
 type forwarder struct{ *Spiller }
 
-func init() {
-	remotequeue.Attach = func(spiller any, table func() *names.Table) remotequeue.Forwarder {
-		s := spiller.(*Spiller)
-		s.table = table
-		return forwarder{s}
-	}
-}
+// Attach connects the Spiller to Rhumb's own agent or simulator. Other programs need not call it.
+func (s *Spiller) Attach(a *remotequeue.Attachment) { s.table = remotequeue.Accept(a, forwarder{s}) }
 
 // cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
 // take the next room at their hosted provider, or outlive that region although they cannot be sent twice.

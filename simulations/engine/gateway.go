@@ -165,7 +165,7 @@ func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *ex
 	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
-		remotequeue.GrantTurn(&s.search, s.begun, turn.age)
+		s.search.GrantTurn(s.begun, turn.age)
 	}
 	a.pool.Arrive(req.Model)
 	s.register(limits.Replays)

@@ -6,22 +6,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
-
-// cacheEstimator is a Pool that estimates what its pods have cached, and have yet to read.
-type cacheEstimator interface {
-	Caches(now time.Time, req regions.Request) kvcache.Local
-	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
-}
-
-var _ cacheEstimator = (*pool.Pool)(nil)
-
-// cacheComparer is a Spiller that knows whether another region would read a prompt sooner.
-type cacheComparer interface {
-	Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool)
-	Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool)
-}
 
 // followCache tries to lease the peer region that serves the request better than the local pods, because it has
 // the prompt cached or fewer prompts to read first. A conversation does not leave its cache for the latter.
@@ -31,13 +17,13 @@ func (s *Search) followCache(now time.Time) bool {
 		return false
 	}
 	s.comparedCaches = true
-	estimator, estimates := s.Places.Pool.(cacheEstimator)
-	comparer, compares := s.Places.Spill.(cacheComparer)
-	if !estimates || !compares || !s.mayLeave() || !s.Request.Replayable || s.spills > 0 {
+	estimator := s.Places.caches()
+	if estimator == nil || !s.mayLeave() || !s.Request.Replayable || s.spills > 0 {
 		return false
 	}
 	req := *s.Request
 	req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
+	comparer := spilling.Caches(s.Places.Spill)
 	var here kvcache.Outlook
 	var region regions.ID
 	if len(req.Prefix) > 0 {

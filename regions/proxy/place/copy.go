@@ -6,15 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 )
-
-// silenceJudge is a Pool that knows which of its pods send nothing.
-type silenceJudge interface {
-	SilentPods(model regions.ModelName) []regions.PodID
-}
-
-var _ silenceJudge = (*pool.Pool)(nil)
 
 // QueuedCopy returns the request to offer to the queue for a copy. Its original has been admitted, so the copy may wait
 // even if it comes from another region, and for longer than its client allowed.
@@ -34,9 +26,7 @@ func (s *Search) TryCopy(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Pass
 	}
 	req := s.local()
-	if judge, ok := s.Places.Pool.(silenceJudge); ok {
-		req.Tried = slices.Concat(req.Tried, judge.SilentPods(req.Model))
-	}
+	req.Tried = slices.Concat(req.Tried, s.Places.silence().SilentPods(req.Model))
 	s.found.Pod, _ = s.Places.Pool.Claim(now, req)
 	if s.found.None() {
 		return admit.Pass

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // Queued returns the request to offer to the queue, with MaxWait reduced to what is left of limit.
@@ -26,13 +25,6 @@ func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	return req
 }
 
-// busyJudge is a Pool that knows whether its pods are working.
-type busyJudge interface {
-	LastBusy(now time.Time, req regions.Request) time.Time
-}
-
-var _ busyJudge = (*pool.Pool)(nil)
-
 // patience is a Search as a [regions.Patience].
 type patience Search
 
@@ -40,8 +32,8 @@ type patience Search
 // pods gains nothing from their work.
 func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 	s := (*Search)(p)
-	judge, ok := s.Places.Pool.(busyJudge)
-	if !ok || s.leaves {
+	judge := s.Places.busy()
+	if judge == nil || s.leaves {
 		return s.deadline, false
 	}
 	busy := judge.LastBusy(now, s.local())

@@ -6,30 +6,16 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
-
-// waitEstimator is a Pool that estimates how quickly its slots are freed.
-type waitEstimator interface {
-	cacheEstimator
-	SlotInterval(model regions.ModelName) time.Duration
-}
-
-var _ waitEstimator = (*pool.Pool)(nil)
-
-// detourJudge is a Spiller that knows how much each of its targets would delay a request.
-type detourJudge interface {
-	Beyond(now time.Time, req regions.Request, wait time.Duration) (far []regions.ID, anyNearer bool)
-}
 
 // spillIfSooner tries to lease a region in which the request would start sooner than on the full local pods, although
 // their queue does not overflow. Only a request that can still be served here if that region fails takes the risk.
 func (s *Search) spillIfSooner(now time.Time, line admit.Line) bool {
-	pods, estimates := s.Places.Pool.(waitEstimator)
-	peers, judges := s.Places.Spill.(detourJudge)
+	pods := s.Places.waits()
 	req := *s.Request
 	isFree := s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse
-	if !estimates || !judges || !isFree || s.spills >= spillTries {
+	if pods == nil || !isFree || s.spills >= spillTries {
 		return false
 	}
 	// A request that leaves shortens the wait of all others, so the whole queue counts. The wait so far corrects an
@@ -41,7 +27,7 @@ func (s *Search) spillIfSooner(now time.Time, line admit.Line) bool {
 			wait -= time.Duration(float64(local.Cached) / local.BytesPerSecond * float64(time.Second))
 		}
 	}
-	far, anyNearer := peers.Beyond(now, req, wait)
+	far, anyNearer := spilling.Detours(s.Places.Spill).Beyond(now, req, wait)
 	if !anyNearer {
 		return false
 	}

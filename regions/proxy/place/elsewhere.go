@@ -1,22 +1,13 @@
 package place
 
 import (
-	"time"
-
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// directory is a Spiller that knows how the regions' copies of a model differ.
-type directory interface {
-	IsElsewhere(req *regions.Request) bool
-	NoLarger(now time.Time, req *regions.Request, at regions.ID) []regions.ID
-}
-
 // directory returns the directory for a request that may leave this region.
-func (s *Search) directory() (directory, bool) {
-	d, ok := s.Places.Spill.(directory)
-	return d, ok && s.Request.From == "" && !pool.Pinned(*s.Request)
+func (s *Search) directory() (spilling.Directory, bool) {
+	return spilling.Copies(s.Places.Spill), s.Request.From == "" && !pool.Pinned(*s.Request)
 }
 
 // isElsewhere reports whether the local pods would accept the request and fail it, although another region can serve it.

@@ -5,17 +5,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
-
-// healthJudge is a Pool that judges whether its pods serve a model.
-type healthJudge interface {
-	Diverts(now time.Time, model regions.ModelName) bool
-	Working(now time.Time, model regions.ModelName) bool
-	ClaimSilent(now time.Time, req regions.Request) *pool.Lease
-}
-
-var _ healthJudge = (*pool.Pool)(nil)
 
 // failover is the state with which a request leaves pods that fail it.
 type failover struct {
@@ -35,8 +27,7 @@ type failover struct {
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
 	req := s.Request
-	_, judges := s.Places.Pool.(healthJudge)
-	return judges && s.Places.Spill != nil && req.From == "" && !req.Aside && !pool.Pinned(*req)
+	return s.Places.Spill != nil && s.Places.judgesHealth() && req.From == "" && !req.Aside && !pool.Pinned(*req)
 }
 
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
@@ -49,9 +40,9 @@ const peerPatience = 5 * time.Second
 // full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
 // the search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
-	judge, ok := s.Places.Pool.(healthJudge)
+	judge := s.Places.health()
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
-	if !ok || !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
+	if !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
 		return admit.Pass, false
 	}
 	working := judge.Working(now, s.Request.Model) && !now.Before(s.awaitsPeerUntil)
@@ -68,18 +59,13 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	return admit.Pass, waits && s.CanSpill(now)
 }
 
-// peerJudge is a Spiller that knows the health of its targets.
-type peerJudge interface {
-	HasWorkingTarget(now time.Time, req regions.Request) bool
-}
-
 // sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
 // works while another region does. Without a director, its region can take 30 s to learn that.
 func (s *Search) sendsBack(now time.Time) bool {
-	judge, judgesPods := s.Places.Pool.(healthJudge)
-	peers, judgesPeers := s.Places.Spill.(peerJudge)
+	judge := s.Places.health()
+	peers := spilling.WorkingTargets(s.Places.Spill)
 	req := s.Request
-	if s.leaves || !judgesPods || !judgesPeers || req.Aside || pool.Pinned(*req) {
+	if s.leaves || req.Aside || pool.Pinned(*req) {
 		return s.leaves
 	}
 	return !judge.Working(now, req.Model) && judge.Diverts(now, req.Model) && peers.HasWorkingTarget(now, *req)
@@ -119,8 +105,8 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 // awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
 // not its own. It reports whether it did.
 func (s *Search) awaitPeer(now time.Time) bool {
-	judge, ok := s.Places.Pool.(healthJudge)
-	if !ok || s.Expired(now) || !s.CanSpill(now) || !judge.Diverts(now, s.Request.Model) {
+	judge := s.Places.health()
+	if s.Expired(now) || !s.CanSpill(now) || !judge.Diverts(now, s.Request.Model) {
 		return false
 	}
 	s.leaves = true
@@ -131,8 +117,8 @@ func (s *Search) awaitPeer(now time.Time) bool {
 // AfterRefusal claims another region for a request that an idle pod has refused as full, unless other local pods
 // work. If that region serves it, the refusal counts as a failure here.
 func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
-	judge, ok := s.Places.Pool.(healthJudge)
-	if !ok || s.crossings > 0 || !s.mayLeave() || judge.Working(now, s.Request.Model) {
+	judge := s.Places.health()
+	if s.crossings > 0 || !s.mayLeave() || judge.Working(now, s.Request.Model) {
 		return Place{}
 	}
 	s.crossings++
@@ -147,15 +133,19 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 // received output. It is safe for concurrent use.
 func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
 	// A request from another region can be handed back to it, unless the response has begun.
-	t, ok := p.Spill.(targetChecker)
-	return stall.Others || ok && (req.From == "" || !begun) && t.HasTarget(now, req)
+	mayLeave := req.From == "" || !begun
+	if stall.Others {
+		return true
+	}
+	return mayLeave && spilling.Targets(p.Spill).HasTarget(now, req)
 }
 
 // Stalled records that the request was taken off a stalled pod. Unless other pods evidently work, it then
 // prefers another region, or returns to the region that it came from.
 func (s *Search) Stalled(now time.Time, begun bool) {
-	judge, ok := s.Places.Pool.(healthJudge)
-	if s.leaves = false; ok && !judge.Working(now, s.Request.Model) {
+	judge := s.Places.health()
+	s.leaves = false
+	if !judge.Working(now, s.Request.Model) {
 		s.Leave(begun)
 	}
 	s.failedOn = nil // the pool knows of the stall already

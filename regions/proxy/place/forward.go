@@ -5,27 +5,27 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // A request that no local pod can serve is forwarded: unlike overflow, it joins the other region's queue. That region
 // never sends it on, but hands it back if a third could serve it sooner.
 
-func init() {
-	remotequeue.GrantTurn = func(search any, now time.Time, waited time.Duration) {
-		search.(*Search).staysUntil = now.Add(max(remotequeue.MinStay, waited/4)) // which bounds how often its body is sent
-	}
+// GrantTurn lets a request from another region wait in the queue. The request has already waited so long elsewhere.
+func (s *Search) GrantTurn(now time.Time, waited time.Duration) {
+	s.staysUntil = now.Add(max(remotequeue.MinStay, waited/4)) // which bounds how often its body is sent
 }
 
 // forwarding is the state of a forwarded request, in its own region or in the other.
 type forwarding struct {
 	forwarded  time.Time // when it left for its latest attempt
-	staysUntil time.Time // see [remotequeue.GrantTurn]; zero for overflow
+	staysUntil time.Time // see [Search.GrantTurn]; zero for overflow
 }
 
 // spillOrForward tries to lease another region for a request that the pool has refused.
 func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
-	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
+	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
 	if !forwards || hasPods {
 		return s.spill(now, refusal != pool.Full)
@@ -41,7 +41,7 @@ func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 // askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
 // That region refuses it unless a slot is free.
 func (s *Search) askLastCopy(now time.Time, req regions.Request) (SpillLease, bool) {
-	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
+	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	if !forwards || s.hasLocalPods() || s.CanSpill(now) {
 		return nil, false
 	}
@@ -63,7 +63,7 @@ func (s *Search) returned(now time.Time) {
 
 // expectsRegion reports whether a request without local pods waits for a region that will take it.
 func (s *Search) expectsRegion(now time.Time) bool {
-	peers, ok := s.Places.Spill.(remotequeue.Forwarder)
+	peers, ok := spilling.Forwarder(s.Places.Spill)
 	return ok && s.Request.From == "" && s.Podless() && peers.Expects(now, *s.Request)
 }
 
@@ -72,13 +72,12 @@ func (s *Search) takesTurn() bool { return !s.staysUntil.IsZero() }
 // handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 	req := s.Request
-	peers, forwards := s.Places.Spill.(remotequeue.Forwarder)
-	targets, checks := s.Places.Spill.(targetChecker)
+	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	switch {
-	case !s.takesTurn(), !forwards, !checks, refusal == pool.UnknownModel, refusal == pool.NoPort:
+	case !s.takesTurn(), !forwards, refusal == pool.UnknownModel, refusal == pool.NoPort:
 		return true
 	case refusal != pool.Full:
-		return targets.HasTarget(now, *req)
+		return spilling.Targets(s.Places.Spill).HasTarget(now, *req)
 	case remotequeue.HasState(req), remotequeue.IsDuplex(req), req.Same != regions.Fingerprint{}:
 		return false
 	default:

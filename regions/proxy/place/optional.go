@@ -1,11 +1,83 @@
 package place
 
-import "github.com/rhumb-lb/rhumb/regions/internal/spilling"
+import (
+	"time"
 
-var (
-	_ cacheComparer = spilling.Optional(nil)
-	_ detourJudge   = spilling.Optional(nil)
-	_ directory     = spilling.Optional(nil)
-	_ peerJudge     = spilling.Optional(nil)
-	_ targetChecker = spilling.Optional(nil)
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 )
+
+// This file finds the optional methods of a [Pool]. For those of a [Spiller], see package spilling.
+
+// fullPool has every method that a search looks for.
+type fullPool interface {
+	portChecker
+	healthJudge
+	silenceJudge
+	busyJudge
+	waitEstimator
+}
+
+var _ fullPool = (*pool.Pool)(nil)
+
+// portChecker is a Pool that knows which APIs (ports) each of its pods serves.
+type portChecker interface {
+	Check(req regions.Request) pool.Refusal
+	AllServe(model regions.ModelName, f regions.Frontend) bool
+}
+
+// healthJudge is a Pool that judges whether its pods serve a model.
+type healthJudge interface {
+	Diverts(now time.Time, model regions.ModelName) bool
+	Working(now time.Time, model regions.ModelName) bool
+	ClaimSilent(now time.Time, req regions.Request) *pool.Lease
+}
+
+// silenceJudge is a Pool that knows which of its pods send nothing.
+type silenceJudge interface {
+	SilentPods(model regions.ModelName) []regions.PodID
+}
+
+// busyJudge is a Pool that knows whether its pods are working.
+type busyJudge interface {
+	LastBusy(now time.Time, req regions.Request) time.Time
+}
+
+// cacheEstimator is a Pool that estimates what its pods have cached, and have yet to read.
+type cacheEstimator interface {
+	Caches(now time.Time, req regions.Request) kvcache.Local
+	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
+}
+
+// waitEstimator is a Pool that estimates how quickly its slots are freed.
+type waitEstimator interface {
+	cacheEstimator
+	SlotInterval(model regions.ModelName) time.Duration
+}
+
+func (p *Places) ports() portChecker    { return optional.Or[portChecker](p.Pool, soundPods{}) }
+func (p *Places) health() healthJudge   { return optional.Or[healthJudge](p.Pool, soundPods{}) }
+func (p *Places) silence() silenceJudge { return optional.Or[silenceJudge](p.Pool, soundPods{}) }
+
+func (p *Places) judgesHealth() bool {
+	_, isDefault := p.health().(soundPods)
+	return !isDefault
+}
+
+// The next three have no default. They return nil for a pool that lacks the methods, which turns their rules off.
+
+func (p *Places) busy() busyJudge        { return optional.Or[busyJudge](p.Pool, nil) }
+func (p *Places) caches() cacheEstimator { return optional.Or[cacheEstimator](p.Pool, nil) }
+func (p *Places) waits() waitEstimator   { return optional.Or[waitEstimator](p.Pool, nil) }
+
+// soundPods holds the defaults: every pod works, and serves every API.
+type soundPods struct{}
+
+func (soundPods) Check(regions.Request) pool.Refusal                 { return pool.Claimed }
+func (soundPods) AllServe(regions.ModelName, regions.Frontend) bool  { return true }
+func (soundPods) Diverts(time.Time, regions.ModelName) bool          { return false }
+func (soundPods) Working(time.Time, regions.ModelName) bool          { return true }
+func (soundPods) ClaimSilent(time.Time, regions.Request) *pool.Lease { return nil }
+func (soundPods) SilentPods(regions.ModelName) []regions.PodID       { return nil }

@@ -16,20 +16,6 @@ type Pool interface {
 	Takes(model regions.ModelName) bool
 }
 
-// portChecker is a Pool that knows which APIs (ports) each of its pods serves.
-type portChecker interface {
-	Check(req regions.Request) pool.Refusal
-	AllServe(model regions.ModelName, f regions.Frontend) bool
-}
-
-var _ portChecker = (*pool.Pool)(nil)
-
-// targetChecker is a Spiller that can report whether a request has any target region, even a full
-// one.
-type targetChecker interface {
-	HasTarget(now time.Time, req regions.Request) bool
-}
-
 // Spiller supplies peer regions for requests that no local pod can take.
 type Spiller interface {
 	// Spill chooses a region, or returns false. must means that there is no local pod, so a region

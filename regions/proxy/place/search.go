@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -164,23 +165,18 @@ func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhe
 //
 //go:noinline
 func (s *Search) check() pool.Refusal {
-	if p, ok := s.Places.Pool.(portChecker); ok {
-		return p.Check(*s.Request)
-	}
-	return pool.Claimed
+	return s.Places.ports().Check(*s.Request)
 }
 
 // allServe reports whether every pod serves the request's API. If not, a request further back in
 // the queue may find a pod even though this request found none.
 func (s *Search) allServe() bool {
-	p, ok := s.Places.Pool.(portChecker)
-	return !ok || p.AllServe(s.Request.Model, s.Request.Frontend)
+	return s.Places.ports().AllServe(s.Request.Model, s.Request.Frontend)
 }
 
 // CanSpill reports whether another region may yet take the request.
 func (s *Search) CanSpill(now time.Time) bool {
-	t, ok := s.Places.Spill.(targetChecker)
-	return ok && s.Request.From == "" && !pool.Pinned(*s.Request) && t.HasTarget(now, *s.Request)
+	return s.Request.From == "" && !pool.Pinned(*s.Request) && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
 }
 
 // Exclude rules out a region that can never serve the request. Another region may be

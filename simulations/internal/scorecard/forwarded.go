@@ -14,7 +14,7 @@ func (a *attempt) arriveForwarded() {
 	places.Spill = lackingRegions{}
 	a.search.Places = &places
 	a.request.From = "elsewhere"
-	remotequeue.GrantTurn(&a.search, a.arrived, 0)
+	a.search.GrantTurn(a.arrived, 0)
 }
 
 // lackingRegions is the rest of a fleet in which only the simulated region has the model.
