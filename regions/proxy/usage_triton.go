@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"io"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/header"
 	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -76,16 +78,12 @@ func (x *exchange) prepareCounting() {
 	}
 }
 
-// meteredBody returns the request's body, or nil if it is too long or cannot be read.
+// meteredBody returns the request's body, or nil if it is empty, too long or cannot be read.
 func (x *exchange) meteredBody() []byte {
 	if !x.body.Whole() || x.body.Length() > maxMeteredCall {
 		return nil
 	}
-	body, err := io.ReadAll(x.body.Content())
-	if err != nil {
-		return nil // sending it fails too
-	}
-	return body
+	return x.body.Bytes()
 }
 
 // expectEcho sets what is deducted from the response's output.
@@ -161,10 +159,12 @@ func (x *exchange) hideCounts(res *http.Response) {
 // meterMessage counts the infer response or the gRPC message that meterBody has kept.
 func (a *attempt) meterMessage() {
 	message := a.metering.message
-	if a.metering.message = nil; len(message) == 0 {
+	a.metering.message = nil
+	if len(message) == 0 {
 		return
 	}
-	if m := new(inferencepb.ModelInferResponse); a.x.req.Frontend == regions.GRPC {
+	if a.x.req.Frontend == regions.GRPC {
+		m := new(inferencepb.ModelInferResponse)
 		if decodeMessage(message, m) {
 			a.metering.tokens.Tensors(m)
 		}
@@ -177,7 +177,7 @@ func (a *attempt) meterMessage() {
 
 // jsonSize returns the length of the JSON that precedes the binary data of an infer body, or 0.
 func jsonSize(h http.Header) int {
-	n, _ := strconv.Atoi(h.Get(jsonSizeHeader))
+	n, _ := strconv.Atoi(cmp.Or(header.Get(h, jsonSizeHeader), "0")) // an error would be allocated
 	return n
 }
 
