@@ -16,15 +16,15 @@ import (
 // omitsAdapter reports whether a request is for a LoRA adapter that only a header names. The pod does not get the
 // header and would run the base model, which the key may not be allowed to use. Other models are not added to a
 // body, because a pod runs the right one anyway, and strict engines reject unknown fields.
-func (g *Gateway) omitsAdapter(v *requestState, r *http.Request) bool {
-	if v.route.frontend != regions.OpenAI || v.spilled.From == "" && len(r.Header[modelHeader]) == 0 {
+func (g *Gateway) omitsAdapter(inbound *requestState, r *http.Request) bool {
+	if inbound.route.frontend != regions.OpenAI || inbound.spilled.From == "" && len(r.Header[modelHeader]) == 0 {
 		return false
 	}
-	if v.names.BaseOf(v.route.model) == "" || r.Method != http.MethodPost || v.route.response != "" {
+	if inbound.names.BaseOf(inbound.route.model) == "" || r.Method != http.MethodPost || inbound.route.response != "" {
 		return false
 	}
 	body := g.storedBody(r)
-	if boundary := v.formBoundary(r.Header); boundary != "" {
+	if boundary := inbound.formBoundary(r.Header); boundary != "" {
 		form, _ := peek.ReadForm(body.Content(), boundary) // read has checked it
 		return form.Model == ""
 	}
@@ -63,8 +63,8 @@ func (g *Gateway) mayHaveAdapters(to route) bool {
 }
 
 // findAdapterTensors records the tensors that select an adapter in an HTTP infer request to a text model.
-func (g *Gateway) findAdapterTensors(v *requestState, r *http.Request) {
-	if v.route.name != routeInfer || !listsModels(v.key) || !g.opts.Generates(v.route.model) {
+func (g *Gateway) findAdapterTensors(inbound *requestState, r *http.Request) {
+	if inbound.route.name != routeInfer || !listsModels(inbound.key) || !g.opts.Generates(inbound.route.model) {
 		return
 	}
 	d := json.NewDecoder(g.storedBody(r).Content())
@@ -75,22 +75,22 @@ func (g *Gateway) findAdapterTensors(v *requestState, r *http.Request) {
 		name, _ := token.(string)
 		switch kind, _ := fields.KindOf(name); {
 		case err != nil:
-			v.fields.Incomplete = true
+			inbound.fields.Incomplete = true
 			return
 		case token == json.Delim('{'):
 			depth++
 		case token == json.Delim('}'):
 			depth--
 		case kind == fields.UnnamedAdapter && previous == "name":
-			v.fields.SetInput(name, "")
+			inbound.fields.SetInput(name, "")
 		}
 		previous = token
 	}
 }
 
 // formBoundary returns the boundary of a request's multipart form, or "" if the body is no form.
-func (v *requestState) formBoundary(h http.Header) string {
-	if !v.isForm {
+func (inbound *requestState) formBoundary(h http.Header) string {
+	if !inbound.isForm {
 		return ""
 	}
 	return peek.Boundary(h.Get("Content-Type"))

@@ -50,8 +50,8 @@ func takeTicket(r *http.Request) string {
 // policy accepts the key. The lookup does not count against the key's rate
 // limit.
 func (g *Gateway) KeyID(token string) (id string, ok bool) {
-	if d := g.policy.Load(); d.keys != nil {
-		if key, err := d.check(context.Background(), token, g.opts.Now()); err == nil {
+	if policy := g.policy.Load(); policy.keys != nil {
+		if key, err := policy.check(context.Background(), token, g.opts.Now()); err == nil {
 			return key.ID, true
 		}
 	}
@@ -60,7 +60,7 @@ func (g *Gateway) KeyID(token string) (id string, ok bool) {
 
 // bearerToken returns the token in the request's Authorization header or, if it has no such header, in its redirect
 // ticket. It returns "" if there is none, and an error if the ticket is needed but invalid.
-func (g *Gateway) bearerToken(v *requestState, r *http.Request, sealed string) (token string, err error) {
+func (g *Gateway) bearerToken(inbound *requestState, r *http.Request, sealed string) (token string, err error) {
 	switch {
 	case sealed == "":
 	case g.opts.Redeem == nil:
@@ -68,7 +68,7 @@ func (g *Gateway) bearerToken(v *requestState, r *http.Request, sealed string) (
 	default:
 		// A ticket is valid only once. Redeem it even if a header supplies the key, so that the
 		// ticket cannot be used later.
-		token, err = g.opts.Redeem(sealed, r, v.begun)
+		token, err = g.opts.Redeem(sealed, r, inbound.begun)
 	}
 	if values := r.Header["Authorization"]; len(values) > 0 {
 		token, _ = regions.Bearer(values[0]) // another scheme is for another service
@@ -82,45 +82,45 @@ func (g *Gateway) bearerToken(v *requestState, r *http.Request, sealed string) (
 
 // authenticate verifies a request's API key and applies the key's rate limit.
 // Health checks need no key, nor does any request if no keys are configured.
-func (g *Gateway) authenticate(d *accessPolicy, v *requestState, r *http.Request, path, sealed string) error {
-	if d.keys == nil || v.route.name == routeHealth || strings.HasPrefix(path, healthPrefix) {
+func (g *Gateway) authenticate(policy *accessPolicy, inbound *requestState, r *http.Request, path, sealed string) error {
+	if policy.keys == nil || inbound.route.name == routeHealth || strings.HasPrefix(path, healthPrefix) {
 		return nil
 	}
-	if d.pending {
+	if policy.pending {
 		return errKeysPending
 	}
-	if err := g.findKey(d, v, r, sealed); err != nil {
+	if err := g.findKey(policy, inbound, r, sealed); err != nil {
 		return err
 	}
-	if wait, ok := d.limiter.Admit(v.key, v.begun); !ok {
+	if wait, ok := policy.limiter.Admit(inbound.key, inbound.begun); !ok {
 		return tooMany(wait)
 	}
 	return nil
 }
 
 // findKey sets the request's key to that of its credentials, or to the default key if they are not valid.
-func (g *Gateway) findKey(d *accessPolicy, v *requestState, r *http.Request, sealed string) (err error) {
-	bearer, ticketErr := g.bearerToken(v, r, sealed)
+func (g *Gateway) findKey(policy *accessPolicy, inbound *requestState, r *http.Request, sealed string) (err error) {
+	bearer, ticketErr := g.bearerToken(inbound, r, sealed)
 	if len(r.Header["Authorization"]) > 1 || len(r.Header[keyHeader]) > 1 {
 		err = errInvalidKey
 	} else {
-		v.tokens = [2]string{bearer, header.Get(r.Header, keyHeader)}
-		v.key, err = d.checkEither(r.Context(), bearer, v.tokens[1], v.begun)
+		inbound.tokens = [2]string{bearer, header.Get(r.Header, keyHeader)}
+		inbound.key, err = policy.checkEither(r.Context(), bearer, inbound.tokens[1], inbound.begun)
 	}
 	if errors.Is(err, errTwoKeys) && r.Header["Authorization"] == nil { // a header takes precedence over a ticket
-		v.tokens[0] = ""
-		v.key, err = d.check(r.Context(), v.tokens[1], v.begun)
+		inbound.tokens[0] = ""
+		inbound.key, err = policy.check(r.Context(), inbound.tokens[1], inbound.begun)
 	}
 	if err != nil && ticketErr != nil {
 		// This header makes OpenAI's and Anthropic's SDKs repeat the request at its original URL,
 		// the director's HTTP redirector, which issues a new ticket.
-		v.Header().Set("X-Should-Retry", "true")
+		inbound.Header().Set("X-Should-Retry", "true")
 		return unauthenticated(ticketErr.Error() + "; repeat the request at the redirector, or send X-Api-Key: KEY, which survives redirects")
 	}
 	if err != nil && g.opts.DefaultKey != "" {
-		if standIn := d.keys.Named(g.opts.DefaultKey); standIn != nil {
-			v.key, err = standIn, nil
-			clear(v.tokens[:])
+		if standIn := policy.keys.Named(g.opts.DefaultKey); standIn != nil {
+			inbound.key, err = standIn, nil
+			clear(inbound.tokens[:])
 		}
 	}
 	return err
@@ -147,12 +147,12 @@ func notStarted(text string) error {
 // verified and rate-limited the key, and is trusted to report the client's
 // address. If this region uses API keys, it must know that key, or the token's
 // issuer, too.
-func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, path string) error {
+func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.Request, path string) error {
 	sealed := takeTicket(r)
 	if _, ok := r.Header[spillHeader]; !ok {
-		return g.authenticate(d, v, r, path, sealed)
+		return g.authenticate(policy, inbound, r, path, sealed)
 	}
-	guest, err := g.opts.Guest(r, v.begun)
+	guest, err := g.opts.Guest(r, inbound.begun)
 	if err != nil {
 		g.metrics.badSpillTokens.Inc()
 		g.badSpillToken.Do(func() {
@@ -161,20 +161,20 @@ func (g *Gateway) identify(d *accessPolicy, v *requestState, r *http.Request, pa
 		return notStarted("invalid Rhumb-Spill token: only regions of this fleet may set this header")
 	}
 	guard.ForPeer(r.Context())
-	if d.pending {
+	if policy.pending {
 		return errKeysPending
 	}
-	if d.keys != nil {
-		if v.key = d.named(guest.Key, v.begun); v.key == nil {
+	if policy.keys != nil {
+		if inbound.key = policy.named(guest.Key, inbound.begun); inbound.key == nil {
 			return notStarted("the spillover request's API key is not configured in this region")
 		}
 		if isSubject(guest.Key) { // only the source region knows its grant
-			v.key.Team, v.key.Limits = guest.Team, d.tokens.HighestLimits(guest.Key)
+			inbound.key.Team, inbound.key.Limits = guest.Team, policy.tokens.HighestLimits(guest.Key)
 		}
 	}
-	v.spilled = guest
+	inbound.spilled = guest
 	if value := r.Header.Get("X-Forwarded-For"); regions.ParseHop(value).IsValid() {
-		v.client = regions.ParseHop(value)
+		inbound.client = regions.ParseHop(value)
 	}
 	return nil
 }

@@ -95,52 +95,52 @@ func (w *backgroundWriter) Write(p []byte) (int, error) {
 var firstID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`"id"\s*:\s*"([\w.:=-]{1,255})"`) })
 
 // expectBackground prepares to follow a request's response if that will run in the background.
-func (g *Gateway) expectBackground(v *requestState) error {
-	if !v.fields.Background || v.route.name != routeResponses {
+func (g *Gateway) expectBackground(inbound *requestState) error {
+	if !inbound.fields.Background || inbound.route.name != routeResponses {
 		return nil
 	}
-	if !g.background.add(keyLabel(v.key), 1) {
+	if !g.background.add(keyLabel(inbound.key), 1) {
 		return &refusal{status: http.StatusTooManyRequests, retry: 1, text: "this API key has too many unfinished background responses"}
 	}
-	v.background = &backgroundWriter{ResponseWriter: v.ResponseWriter}
-	v.ResponseWriter = v.background
+	inbound.background = &backgroundWriter{ResponseWriter: inbound.ResponseWriter}
+	inbound.ResponseWriter = inbound.background
 	return nil
 }
 
 // detach prepares to count the tokens of a background request later, unless the engine has reported them already.
 // It returns the function that does so, or nil.
-func (g *Gateway) detach(v *requestState) func() {
-	id := firstID().FindSubmatch(v.background.head)
-	if id == nil || v.status != http.StatusOK || v.rec.Total() > 0 && !v.rec.Estimated {
-		g.background.add(keyLabel(v.key), -1)
+func (g *Gateway) detach(inbound *requestState) func() {
+	id := firstID().FindSubmatch(inbound.background.head)
+	if id == nil || inbound.status != http.StatusOK || inbound.rec.Total() > 0 && !inbound.rec.Estimated {
+		g.background.add(keyLabel(inbound.key), -1)
 		return nil
 	}
-	d, engineID, estimate := g.policy.Load(), string(id[1]), v.rec.Tokens
-	if opened, _, ok := d.responses.Open(d.owner(v), engineID); ok {
+	policy, engineID, estimate := g.policy.Load(), string(id[1]), inbound.rec.Tokens
+	if opened, _, ok := policy.responses.Open(policy.owner(inbound), engineID); ok {
 		engineID = opened
 	}
-	v.rec.Tokens = usage.Tokens{}
+	inbound.rec.Tokens = usage.Tokens{}
 	return func() {
-		tokens, ok := g.follow(v, engineID)
+		tokens, ok := g.follow(inbound, engineID)
 		if !ok {
 			tokens = estimate
 			g.metrics.unsettled.Inc()
-			g.log.Warn("the token counts of a background response are unknown, so it is billed by an estimate that may lack its output", "request_id", v.id)
+			g.log.Warn("the token counts of a background response are unknown, so it is billed by an estimate that may lack its output", "request_id", inbound.id)
 		}
-		g.recordProgress(v, meter.Progress{Tokens: meter.WithInput(tokens, v.promptBytes)})
-		g.endGrant(v)
-		g.background.add(keyLabel(v.key), -1)
+		g.recordProgress(inbound, meter.Progress{Tokens: meter.WithInput(tokens, inbound.promptBytes)})
+		g.endGrant(inbound)
+		g.background.add(keyLabel(inbound.key), -1)
 	}
 }
 
 // follow polls a background response until it has finished, and returns its tokens. ok is false if they are unknown.
-func (g *Gateway) follow(v *requestState, id string) (_ usage.Tokens, ok bool) {
+func (g *Gateway) follow(inbound *requestState, id string) (_ usage.Tokens, ok bool) {
 	began := time.Now()
 	for seen := began; time.Since(seen) < maxPollFailure && time.Since(began) < maxBackgroundAge; {
 		if !wakeup.Sleep(g.background.ctx, min(max(time.Since(began)/10, minPollGap), maxPollGap)) {
 			return usage.Tokens{}, false
 		}
-		switch p := g.poll(v, id); {
+		switch p := g.poll(inbound, id); {
 		case p.status == http.StatusNotFound:
 			return usage.Tokens{}, false
 		case p.status != http.StatusOK || !p.object.Enough():
@@ -155,7 +155,7 @@ func (g *Gateway) follow(v *requestState, id string) (_ usage.Tokens, ok bool) {
 }
 
 // poll fetches a stored response as its client would.
-func (g *Gateway) poll(v *requestState, id string) *polled {
+func (g *Gateway) poll(inbound *requestState, id string) *polled {
 	ctx, cancel := context.WithTimeout(g.background.ctx, maxPollFailure)
 	defer cancel()
 	p := &polled{header: http.Header{}}
@@ -165,15 +165,15 @@ func (g *Gateway) poll(v *requestState, id string) *polled {
 		}
 	}
 	path := "/v1/responses/" + id
-	r, err := http.NewRequestWithContext(meter.NewContext(ctx, &meter.Account{Record: usage.Record{ID: v.id}}), http.MethodGet, path, http.NoBody)
+	r, err := http.NewRequestWithContext(meter.NewContext(ctx, &meter.Account{Record: usage.Record{ID: inbound.id}}), http.MethodGet, path, http.NoBody)
 	if err != nil {
 		return p
 	}
 	r.RequestURI = path
 	g.opts.Forward.Forward(p, r, regions.Request{
-		Model: v.route.model, Client: v.client, URI: path, Frontend: regions.OpenAI, Aside: true,
-		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(v.key), Only: v.key.Bound(),
-		Residency: g.spillResidency(v),
+		Model: inbound.route.model, Client: inbound.client, URI: path, Frontend: regions.OpenAI, Aside: true,
+		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(inbound.key), Only: inbound.key.Bound(),
+		Residency: g.spillResidency(inbound),
 	})
 	return p
 }

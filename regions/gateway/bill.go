@@ -34,19 +34,19 @@ func moverOf(r *http.Request) *mover {
 }
 
 // mayWaive reports whether the request's records must wait until it is known whether the response has arrived.
-func (g *Gateway) mayWaive(v *requestState) bool {
-	return v.mover != nil && v.background == nil && g.opts.Lost != nil
+func (g *Gateway) mayWaive(inbound *requestState) bool {
+	return inbound.mover != nil && inbound.background == nil && g.opts.Lost != nil
 }
 
 // billUnlessMoved bills a mover's record in the background. Its amounts stay reserved until then.
-func (g *Gateway) billUnlessMoved(v *requestState, payer accounts.Payer, rec usage.Record) {
-	key, model := v.key.Label(), g.modelLabel(v)
-	handedBack, begun := v.rec.HandedBack, cmp.Or(v.mover.billed, v.begun)
+func (g *Gateway) billUnlessMoved(inbound *requestState, payer accounts.Payer, rec usage.Record) {
+	key, model := inbound.key.Label(), g.modelLabel(inbound)
+	handedBack, begun := inbound.rec.HandedBack, cmp.Or(inbound.mover.billed, inbound.begun)
 	held := g.accounts.Hold(g.opts.Now(), payer, &rec)
-	v.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
+	inbound.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
 	written := rec.Outcome == usage.Served || rec.Outcome == usage.Open
 	g.background.start(func() {
-		if handedBack || g.opts.Lost(g.background.ctx, v.mover.socket, begun, written) {
+		if handedBack || g.opts.Lost(g.background.ctx, inbound.mover.socket, begun, written) {
 			rec.Tokens, rec.Cost, rec.Reason = usage.Tokens{}, 0, movedReason
 		}
 		g.bill(payer, key, model, &rec)

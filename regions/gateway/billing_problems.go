@@ -59,10 +59,10 @@ func (u *unpricedUses) models(now time.Time, isPriced func(modelUse) bool) (mode
 // that are used up. It does nothing but clear those while no price is set.
 func (g *Gateway) ReportBillingProblems() {
 	var unpriced, spent []string
-	if d := g.policy.Load(); len(d.book.Prices) > 0 {
-		table := g.namesUnder(d)
+	if policy := g.policy.Load(); len(policy.book.Prices) > 0 {
+		table := g.namesUnder(policy)
 		unpriced = g.unpricedUses.models(g.opts.Now(), func(use modelUse) bool {
-			_, isPriced := table.PriceOf(&d.book, use.provider, use.model, use.asked)
+			_, isPriced := table.PriceOf(&policy.book, use.provider, use.model, use.asked)
 			return isPriced
 		})
 		spent = budget.Spent(usage.Limits{Teams: g.TeamLimits(usage.Filter{Limit: math.MaxInt}), Keys: g.keyLimits("", nil, g.accounts.UsedThisMonth)})

@@ -26,32 +26,32 @@ const errTruncatedCall = peek.BodyError("the gRPC call ended before its first me
 
 // read receives the request body and extracts the fields that affect routing,
 // wherever they are in the body.
-func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error {
-	limits := g.bodyLimits(v)
+func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Request) error {
+	limits := g.bodyLimits(inbound)
 	var deadline time.Time // set by the client's timeout, if any
-	if v.timeout > 0 {
-		deadline = time.Now().Add(v.timeout)
+	if inbound.timeout > 0 {
+		deadline = time.Now().Add(inbound.timeout)
 	}
 	// Over HTTP/2, a write deadline that expired during the upload would reset the stream.
-	_ = v.deadlines.SetWriteDeadline(time.Time{})
-	v.fields = d.fieldsFor(v.key, v.class, v.route.frontend)
-	v.fields.Own = v.route.ownFields()
-	v.seekUser(r.Header)
+	_ = inbound.deadlines.SetWriteDeadline(time.Time{})
+	inbound.fields = policy.fieldsFor(inbound.key, inbound.class, inbound.route.frontend)
+	inbound.fields.Own = inbound.route.ownFields()
+	inbound.seekUser(r.Header)
 	var err error
-	if v.route.name == callStreamInfer {
+	if inbound.route.name == callStreamInfer {
 		limits.Until = deadline
-		err = v.readStream(r, limits)
+		err = inbound.readStream(r, limits)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
-		v.needsHashes = g.needsHashes(v)
-		err = v.readBody(r, limits)
+		inbound.needsHashes = g.needsHashes(inbound)
+		err = inbound.readBody(r, limits)
 	}
-	v.takeUserFromBody()
-	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
+	inbound.takeUserFromBody()
+	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
-		return g.defaultModel(v, r)
+		return g.defaultModel(inbound, r)
 	}
-	v.Header().Set(proxy.RegionHeader, string(g.opts.Region))
+	inbound.Header().Set(proxy.RegionHeader, string(g.opts.Region))
 	no := &refusal{closeConn: true, retry: 1}
 	switch no.status, no.reason, no.text = client.Describe(err); {
 	case no.status == 0:
@@ -63,70 +63,70 @@ func (g *Gateway) read(d *accessPolicy, v *requestState, r *http.Request) error 
 		})
 	case errors.Is(err, client.ErrOverdue) && limits.Until.Equal(deadline):
 		no.reason = "deadline"
-	case errors.Is(err, peek.ErrEncoding) && v.route.frontend == regions.GRPC:
+	case errors.Is(err, peek.ErrEncoding) && inbound.route.frontend == regions.GRPC:
 		no.status, no.accept = http.StatusNotImplemented, peek.Encodings
 	}
 	return no
 }
 
 // bodyLimits returns the limits for a request's body.
-func (g *Gateway) bodyLimits(v *requestState) client.Limits {
+func (g *Gateway) bodyLimits(inbound *requestState) client.Limits {
 	l := g.forwarder.BodyLimits()
-	l.Sender = uint64(sender.Of(&regions.Request{Key: keyLabel(v.key), Client: v.client}))
+	l.Sender = uint64(sender.Of(&regions.Request{Key: keyLabel(inbound.key), Client: inbound.client}))
 	return l
 }
 
 // readBody receives a request body and scans it for routing fields. gRPC
 // streams use readStream instead.
-func (v *requestState) readBody(r *http.Request, limits client.Limits) error {
-	body, err := client.Read(r, http.NewResponseController(v), limits)
+func (inbound *requestState) readBody(r *http.Request, limits client.Limits) error {
+	body, err := client.Read(r, http.NewResponseController(inbound), limits)
 	if err != nil {
 		return err
 	}
-	v.release, v.promptBytes = body.Release, int(body.Length())
+	inbound.release, inbound.promptBytes = body.Release, int(body.Length())
 	switch {
-	case v.route.frontend == regions.GRPC:
-		return v.scanMessage(body)
-	case r.Method != http.MethodPost, v.route.response != "":
+	case inbound.route.frontend == regions.GRPC:
+		return inbound.scanMessage(body)
+	case r.Method != http.MethodPost, inbound.route.response != "":
 		return nil
-	case v.route.name == routeAudio, v.route.name == routeExtra:
+	case inbound.route.name == routeAudio, inbound.route.name == routeExtra:
 		if boundary := peek.Boundary(r.Header.Get("Content-Type")); boundary != "" {
 			boundary = actualBoundary(boundary, body.Content())
 			// Rewriting the header ensures that the pod uses the same boundary.
 			r.Header.Set("Content-Type", mime.FormatMediaType("multipart/form-data", map[string]string{"boundary": boundary}))
-			v.isForm = true
-			form, err := peek.ScanForm(body.Content(), boundary, v.fields.FormField())
-			v.route.model, v.streams = regions.ModelName(form.Model), form.Stream
+			inbound.isForm = true
+			form, err := peek.ScanForm(body.Content(), boundary, inbound.fields.FormField())
+			inbound.route.model, inbound.streams = regions.ModelName(form.Model), form.Stream
 			return err
 		}
 	}
-	return v.readJSON(r, body, limits)
+	return inbound.readJSON(r, body, limits)
 }
 
 // readJSON scans a JSON body, and leaves r with what the engine may get. Few bodies need normalizing, so that is tried
 // only after a refusal.
-func (v *requestState) readJSON(r *http.Request, body *client.Body, limits client.Limits) error {
-	noFields, noState := v.fields, v.state
-	if v.scanJSON(body) == nil {
-		return v.dropControls(r, body, limits)
+func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits client.Limits) error {
+	noFields, noState := inbound.fields, inbound.state
+	if inbound.scanJSON(body) == nil {
+		return inbound.dropControls(r, body, limits)
 	}
-	normal, err := v.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body, noFields.Own) })
+	normal, err := inbound.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body, noFields.Own) })
 	if err != nil {
 		return err
 	}
-	v.fields, v.state = noFields, noState
-	if err := v.scanJSON(normal); err != nil {
+	inbound.fields, inbound.state = noFields, noState
+	if err := inbound.scanJSON(normal); err != nil {
 		return err
 	}
-	return v.dropControls(r, normal, limits)
+	return inbound.dropControls(r, normal, limits)
 }
 
 // replaceBody gives the request the body that write produces, and frees the one that it had.
-func (v *requestState) replaceBody(r *http.Request, limits client.Limits, write func(io.Writer) error) (*client.Body, error) {
+func (inbound *requestState) replaceBody(r *http.Request, limits client.Limits, write func(io.Writer) error) (*client.Body, error) {
 	body, err := client.Replace(r, limits, write)
 	if err == nil {
-		v.release()
-		v.release = body.Release
+		inbound.release()
+		inbound.release = body.Release
 	}
 	return body, err
 }
@@ -146,70 +146,70 @@ func actualBoundary(declared string, body io.Reader) string {
 	return declared
 }
 
-func (v *requestState) scanJSON(body *client.Body) error {
-	o := peek.Object{Keep: affinity.PromptBytes, Triton: v.fields.Triton}
+func (inbound *requestState) scanJSON(body *client.Body) error {
+	o := peek.Object{Keep: affinity.PromptBytes, Triton: inbound.fields.Triton}
 	var native ollamaFields
 	o.Scalar = func(key, value string) {
 		if o.Triton || !o.InParameters() {
-			v.state.set(key, value)
+			inbound.state.set(key, value)
 			native.set(key, value)
 		}
 	}
-	if err := v.fields.ScanJSON(body, &o); err != nil && !o.Triton {
+	if err := inbound.fields.ScanJSON(body, &o); err != nil && !o.Triton {
 		return err
 	}
-	v.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: v.fields.Samples}
-	if v.route.name != routeInfer {
-		v.measureText(body)
-		v.prompt = o.Prompt
-	} else if v.state.id != "" && body.Length() <= maxDecoded {
-		v.state.decodeInfer(body.Bytes())
+	inbound.rec.Shape = meter.Shape{Prompts: min(o.Prompts, fields.MaxCount), Samples: inbound.fields.Samples}
+	if inbound.route.name != routeInfer {
+		inbound.measureText(body)
+		inbound.prompt = o.Prompt
+	} else if inbound.state.id != "" && body.Length() <= maxDecoded {
+		inbound.state.decodeInfer(body.Bytes())
 	}
 	switch {
 	case o.Triton:
-		v.fields.Incomplete = !o.Enough() && body.Length() > 0
+		inbound.fields.Incomplete = !o.Enough() && body.Length() > 0
 		return nil // the path names the model, and binary tensors may follow the object
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
-	v.route.model, v.streams = regions.ModelName(o.Model), o.Stream
-	if v.route.isOllama() {
-		v.applyOllama(native)
+	inbound.route.model, inbound.streams = regions.ModelName(o.Model), o.Stream
+	if inbound.route.isOllama() {
+		inbound.applyOllama(native)
 	}
 	return nil
 }
 
-func (v *requestState) scanMessage(body *client.Body) error {
-	m := peek.Messages{Field: v.state.messageField}
+func (inbound *requestState) scanMessage(body *client.Body) error {
+	m := peek.Messages{Field: inbound.state.messageField}
 	if _, err := body.WriteTo(&m); err != nil {
 		return err
 	}
 	if !m.Enough() {
 		return errTruncatedCall
 	}
-	v.route.model = regions.ModelName(m.Model)
-	v.measureMessage(body.Content, body.Length()-messagePrefix)
-	v.state.decodeMessage()
+	inbound.route.model = regions.ModelName(m.Model)
+	inbound.measureMessage(body.Content, body.Length()-messagePrefix)
+	inbound.state.decodeMessage()
 	return nil
 }
 
 // defaultModel chooses the model of a request that names none. Single-model
 // servers accept such requests, and llama.cpp's /tokenize has no model field.
-func (g *Gateway) defaultModel(v *requestState, r *http.Request) error {
+func (g *Gateway) defaultModel(inbound *requestState, r *http.Request) error {
 	switch {
-	case v.route.model != "", v.route.asksStatistics():
+	case inbound.route.model != "", inbound.route.asksStatistics():
 		return nil
-	case v.route.frontend == regions.GRPC:
+	case inbound.route.frontend == regions.GRPC:
 		return badRequest("the gRPC message must set model_name")
 	case len(r.Header.Get(modelHeader)) > 255:
 		return badHeader(modelHeader, "a model name of at most 255 bytes")
 	}
-	v.route.model = cmp.Or(v.spilled.Model, regions.ModelName(r.Header.Get(modelHeader)))
-	needsSearch := v.route.response != "" && len(v.names.Entries()) > 1
-	if models := g.opts.Models(); v.route.model == "" && len(models) == 1 && !needsSearch {
-		v.route.model = models[0]
+	inbound.route.model = cmp.Or(inbound.spilled.Model, regions.ModelName(r.Header.Get(modelHeader)))
+	needsSearch := inbound.route.response != "" && len(inbound.names.Entries()) > 1
+	if models := g.opts.Models(); inbound.route.model == "" && len(models) == 1 && !needsSearch {
+		inbound.route.model = models[0]
 	}
-	if v.route.model == "" && v.route.response == "" {
+	if inbound.route.model == "" && inbound.route.response == "" {
 		return g.unlessLoading(&refusal{
 			status: http.StatusBadRequest, param: "model",
 			text: `the request must name its model, as "model" in the body or in the header ` + modelHeader,

@@ -8,44 +8,44 @@ import (
 
 // charge gives a record its cost, charges it to the request's user, key, team and provider, and writes it. unbilled are
 // further tokens that count only toward the limits per minute and day.
-func (g *Gateway) charge(v *requestState, rec *usage.Record, unbilled int64) {
+func (g *Gateway) charge(inbound *requestState, rec *usage.Record, unbilled int64) {
 	if rec.Total()+unbilled <= 0 {
 		g.opts.Record(rec)
 		return
 	}
-	now, t := g.opts.Now(), g.tariffOf(v)
-	payer, tokens := t.payer(v.user), rec.Total()+unbilled
-	g.setCost(v, t, rec)
-	if g.mayWaive(v) {
-		g.billUnlessMoved(v, payer, *rec)
+	now, t := g.opts.Now(), g.tariffOf(inbound)
+	payer, tokens := t.payer(inbound.user), rec.Total()+unbilled
+	g.setCost(inbound, t, rec)
+	if g.mayWaive(inbound) {
+		g.billUnlessMoved(inbound, payer, *rec)
 	} else {
-		g.bill(payer, v.key.Label(), g.modelLabel(v), rec)
+		g.bill(payer, inbound.key.Label(), g.modelLabel(inbound), rec)
 	}
 	switch {
-	case v.stream.enforces(): // it divides the tokens among its own grants
-	case v.grant != nil:
-		v.grant.Use(now, tokens)
+	case inbound.stream.enforces(): // it divides the tokens among its own grants
+	case inbound.grant != nil:
+		inbound.grant.Use(now, tokens)
 	default: // as when the source region holds the grant
 		g.accounts.Count(now, payer, tokens)
 	}
-	if claim := v.resort.Claimed(); claim != nil {
+	if claim := inbound.resort.Claimed(); claim != nil {
 		claim.Use(now, tokens)
 	}
 }
 
 // setCost sets a record's cost, and how it came about.
-func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
-	price, basis := g.priceOf(v, t, rec.Provider)
+func (g *Gateway) setCost(inbound *requestState, t tariff, rec *usage.Record) {
+	price, basis := g.priceOf(inbound, t, rec.Provider)
 	if latest := &g.policy.Load().book; len(budget.CorrectionsOf(latest)) > len(budget.CorrectionsOf(t.book)) {
 		// A price that was corrected while the request ran must not use up a budget.
-		if newPrice, newBasis := g.priceOf(v, tariff{t.key, latest}, rec.Provider); newBasis.Correction > basis.Correction {
+		if newPrice, newBasis := g.priceOf(inbound, tariff{t.key, latest}, rec.Provider); newBasis.Correction > basis.Correction {
 			price, basis = newPrice, newBasis
 		}
 	}
 	if !basis.Found {
-		g.unpricedUses.note(rec.Time, modelUse{v.route.model, v.asked, rec.Provider})
+		g.unpricedUses.note(rec.Time, modelUse{inbound.route.model, inbound.asked, rec.Provider})
 	}
-	payer := t.payer(v.user)
+	payer := t.payer(inbound.user)
 	basis.KeyBudget = payer.Key.Limits.Budget > 0
 	basis.TeamBudget = payer.Team.Limits.Budget > 0
 	basis.UserBudget = payer.User.Limits.Budget > 0
@@ -55,12 +55,12 @@ func (g *Gateway) setCost(v *requestState, t tariff, rec *usage.Record) {
 
 // priceOf returns the price of the model and provider that have served a request. If those have none, the highest price of
 // the chosen model applies, so that a fallback is no way around a budget.
-func (g *Gateway) priceOf(v *requestState, t tariff, provider string) (budget.Price, pricing.Basis) {
-	sought := v.names.Sought(make([]budget.Item, 0, budget.UsualSought), provider, v.route.model, v.asked)
+func (g *Gateway) priceOf(inbound *requestState, t tariff, provider string) (budget.Price, pricing.Basis) {
+	sought := inbound.names.Sought(make([]budget.Item, 0, budget.UsualSought), provider, inbound.route.model, inbound.asked)
 	if _, found := budget.Find(t.book, sought); found {
 		return budget.BasisOf(t.book, sought)
 	}
-	highest, at, _ := g.quoteModel(v, t, v.chosen)
-	_, basis := budget.BasisOf(t.book, v.names.Sought(sought, at, v.chosen, v.asked))
+	highest, at, _ := g.quoteModel(inbound, t, inbound.chosen)
+	_, basis := budget.BasisOf(t.book, inbound.names.Sought(sought, at, inbound.chosen, inbound.asked))
 	return highest, basis
 }

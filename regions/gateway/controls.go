@@ -24,14 +24,14 @@ func IsControl(name string) bool {
 
 // fieldsFor returns an empty set of fields, with the rights of a key. Without keys there are no tenants to keep
 // apart, so every field passes.
-func (d *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, frontend regions.Frontend) fields.Request {
+func (policy *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, frontend regions.Frontend) fields.Request {
 	f := fields.Request{Triton: frontend != regions.OpenAI}
 	if key == nil {
 		return f
 	}
 	f.Allows = func(name string, kind fields.Kind) bool {
 		switch {
-		case slices.Contains(d.controls, name):
+		case slices.Contains(policy.controls, name):
 			return true
 		case kind == fields.Priority: // engines differ in whether high or low values come first
 			return class == regions.ClassHigh
@@ -46,26 +46,26 @@ func (d *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, frontend
 func listsModels(key *keyring.Key) bool { return key != nil && len(key.Models) > 0 }
 
 // dropControls makes a JSON request say to the engine only what the gateway has read and allowed.
-func (v *requestState) dropControls(r *http.Request, body *client.Body, limits client.Limits) error {
+func (inbound *requestState) dropControls(r *http.Request, body *client.Body, limits client.Limits) error {
 	// Given another type, LiteLLM and llama-swap would read the body as a form, which one of its strings could hold.
-	if v.key != nil && !v.fields.Triton && header.Get(r.Header, "Content-Type") != "application/json" {
+	if inbound.key != nil && !inbound.fields.Triton && header.Get(r.Header, "Content-Type") != "application/json" {
 		r.Header.Set("Content-Type", "application/json")
 	}
-	if !v.fields.Drops() {
+	if !inbound.fields.Drops() {
 		return nil
 	}
-	_, err := v.replaceBody(r, limits, func(to io.Writer) error { return v.fields.WriteKept(to, body) })
+	_, err := inbound.replaceBody(r, limits, func(to io.Writer) error { return inbound.fields.WriteKept(to, body) })
 	return err
 }
 
 // dropQueryFields removes the query parameters that some servers prefer to the body's fields. One that names another
 // model is an error.
-func (v *requestState) dropQueryFields(r *http.Request) error {
-	if r.URL.RawQuery == "" || r.Method != http.MethodPost || v.route.frontend != regions.OpenAI {
+func (inbound *requestState) dropQueryFields(r *http.Request) error {
+	if r.URL.RawQuery == "" || r.Method != http.MethodPost || inbound.route.frontend != regions.OpenAI {
 		return nil
 	}
 	query := r.URL.Query()
-	if query.Has("model") && strings.Join(query["model"], ",") != string(v.route.model) {
+	if query.Has("model") && strings.Join(query["model"], ",") != string(inbound.route.model) {
 		return badRequest(`the query names another model than the body; remove "model" from the query`)
 	}
 	all := len(query)

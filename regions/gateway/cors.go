@@ -13,37 +13,37 @@ import (
 const routePreflight = "preflight"
 
 // allowOrigin makes the response carry CORS headers, and reports whether the request's origin may read it.
-func (d *accessPolicy) allowOrigin(v *requestState, r *http.Request) (allowed bool) {
+func (policy *accessPolicy) allowOrigin(inbound *requestState, r *http.Request) (allowed bool) {
 	origin := header.Get(r.Header, "Origin")
-	if len(d.origins) == 0 && !localname.IsOrigin(origin) {
+	if len(policy.origins) == 0 && !localname.IsOrigin(origin) {
 		return false
 	}
-	wasRedirected := d.keys != nil && d.origins.Redirected(r)
-	allowed = len(d.origins) == 0 || d.origins.Allows(origin) || wasRedirected
+	wasRedirected := policy.keys != nil && policy.origins.Redirected(r)
+	allowed = len(policy.origins) == 0 || policy.origins.Allows(origin) || wasRedirected
 	if allowed {
 		r = &http.Request{Method: r.Method, Header: r.Header.Clone()} // keeps what hideOrigin removes
 	}
-	v.ResponseWriter = &corsWriter{ResponseWriter: v.ResponseWriter, request: r, allowed: allowed}
+	inbound.ResponseWriter = &corsWriter{ResponseWriter: inbound.ResponseWriter, request: r, allowed: allowed}
 	return allowed
 }
 
 // hideOrigin keeps an engine from refusing a page that the gateway has accepted, by its origin or its key. Any page can
 // send a request with neither, so the engine's own check still applies to those.
-func (v *requestState) hideOrigin(r *http.Request, allowed bool) {
-	if hasCredential := v.tokens != [2]string{}; allowed || hasCredential {
+func (inbound *requestState) hideOrigin(r *http.Request, allowed bool) {
+	if hasCredential := inbound.tokens != [2]string{}; allowed || hasCredential {
 		delete(r.Header, "Origin")
 	}
 }
 
 // preflight answers a CORS preflight request. Browsers send it without credentials, and it must not
 // use up a redirect ticket in its URL, so it is answered before authentication.
-func preflight(v *requestState, r *http.Request, allowed bool) error {
-	v.route = route{name: routePreflight}
+func preflight(inbound *requestState, r *http.Request, allowed bool) error {
+	inbound.route = route{name: routePreflight}
 	if !allowed {
 		text := fmt.Sprintf("%q: %s, or give it to rhumb serve as --allow-origin", clip(r.Header.Get("Origin")), cors.RefusedText)
 		return &refusal{status: http.StatusForbidden, reason: "cross-site", text: text}
 	}
-	v.WriteHeader(http.StatusNoContent)
+	inbound.WriteHeader(http.StatusNoContent)
 	return nil
 }
 

@@ -11,22 +11,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// check returns the key for an API key or a JSON Web Token. It requires d.keys to be set. An expired API key
+// check returns the key for an API key or a JSON Web Token. It requires policy.keys to be set. An expired API key
 // is returned along with the error, so that the refusal can be logged under its ID.
-func (d *accessPolicy) check(ctx context.Context, token string, now time.Time) (*keyring.Key, error) {
-	if !d.tokens.Handles(token) {
-		key, ok := d.keys.Check(token)
+func (policy *accessPolicy) check(ctx context.Context, token string, now time.Time) (*keyring.Key, error) {
+	if !policy.tokens.Handles(token) {
+		key, ok := policy.keys.Check(token)
 		switch {
 		case !ok:
 			return nil, errInvalidKey
-		case key.Expired(now) && !d.keys.Named(key.ID).Expired(now):
+		case key.Expired(now) && !policy.keys.Named(key.ID).Expired(now):
 			return key, unauthenticated("this token expired when the API key " + key.ID + " was rotated; use its new token")
 		case key.Expired(now):
 			return key, unauthenticated("the API key " + key.ID + " expired at " + key.Expires.UTC().Format(time.RFC3339))
 		}
 		return key, nil
 	}
-	key, err := d.tokens.Check(ctx, token, now)
+	key, err := policy.tokens.Check(ctx, token, now)
 	switch {
 	case err == nil:
 		return key, nil
@@ -42,12 +42,12 @@ func (d *accessPolicy) check(ctx context.Context, token string, now time.Time) (
 // checkEither is like check for a request's two credentials, each of which may be empty. One of them may be meant for
 // another service: some coding agents send the user's own provider key beside the gateway's. If both are valid,
 // it is not clear whose limits apply, so the request is refused.
-func (d *accessPolicy) checkEither(ctx context.Context, first, second string, now time.Time) (*keyring.Key, error) {
+func (policy *accessPolicy) checkEither(ctx context.Context, first, second string, now time.Time) (*keyring.Key, error) {
 	if first == "" || second == "" || first == second {
-		return d.check(ctx, cmp.Or(first, second), now)
+		return policy.check(ctx, cmp.Or(first, second), now)
 	}
-	key, err := d.check(ctx, first, now)
-	other, otherErr := d.check(ctx, second, now)
+	key, err := policy.check(ctx, first, now)
+	other, otherErr := policy.check(ctx, second, now)
 	switch {
 	case err == nil && otherErr == nil:
 		return nil, errTwoKeys
@@ -61,10 +61,10 @@ func (d *accessPolicy) checkEither(ctx context.Context, first, second string, no
 }
 
 // named returns the key for an ID that was authenticated earlier or by another region. It returns nil if
-// the policy does not accept that key or its issuer. It requires d.keys to be set.
-func (d *accessPolicy) named(id string, now time.Time) *keyring.Key {
-	if key := d.keys.Named(id); key != nil && !key.Expired(now) {
+// the policy does not accept that key or its issuer. It requires policy.keys to be set.
+func (policy *accessPolicy) named(id string, now time.Time) *keyring.Key {
+	if key := policy.keys.Named(id); key != nil && !key.Expired(now) {
 		return key
 	}
-	return d.tokens.Named(id)
+	return policy.tokens.Named(id)
 }

@@ -12,15 +12,15 @@ import (
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
 // request's key may reach.
-func (g *Gateway) details(v *requestState, name regions.ModelName) (merged engine.Details) {
-	route := v.rights().Route(name)
+func (g *Gateway) details(inbound *requestState, name regions.ModelName) (merged engine.Details) {
+	route := inbound.rights().Route(name)
 	if route == nil {
-		model, _ := g.lookUp(v, v.names.Canonical(name))
+		model, _ := g.lookUp(inbound, inbound.names.Canonical(name))
 		return model.Details
 	}
 	for _, t := range route.Targets {
-		if t.Weight > 0 && route.Permits(v.rights().Via(route), t.Model) {
-			model, _ := g.lookUp(v, t.Model)
+		if t.Weight > 0 && route.Permits(inbound.rights().Via(route), t.Model) {
+			model, _ := g.lookUp(inbound, t.Model)
 			merged = merged.Merge(model.Details)
 		}
 	}
@@ -33,37 +33,37 @@ func (r route) asksStatistics() bool { return r.name == routeStats || r.name == 
 // statistics answers a request for Triton's statistics with the sum over the region's pods. It returns false
 // if they have none for the requested model. The request is then forwarded, for the engine's own error or
 // another region's answer.
-func (g *Gateway) statistics(v *requestState, r *http.Request) bool {
+func (g *Gateway) statistics(inbound *requestState, r *http.Request) bool {
 	all, err := g.forwarder.Statistics(r.Context())
 	if err != nil {
 		return true // the client has left
 	}
 	selected := modelstats.Report{Models: []modelstats.Model{}}
 	for _, m := range all.Models {
-		if g.selects(v, m) {
+		if g.selects(inbound, m) {
 			selected.Models = append(selected.Models, m)
 		}
 	}
 	switch {
-	case len(selected.Models) == 0 && v.route.model != "":
+	case len(selected.Models) == 0 && inbound.route.model != "":
 		return false
-	case v.route.frontend != regions.GRPC:
-		writeJSON(v, selected)
+	case inbound.route.frontend != regions.GRPC:
+		writeJSON(inbound, selected)
 	default:
 		if message, err := selected.Proto(); err != nil {
-			rpc.Refuse(v, rpc.Internal, "cannot encode the pods' statistics: "+err.Error())
+			rpc.Refuse(inbound, rpc.Internal, "cannot encode the pods' statistics: "+err.Error())
 		} else {
-			rpc.Reply(v, message)
+			rpc.Reply(inbound, message)
 		}
 	}
 	return true
 }
 
 // selects reports whether m belongs in the response to a request for statistics.
-func (g *Gateway) selects(v *requestState, m modelstats.Model) bool {
-	if v.route.model == "" {
-		return v.names.Model(m.Name).In(g.opts.Region) != nil && v.rights().Model(m.Name)
+func (g *Gateway) selects(inbound *requestState, m modelstats.Model) bool {
+	if inbound.route.model == "" {
+		return inbound.names.Model(m.Name).In(g.opts.Region) != nil && inbound.rights().Model(m.Name)
 	}
-	version := cmp.Or(v.state.version, v.route.version)
-	return m.Name == v.route.model && (version == "" || version == m.Version)
+	version := cmp.Or(inbound.state.version, inbound.route.version)
+	return m.Name == inbound.route.model && (version == "" || version == m.Version)
 }

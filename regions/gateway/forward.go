@@ -27,10 +27,10 @@ const (
 
 // itinerary is the state of a request that is rewritten, and may be sent more than once.
 type itinerary struct {
-	g *Gateway
-	d *accessPolicy
-	v *requestState
-	r *http.Request
+	g       *Gateway
+	policy  *accessPolicy
+	inbound *requestState
+	r       *http.Request
 
 	req      regions.Request
 	original *client.Body // nil for a gRPC stream
@@ -40,42 +40,42 @@ type itinerary struct {
 
 // forward passes a request to the Forwarder. If the model cannot take the request and the request's
 // route has a fallback, it then passes the request on for that model. Hosted providers come last.
-func (g *Gateway) forward(d *accessPolicy, v *requestState, r *http.Request) {
+func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.Request) {
 	var req regions.Request
-	if it := g.plan(d, v, r, &req); it != nil {
+	if it := g.plan(policy, inbound, r, &req); it != nil {
 		it.run()
 		return
 	}
-	g.opts.Forward.Forward(d.sealResponseIDs(v, v), r, req)
+	g.opts.Forward.Forward(policy.sealResponseIDs(inbound, inbound), r, req)
 }
 
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
-func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *regions.Request) *itinerary {
-	*req = g.request(v, r)
-	if req.From == "" && v.names.Model(req.Model) != nil {
-		g.opts.Arrived(r, *req, v.direct)
+func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *regions.Request) *itinerary {
+	*req = g.request(inbound, r)
+	if req.From == "" && inbound.names.Model(req.Model) != nil {
+		g.opts.Arrived(r, *req, inbound.direct)
 	}
-	if v.route.name == routeChat && !v.route.isOllama() && g.opts.Fields != nil {
-		g.opts.Fields.Sample(v.begun, v.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
+	if inbound.route.name == routeChat && !inbound.route.isOllama() && g.opts.Fields != nil {
+		g.opts.Fields.Sample(inbound.begun, inbound.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
-	fallback := mayFallBack(v, *req) && g.affords(v, "", v.routing.route.Fallback)
-	v.resort = g.providersFor(v, req, fallback)
-	if fallback && v.resort == nil && g.isOutOfReach(v, v.routing.route.Fallback) {
+	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
+	inbound.resort = g.providersFor(inbound, req, fallback)
+	if fallback && inbound.resort == nil && g.isOutOfReach(inbound, inbound.routing.route.Fallback) {
 		fallback = false // its refusal would be final, although the chosen model may only be busy
 	}
-	engineResolves := v.routing.route == nil && v.route.isOllamaSpelling(v.asked, v.route.model)
-	keepsName := v.asked == "" || engineResolves
-	unchanged := keepsName && v.resort == nil && v.routing.stored.engine == "" && !g.addsModel(v, r)
+	engineResolves := inbound.routing.route == nil && inbound.route.isOllamaSpelling(inbound.asked, inbound.route.model)
+	keepsName := inbound.asked == "" || engineResolves
+	unchanged := keepsName && inbound.resort == nil && inbound.routing.stored.engine == "" && !g.addsModel(inbound, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
-	onlyPathChanges := v.route.frontend == regions.HTTP && !fallback
+	onlyPathChanges := inbound.route.frontend == regions.HTTP && !fallback
 	if unchanged || onlyPathChanges {
 		return nil
 	}
-	it := &itinerary{g: g, d: d, v: v, r: r, req: *req, leg: toLastModel, stream: &watchedBody{ReadCloser: r.Body}}
+	it := &itinerary{g: g, policy: policy, inbound: inbound, r: r, req: *req, leg: toLastModel, stream: &watchedBody{ReadCloser: r.Body}}
 	if fallback {
 		it.leg = toPreferredModel
 	}
-	if v.route.name == callStreamInfer {
+	if inbound.route.name == callStreamInfer {
 		r.Body = it.stream
 	} else {
 		it.original = g.storedBody(r)
@@ -86,13 +86,13 @@ func (g *Gateway) plan(d *accessPolicy, v *requestState, r *http.Request, req *r
 // run sends the request on one leg after another, until the client has a response. A request that a provider fails
 // returns to the fleet's queue, so that having a provider never costs a request.
 func (it *itinerary) run() {
-	v, now := it.v, it.g.opts.Now
+	inbound, now := it.inbound, it.g.opts.Now
 	var (
 		began       time.Time // of the latest leg in the fleet
 		fleetStatus int       // of that leg's response
 	)
 	for {
-		w := &missFilter{ResponseWriter: v, header: http.Header{}, judge: it.judge, passed: it.releaseBody}
+		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: it.judge, passed: it.releaseBody}
 		if it.leg == toProvider {
 			it.sendToProvider(w)
 		} else {
@@ -108,12 +108,12 @@ func (it *itinerary) run() {
 			it.leg = toLastModel
 		case it.leg == toProvider && fleetStatus == http.StatusBadGateway:
 			// The request has used up its retries on pods, and may be what kills them.
-			writeError(v, it.r, &refusal{status: fleetStatus, reason: "pod-lost", text: bothFailedText})
+			writeError(inbound, it.r, &refusal{status: fleetStatus, reason: "pod-lost", text: bothFailedText})
 			return
 		case it.leg == toProvider:
 			it.req.MaxWait = remainingWait(it.req.MaxWait, now().Sub(began))
 			it.leg = toLastModel
-		case v.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
+		case inbound.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
 			it.leg = toProvider
 		default:
 			it.refuse(w)
@@ -130,15 +130,15 @@ func (it *itinerary) judge(status int, reason string) fate {
 			return discard
 		}
 	case toLastModel:
-		if it.v.resort.Claimed() != nil || reason == "unknown-model" {
+		if it.inbound.resort.Claimed() != nil || reason == "unknown-model" {
 			return discard
 		}
-		replayable := status == http.StatusBadGateway && !it.g.recoveryOf(it.v, it.req.Model).NoReplay
+		replayable := status == http.StatusBadGateway && !it.g.recoveryOf(it.inbound, it.req.Model).NoReplay
 		if engine.MeansFull(status) || replayable {
 			return hold
 		}
 	case toProvider:
-		if providerFailed(status, reason) || it.v.resort.Claimed().Failed() {
+		if providerFailed(status, reason) || it.inbound.resort.Claimed().Failed() {
 			return discard
 		}
 	}
@@ -150,14 +150,14 @@ func (it *itinerary) sendToFleet(w *missFilter) {
 	req := it.req
 	switch {
 	case it.leg == toPreferredModel:
-		if wait := it.v.routing.route.FallbackWait; wait > 0 {
+		if wait := it.inbound.routing.route.FallbackWait; wait > 0 {
 			req.MaxWait = min(cmp.Or(req.MaxWait, wait), wait)
 		}
-	case it.v.resort == nil: // nothing follows, so neither the body nor the response is held
-		it.forwardRewritten(it.v, req, it.releaseBody)
+	case it.inbound.resort == nil: // nothing follows, so neither the body nor the response is held
+		it.forwardRewritten(it.inbound, req, it.releaseBody)
 		return
-	case !it.v.resort.Exhausted(it.g.opts.Now()):
-		req.LastResort = it.v.resort
+	case !it.inbound.resort.Exhausted(it.g.opts.Now()):
+		req.LastResort = it.inbound.resort
 	}
 	aborted := true
 	defer func() {
@@ -172,11 +172,11 @@ func (it *itinerary) sendToFleet(w *missFilter) {
 
 // fallBack changes the request's model to its route's fallback.
 func (it *itinerary) fallBack(waited time.Duration) {
-	g, v, route := it.g, it.v, it.v.routing.route
+	g, inbound, route := it.g, it.inbound, it.inbound.routing.route
 	g.metrics.fallbacks.WithLabelValues(string(route.Name)).Inc()
-	v.maxWait = remainingWait(v.maxWait, waited)
-	g.serveBy(v, modelroute.Target{Model: route.Fallback})
-	it.req = g.request(v, it.r)
+	inbound.maxWait = remainingWait(inbound.maxWait, waited)
+	g.serveBy(inbound, modelroute.Target{Model: route.Fallback})
+	it.req = g.request(inbound, it.r)
 }
 
 // remainingWait returns what is left of a queue timeout, in which zero means unset.
@@ -197,13 +197,13 @@ func (it *itinerary) releaseBody() {
 
 // mayFallBack reports whether a request may go to its route's fallback. The key must list that model
 // itself, and the request must not depend on state that the chosen model holds.
-func mayFallBack(v *requestState, req regions.Request) bool {
-	route, state := v.routing.route, req.State
-	if route == nil || route.Fallback == "" || !v.rights().Model(route.Fallback) || v.routing.version != "" {
+func mayFallBack(inbound *requestState, req regions.Request) bool {
+	route, state := inbound.routing.route, req.State
+	if route == nil || route.Fallback == "" || !inbound.rights().Model(route.Fallback) || inbound.routing.version != "" {
 		return false
 	}
 	stateless := state.ID == "" || state.Kind == regions.StateRequest && state.Creates
-	return stateless && !v.routing.target.Same(modelroute.Target{Model: route.Fallback})
+	return stateless && !inbound.routing.target.Same(modelroute.Target{Model: route.Fallback})
 }
 
 // unavailable reports whether the reason for a refusal is that no pod could take the request.
@@ -214,53 +214,53 @@ func unavailable(reason string) bool {
 // forwardRewritten forwards a copy of the request that names the serving model and the engine's response ID. It
 // calls copied when the original body is no longer needed.
 func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request, copied func()) {
-	g, v, original := it.g, it.v, it.original
+	g, inbound, original := it.g, it.inbound, it.original
 	r := it.r.WithContext(it.r.Context())
 	u := *r.URL
-	u.Path = v.route.path()
+	u.Path = inbound.route.path()
 	r.URL = &u
 	if original == nil {
 		r.Body = struct {
 			io.Reader
 			io.Closer
-		}{v.renameMessages(r.Body), r.Body}
+		}{inbound.renameMessages(r.Body), r.Body}
 	} else if original.Length() > 0 {
-		addModel := g.addsModel(v, r)
-		body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error { return v.rewriteBody(to, original, r.Header, addModel) })
+		addModel := g.addsModel(inbound, r)
+		body, err := client.Replace(r, g.bodyLimits(inbound), func(to io.Writer) error { return inbound.rewriteBody(to, original, r.Header, addModel) })
 		if err != nil {
 			no := &refusal{retry: 1}
 			if no.status, no.reason, no.text = client.Describe(err); no.status == 0 {
 				no.status, no.text = http.StatusBadRequest, "the model name in the body cannot be replaced: "+err.Error()
 			}
-			writeError(v, r, no)
+			writeError(inbound, r, no)
 			return
 		}
 		defer body.Release()
 	}
 	copied()
-	g.opts.Forward.Forward(it.d.sealResponseIDs(w, v), r, req)
+	g.opts.Forward.Forward(it.policy.sealResponseIDs(w, inbound), r, req)
 }
 
 // addsModel reports whether the pod must be told a model that the body's "model" does not name. Ollama would otherwise
 // describe the one in "name".
-func (g *Gateway) addsModel(v *requestState, r *http.Request) bool {
-	return v.usesName || g.omitsAdapter(v, r)
+func (g *Gateway) addsModel(inbound *requestState, r *http.Request) bool {
+	return inbound.usesName || g.omitsAdapter(inbound, r)
 }
 
 // rewriteBody copies a request's body with the serving model and the engine's response ID. addModel adds the
 // model to a JSON body that names none.
-func (v *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Header, addModel bool) (err error) {
-	model, boundary := string(v.route.model), v.formBoundary(h)
+func (inbound *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Header, addModel bool) (err error) {
+	model, boundary := string(inbound.route.model), inbound.formBoundary(h)
 	switch {
-	case v.route.frontend == regions.GRPC:
-		_, err = io.Copy(to, v.renameMessages(from.Content()))
-	case v.route.frontend == regions.HTTP: // the path names the model
+	case inbound.route.frontend == regions.GRPC:
+		_, err = io.Copy(to, inbound.renameMessages(from.Content()))
+	case inbound.route.frontend == regions.HTTP: // the path names the model
 		_, err = from.WriteTo(to)
 	case boundary != "":
 		err = rewrite.Form(to, from.Content(), boundary, model)
 	default:
 		edits := []rewrite.Edit{{Key: "model", Replace: func(string) string { return model }}}
-		if id := v.routing.stored.engine; id != "" {
+		if id := inbound.routing.stored.engine; id != "" {
 			edits = append(edits, rewrite.Edit{Key: "previous_response_id", Replace: func(string) string { return id }})
 		}
 		var object io.WriterTo = from
@@ -274,8 +274,8 @@ func (v *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Heade
 	return err
 }
 
-func (v *requestState) renameMessages(from io.Reader) io.Reader {
-	return rewrite.Messages(from, string(v.asked), string(v.route.model), versionOf(v.routing.target))
+func (inbound *requestState) renameMessages(from io.Reader) io.Reader {
+	return rewrite.Messages(from, string(inbound.asked), string(inbound.route.model), versionOf(inbound.routing.target))
 }
 
 // watchedBody records whether any of a gRPC stream was read, after which it cannot go to another model.

@@ -11,23 +11,23 @@ import (
 // and the providers that could.
 
 // isFree reports whether a request can be served at the price 0.
-func (g *Gateway) isFree(v *requestState, t tariff) bool {
-	model := v.route.model
-	if len(t.key.Providers) > 0 && !g.isInFleet(v, model) {
-		return slices.ContainsFunc(t.key.Providers, func(provider string) bool { return g.isFreeAt(v, t.book, provider, model) })
+func (g *Gateway) isFree(inbound *requestState, t tariff) bool {
+	model := inbound.route.model
+	if len(t.key.Providers) > 0 && !g.isInFleet(inbound, model) {
+		return slices.ContainsFunc(t.key.Providers, func(provider string) bool { return g.isFreeAt(inbound, t.book, provider, model) })
 	}
-	return g.isFreeAt(v, t.book, "", model)
+	return g.isFreeAt(inbound, t.book, "", model)
 }
 
 // isFreeAt reports whether a model has the price 0 at a provider, or in the fleet if that is "". That the fleet's own pods are
 // free says nothing about a provider.
-func (g *Gateway) isFreeAt(v *requestState, book *budget.Book, provider string, model regions.ModelName) bool {
-	item, found := budget.Find(book, v.names.Sought(nil, provider, model, v.asked))
-	isFleetsPrice := item.Provider != provider && g.isInFleet(v, model)
+func (g *Gateway) isFreeAt(inbound *requestState, book *budget.Book, provider string, model regions.ModelName) bool {
+	item, found := budget.Find(book, inbound.names.Sought(nil, provider, model, inbound.asked))
+	isFleetsPrice := item.Provider != provider && g.isInFleet(inbound, model)
 	return found && budget.IsFree(book.Prices[item]) && !isFleetsPrice
 }
 
 // affords reports whether a request's budgets let it use a model at a provider, or in the fleet if that is "".
-func (g *Gateway) affords(v *requestState, provider string, model regions.ModelName) bool {
-	return v.allowance == nil || !v.allowance.OnlyFree || g.isFreeAt(v, v.book, provider, model)
+func (g *Gateway) affords(inbound *requestState, provider string, model regions.ModelName) bool {
+	return inbound.allowance == nil || !inbound.allowance.OnlyFree || g.isFreeAt(inbound, inbound.book, provider, model)
 }

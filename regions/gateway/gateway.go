@@ -290,18 +290,18 @@ func New(o Options) *Gateway {
 
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
-	d := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
-	d.controls, d.book = p.Controls, p.Book
-	d.tokens, d.origins, d.routes = p.Tokens, p.Origins, slices.Clone(p.Routes)
-	d.responses, d.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
+	policy := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
+	policy.controls, policy.book = p.Controls, p.Book
+	policy.tokens, policy.origins, policy.routes = p.Tokens, p.Origins, slices.Clone(p.Routes)
+	policy.responses, policy.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
 	if p.Keys != nil {
 		var before *keyring.Limiter
 		if old := g.policy.Load(); old != nil {
 			before = old.limiter
 		}
-		d.limiter = keyring.NewLimiter(p.Keys, before)
+		policy.limiter = keyring.NewLimiter(p.Keys, before)
 	}
-	g.policy.Store(d)
+	g.policy.Store(policy)
 }
 
 // ServeHTTP handles, logs and counts one request. It does not recover the panic that aborts a
@@ -322,173 +322,173 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Str
 		defer lazy.Finish()
 		w = lazy
 	}
-	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
-	v.lanes = whole
-	defer func() { v.release() }()
-	r = g.begin(v, r)
-	defer g.finish(v, r)
-	setDeadlines(v, r)
-	d := g.policy.Load()
-	if err := g.handle(d, v, r); err != nil {
-		writeError(v, r, err)
-	} else if v.forwards {
-		g.forward(d, v, r)
+	inbound := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: g.opts.Now(), release: func() {}}
+	inbound.lanes = whole
+	defer func() { inbound.release() }()
+	r = g.begin(inbound, r)
+	defer g.finish(inbound, r)
+	setDeadlines(inbound, r)
+	policy := g.policy.Load()
+	if err := g.handle(policy, inbound, r); err != nil {
+		writeError(inbound, r, err)
+	} else if inbound.forwards {
+		g.forward(policy, inbound, r)
 	}
-	v.done = true
-	return v.rec.IdledOut
+	inbound.done = true
+	return inbound.rec.IdledOut
 }
 
 // handle runs the steps listed in the package comment, but leaves forwarding to its caller, so that a stream does not
 // hold its frame. If it returns an error, it has not responded.
-func (g *Gateway) handle(d *accessPolicy, v *requestState, r *http.Request) error {
-	v.book, v.names = &d.book, g.namesUnder(d)
-	originAllowed := d.allowOrigin(v, r)
+func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Request) error {
+	inbound.book, inbound.names = &policy.book, g.namesUnder(policy)
+	originAllowed := policy.allowOrigin(inbound, r)
 	path, err := validate(r)
 	if err != nil {
 		return err
 	}
-	g.bindHost(v, r) // before clientOf removes X-Forwarded-Host
-	v.client, v.direct = clientOf(r, d.trusted)
+	g.bindHost(inbound, r) // before clientOf removes X-Forwarded-Host
+	inbound.client, inbound.direct = clientOf(r, policy.trusted)
 	if cors.IsPreflight(r) {
-		return preflight(v, r, originAllowed)
+		return preflight(inbound, r, originAllowed)
 	}
-	if path == statusPath && g.status(v, r) {
+	if path == statusPath && g.status(inbound, r) {
 		return nil
 	}
 	if path == termsPath && r.Method == http.MethodGet {
-		return g.serveTerms(d, v, r)
+		return g.serveTerms(policy, inbound, r)
 	}
 	if model, ok := regionHealthModel(r.Method, path); ok {
-		return g.serveRegionHealth(v, r, model)
+		return g.serveRegionHealth(inbound, r, model)
 	}
 	// Resolve the route for logs and metrics, but report its error only after authentication.
-	v.route, err = routeOf(r, path, d.extraPaths)
-	if err := g.identify(d, v, r, path); err != nil {
+	inbound.route, err = routeOf(r, path, policy.extraPaths)
+	if err := g.identify(policy, inbound, r, path); err != nil {
 		return err
 	}
 	if err == nil {
-		err = g.admit(d, v, r)
+		err = g.admit(policy, inbound, r)
 	}
 	if err != nil {
 		return err
 	}
-	v.hideOrigin(r, originAllowed)
-	if v.route.serve != nil {
-		v.route.serve(g, v)
+	inbound.hideOrigin(r, originAllowed)
+	if inbound.route.serve != nil {
+		inbound.route.serve(g, inbound)
 		return nil
 	}
-	if v.route.gather != nil {
-		return v.route.gather(g, v, r)
+	if inbound.route.gather != nil {
+		return inbound.route.gather(g, inbound, r)
 	}
-	if v.route.asksStatistics() && g.statistics(v, r) {
+	if inbound.route.asksStatistics() && g.statistics(inbound, r) {
 		return nil
 	}
-	v.url = *r.URL
-	v.url.Path, v.url.RawPath = v.route.path(), ""
-	r.URL = &v.url
-	if v.route.model == "" {
-		return g.findResponse(d, v, r)
+	inbound.url = *r.URL
+	inbound.url.Path, inbound.url.RawPath = inbound.route.path(), ""
+	r.URL = &inbound.url
+	if inbound.route.model == "" {
+		return g.findResponse(policy, inbound, r)
 	}
-	if err := g.reserve(r.Context(), v); err != nil {
+	if err := g.reserve(r.Context(), inbound); err != nil {
 		return err
 	}
-	v.forwards = true
+	inbound.forwards = true
 	return nil
 }
 
 // admit reads a routed request's options and body, and checks that its key may use the region
-// and model. It leaves the serving model in v.route.model. r must be a copy, because its body is replaced.
-func (g *Gateway) admit(d *accessPolicy, v *requestState, r *http.Request) error {
-	if v.route.listsFleet() {
-		if err := v.bindRequest(r); err != nil {
+// and model. It leaves the serving model in inbound.route.model. r must be a copy, because its body is replaced.
+func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Request) error {
+	if inbound.route.listsFleet() {
+		if err := inbound.bindRequest(r); err != nil {
 			return err
 		}
 	}
-	if !v.route.isLocal() {
-		if err := g.checkResidency(v, r); err != nil {
+	if !inbound.route.isLocal() {
+		if err := g.checkResidency(inbound, r); err != nil {
 			return err
 		}
-		if err := v.parseOptions(r.Header); err != nil {
+		if err := inbound.parseOptions(r.Header); err != nil {
 			return err
 		}
-		if v.route.model != "" && !v.mayUse() {
-			return v.modelRefusal() // without waiting for the upload
+		if inbound.route.model != "" && !inbound.mayUse() {
+			return inbound.modelRefusal() // without waiting for the upload
 		}
-		if err := g.read(d, v, r); err != nil {
+		if err := g.read(policy, inbound, r); err != nil {
 			return err
 		}
-		if v.route.isOllamaSpelling(v.route.model, v.spilled.Model) {
-			v.route.model = v.spilled.Model
+		if inbound.route.isOllamaSpelling(inbound.route.model, inbound.spilled.Model) {
+			inbound.route.model = inbound.spilled.Model
 		}
-		v.applyServiceTier()
-		if err := v.dropQueryFields(r); err != nil {
+		inbound.applyServiceTier()
+		if err := inbound.dropQueryFields(r); err != nil {
 			return err
 		}
-		if err := d.openResponseID(v); err != nil {
+		if err := policy.openResponseID(inbound); err != nil {
 			return err
 		}
 	}
-	if v.route.model == "" {
+	if inbound.route.model == "" {
 		return nil
 	}
-	if !v.mayUse() {
-		return v.modelRefusal()
+	if !inbound.mayUse() {
+		return inbound.modelRefusal()
 	}
-	if err := g.resolve(v, r); err != nil {
+	if err := g.resolve(inbound, r); err != nil {
 		return err
 	}
-	g.findAdapterTensors(v, r)
-	if no := g.checkAdapters(v.key, v.names, v.route, &v.fields); no != nil {
+	g.findAdapterTensors(inbound, r)
+	if no := g.checkAdapters(inbound.key, inbound.names, inbound.route, &inbound.fields); no != nil {
 		return no
 	}
-	if v.stream != nil {
-		v.stream.rights = &authorizedStream{ReadCloser: r.Body, gateway: g, request: v, checked: d}
-		v.stream.rights.key.Store(v.key)
-		r.Body = v.stream.rights
+	if inbound.stream != nil {
+		inbound.stream.rights = &authorizedStream{ReadCloser: r.Body, gateway: g, request: inbound, checked: policy}
+		inbound.stream.rights.key.Store(inbound.key)
+		r.Body = inbound.stream.rights
 	}
-	if v.spilled.From != "" && v.spilled.Model != v.route.model {
+	if inbound.spilled.From != "" && inbound.spilled.Model != inbound.route.model {
 		return notStarted("the spillover token is for another model")
 	}
-	if v.spilled.From == "" {
-		guard.ForModel(r.Context(), v.route.model)
+	if inbound.spilled.From == "" {
+		guard.ForModel(r.Context(), inbound.route.model)
 	}
-	if v.route.name == routeList && !slices.Contains(g.usableNames(v), v.route.model) {
-		return g.unlessLoading(noModel(v.route.model))
+	if inbound.route.name == routeList && !slices.Contains(g.usableNames(inbound), inbound.route.model) {
+		return g.unlessLoading(noModel(inbound.route.model))
 	}
 	return nil
 }
 
 // request collects the inputs for choosing a pod.
-func (g *Gateway) request(v *requestState, r *http.Request) regions.Request {
-	state := v.state.of(v.route)
+func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Request {
+	state := inbound.state.of(inbound.route)
 	return regions.Request{
-		PromptBytes: v.promptBytes,
-		MaxTokens:   v.fields.MaxTokens(),
-		Prefix:      g.cacheableBlocks(v),
-		Blocks:      v.blocks,
-		Turns:       g.turns(v),
+		PromptBytes: inbound.promptBytes,
+		MaxTokens:   inbound.fields.MaxTokens(),
+		Prefix:      g.cacheableBlocks(inbound),
+		Blocks:      inbound.blocks,
+		Turns:       g.turns(inbound),
 		State:       state,
-		Model:       v.route.model,
-		Version:     v.modelVersion(),
-		Client:      v.client,
+		Model:       inbound.route.model,
+		Version:     inbound.modelVersion(),
+		Client:      inbound.client,
 		URI:         r.RequestURI,
-		Affinity:    affinity.Of(g.opts.Affinity(v.route.model), r, v.client, keyLabel(v.key), v.prompt),
-		Frontend:    v.route.frontend,
-		Engine:      v.route.engine,
-		Aside:       v.route.takesNoSlot(),
-		Class:       v.class,
-		MaxWait:     v.maxWait,
-		Until:       v.deadline(),
-		Replayable:  v.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
-		Streams:     v.streams || v.route.name == routeGenerateStream || v.route.name == callStreamInfer,
-		From:        v.spilled.From,
-		Same:        cmp.Or(v.spilled.Same, v.continues.Weights),
-		Key:         keyLabel(v.key),
-		User:        v.user,
-		Team:        g.tariffOf(v).team(),
+		Affinity:    affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Frontend:    inbound.route.frontend,
+		Engine:      inbound.route.engine,
+		Aside:       inbound.route.takesNoSlot(),
+		Class:       inbound.class,
+		MaxWait:     inbound.maxWait,
+		Until:       inbound.deadline(),
+		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
+		Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
+		From:        inbound.spilled.From,
+		Same:        cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
+		Key:         keyLabel(inbound.key),
+		User:        inbound.user,
+		Team:        g.tariffOf(inbound).team(),
 		Controls:    g.policy.Load().controls,
-		Only:        v.key.Bound(),
-		Residency:   g.spillResidency(v),
-		OutOfReach:  v.spilled.From == "" && g.isOutOfReach(v, v.route.model),
+		Only:        inbound.key.Bound(),
+		Residency:   g.spillResidency(inbound),
+		OutOfReach:  inbound.spilled.From == "" && g.isOutOfReach(inbound, inbound.route.model),
 	}
 }

@@ -50,19 +50,21 @@ func notCall(r *http.Request) error {
 }
 
 // liveCall serves ServerLive. Field 1 of the response message is "live".
-func (g *Gateway) liveCall(v *requestState) { rpc.Reply(v, rpc.Message(nil).Bool(1, true)) }
+func (g *Gateway) liveCall(inbound *requestState) { rpc.Reply(inbound, rpc.Message(nil).Bool(1, true)) }
 
 // readyCall serves ServerReady. Field 1 of the response message is "ready".
-func (g *Gateway) readyCall(v *requestState) { rpc.Reply(v, rpc.Message(nil).Bool(1, g.opts.Ready())) }
+func (g *Gateway) readyCall(inbound *requestState) {
+	rpc.Reply(inbound, rpc.Message(nil).Bool(1, g.opts.Ready()))
+}
 
 // metadataCall serves ServerMetadata. Fields 1 to 3 of the response message are
 // the name, version and extensions.
-func (g *Gateway) metadataCall(v *requestState) {
+func (g *Gateway) metadataCall(inbound *requestState) {
 	m := rpc.Message(nil).String(1, serverName).String(2, g.opts.Version)
 	for _, e := range extensions {
 		m = m.String(3, e)
 	}
-	rpc.Reply(v, m)
+	rpc.Reply(inbound, m)
 }
 
 // The states of a service in the gRPC health protocol (grpc.health.v1).
@@ -73,10 +75,10 @@ const (
 
 // checkCall serves Health/Check. Like Triton, it reports the server's readiness for any service
 // name.
-func (g *Gateway) checkCall(v *requestState) {
+func (g *Gateway) checkCall(inbound *requestState) {
 	state := uint64(healthNotServing)
 	if g.opts.Ready() {
 		state = healthServing
 	}
-	rpc.Reply(v, rpc.Message(nil).Enum(1, state))
+	rpc.Reply(inbound, rpc.Message(nil).Enum(1, state))
 }

@@ -15,10 +15,10 @@ import (
 
 // measureMessage records the fields of a gRPC request, which it decodes only if the key's limits or models need that.
 // content includes the message's prefix.
-func (v *requestState) measureMessage(content func() *io.SectionReader, size int64) {
-	v.promptBytes = int(messagePrefix + size)
-	if needed := limitsTokens(v.key) || listsModels(v.key); needed && !v.route.takesNoSlot() {
-		readCall(&v.fields, content(), size)
+func (inbound *requestState) measureMessage(content func() *io.SectionReader, size int64) {
+	inbound.promptBytes = int(messagePrefix + size)
+	if needed := limitsTokens(inbound.key) || listsModels(inbound.key); needed && !inbound.route.takesNoSlot() {
+		readCall(&inbound.fields, content(), size)
 	}
 }
 

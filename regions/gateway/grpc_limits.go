@@ -56,17 +56,17 @@ type limitedStream struct {
 	refused *refusal
 }
 
-// enforce makes the stream check its requests, the first of which has been admitted with v.grant.
-func (s *limitedStream) enforce(ctx context.Context, g *Gateway, v *requestState) {
-	s.gateway, s.keyID, s.tracked = g, v.key.ID, g.opts.Generates(v.route.model)
-	s.route = v.route
+// enforce makes the stream check its requests, the first of which has been admitted with inbound.grant.
+func (s *limitedStream) enforce(ctx context.Context, g *Gateway, inbound *requestState) {
+	s.gateway, s.keyID, s.tracked = g, inbound.key.ID, g.opts.Generates(inbound.route.model)
+	s.route = inbound.route
 	s.grants.now, s.grants.closed = g.opts.Now, !s.tracked
 	ctx, s.stop = context.WithCancel(ctx)
 	s.done = ctx.Done()
-	v.ResponseWriter = &readStopper{v.ResponseWriter, s.stop}
-	if s.tracked && v.grant != nil {
-		s.grants.add(0, v.grant, g.sizeOf(v))
-		v.grant = nil
+	inbound.ResponseWriter = &readStopper{inbound.ResponseWriter, s.stop}
+	if s.tracked && inbound.grant != nil {
+		s.grants.add(0, inbound.grant, g.sizeOf(inbound))
+		inbound.grant = nil
 	}
 }
 
@@ -189,8 +189,8 @@ func (s *limitedStream) refuse(no *refusal) error {
 
 // currentKey returns the stream's key with the limits that it has at present.
 func (s *limitedStream) currentKey() *keyring.Key {
-	if d := s.gateway.policy.Load(); d.keys != nil {
-		if key := d.keys.Named(s.keyID); key != nil {
+	if policy := s.gateway.policy.Load(); policy.keys != nil {
+		if key := policy.keys.Named(s.keyID); key != nil {
 			return key
 		}
 	}
@@ -252,13 +252,13 @@ func (s *limitedStream) settle(p meter.Progress) {
 }
 
 // end stops checking a stream that has ended. If a request was refused, it replaces the status OK.
-func (s *limitedStream) end(v *requestState) {
+func (s *limitedStream) end(inbound *requestState) {
 	s.stop()
 	s.store(nil)
 	s.grants.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := v.Header()
+	h := inbound.Header()
 	if code, ok := rpc.Answered(h); s.refused == nil || !ok || code != rpc.OK {
 		return
 	}
@@ -266,9 +266,9 @@ func (s *limitedStream) end(v *requestState) {
 		h.Del(name)
 		h[http.TrailerPrefix+name] = value
 	}
-	v.rec.Outcome, v.rec.Reason = usage.Interrupted, statusName(s.refused.status)
+	inbound.rec.Outcome, inbound.rec.Reason = usage.Interrupted, statusName(s.refused.status)
 	if s.refused.reason != "" {
-		v.rec.Reason = s.refused.reason
+		inbound.rec.Reason = s.refused.reason
 		s.gateway.metrics.limited.WithLabelValues(s.refused.reason).Inc()
 	}
 }

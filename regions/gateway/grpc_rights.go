@@ -36,47 +36,47 @@ func (s *authorizedStream) Read(p []byte) (int, error) {
 }
 
 func (s *authorizedStream) check() (err error) {
-	v, now := s.request, s.gateway.opts.Now()
-	d, key := s.gateway.policy.Load(), s.key.Load()
+	inbound, now := s.request, s.gateway.opts.Now()
+	policy, key := s.gateway.policy.Load(), s.key.Load()
 	switch {
-	case d.keys == nil:
+	case policy.keys == nil:
 		return nil
-	case v.key == nil: // keys were not required yet
+	case inbound.key == nil: // keys were not required yet
 		return errRevoked
-	case d == s.checked:
-	case v.tokens == [2]string{}:
-		key = d.named(v.key.ID, now).WithHash(v.key.Hash)
+	case policy == s.checked:
+	case inbound.tokens == [2]string{}:
+		key = policy.named(inbound.key.ID, now).WithHash(inbound.key.Hash)
 	default:
-		key, err = d.checkEither(context.Background(), v.tokens[0], v.tokens[1], now)
+		key, err = policy.checkEither(context.Background(), inbound.tokens[0], inbound.tokens[1], now)
 	}
 	if err != nil || key == nil || key.Expired(now) {
 		return errRevoked
 	}
-	if d != s.checked && !s.keepsRights(d, key) {
+	if policy != s.checked && !s.keepsRights(policy, key) {
 		return errNarrowed
 	}
-	s.checked = d
+	s.checked = policy
 	s.key.Store(key)
 	return nil
 }
 
 // keepsRights reports whether the key allows all that the stream may do. That includes moving to any region that
 // was allowed when it began.
-func (s *authorizedStream) keepsRights(d *accessPolicy, key *keyring.Key) bool {
-	v := s.request
-	if key.Class < min(v.class, v.key.Class) || narrows(v.key.Regions, key.Regions) || narrows(v.key.Geographies, key.Geographies) {
+func (s *authorizedStream) keepsRights(policy *accessPolicy, key *keyring.Key) bool {
+	inbound := s.request
+	if key.Class < min(inbound.class, inbound.key.Class) || narrows(inbound.key.Regions, key.Regions) || narrows(inbound.key.Geographies, key.Geographies) {
 		return false
 	}
-	table := s.gateway.namesUnder(d)
+	table := s.gateway.namesUnder(policy)
 	rights := rightsOf(key, table)
-	if s.gateway.checkAdapters(key, table, v.route, &v.fields) != nil {
+	if s.gateway.checkAdapters(key, table, inbound.route, &inbound.fields) != nil {
 		return false
 	}
-	if route := v.routing.route; route != nil { // the stream keeps its model if the route changes
-		return route.Permits(rights.Via(route), v.route.model)
+	if route := inbound.routing.route; route != nil { // the stream keeps its model if the route changes
+		return route.Permits(rights.Via(route), inbound.route.model)
 	}
-	isRoutedByPeer := v.spilled.From != "" && rights.Reaches(v.route.model)
-	return !narrows(v.key.Models, key.Models) || rights.Model(v.route.model) || isRoutedByPeer
+	isRoutedByPeer := inbound.spilled.From != "" && rights.Reaches(inbound.route.model)
+	return !narrows(inbound.key.Models, key.Models) || rights.Model(inbound.route.model) || isRoutedByPeer
 }
 
 // narrows reports whether a restriction excludes something that an earlier one allowed. An empty one allows all.

@@ -29,15 +29,15 @@ func mayNameSeveralModels(r *http.Request) bool {
 
 // readStream receives the first message of a gRPC stream, which selects the model
 // and the pod. Later messages are checked as they pass, or diverted if they name another model.
-func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
-	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(v), limits: limits, due: 1, wait: streamIdle}
+func (inbound *requestState) readStream(r *http.Request, limits client.Limits) error {
+	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(inbound), limits: limits, due: 1, wait: streamIdle}
 	messages := client.Inflate(r.Header, from, limits)
 	first := &spool.Buffer{Threshold: limits.Buffer, Sender: limits.Sender}
-	v.release = func() {
+	inbound.release = func() {
 		_ = messages.Close()
 		first.Close()
 	}
-	scanner := &peek.Messages{Field: v.state.messageField}
+	scanner := &peek.Messages{Field: inbound.state.messageField}
 	to := io.MultiWriter(scanner, first)
 	var prefix bytes.Buffer // compression flag and length
 	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), messagePrefix)
@@ -55,16 +55,16 @@ func (v *requestState) readStream(r *http.Request, limits client.Limits) error {
 	}
 	from.stop()
 	scanner.Field = nil
-	v.state.decodeMessage()
-	v.route.model = regions.ModelName(scanner.Model)
+	inbound.state.decodeMessage()
+	inbound.route.model = regions.ModelName(scanner.Model)
 	size := int64(binary.BigEndian.Uint32(prefix.Bytes()[1:]))
-	v.measureMessage(first.Reader, size)
-	messages = v.lanes.Divert(messages, scanner.Model, max(0, size-limits.Size))
-	v.stream = &limitedStream{limits: limits, ReadCloser: struct {
+	inbound.measureMessage(first.Reader, size)
+	messages = inbound.lanes.Divert(messages, scanner.Model, max(0, size-limits.Size))
+	inbound.stream = &limitedStream{limits: limits, ReadCloser: struct {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}}
-	r.Body = v.stream
+	r.Body = inbound.stream
 	first.Forget()
 	return nil
 }

@@ -6,12 +6,12 @@ import (
 )
 
 // needsHashes reports whether to hash the prompt of a request whose body has yet to be read.
-func (g *Gateway) needsHashes(v *requestState) bool {
-	switch v.route.name {
+func (g *Gateway) needsHashes(inbound *requestState) bool {
+	switch inbound.route.name {
 	case routeInfer, routeEmbeddings, routeRerank, routeAudio, routeTokenize:
 		return false // they have no prompt from which to generate text
 	}
-	if v.route.frontend == regions.GRPC {
+	if inbound.route.frontend == regions.GRPC {
 		return false
 	}
 	if g.opts.HashPrompts || g.opts.HashTurns {
@@ -19,38 +19,38 @@ func (g *Gateway) needsHashes(v *requestState) bool {
 	}
 	// If the body names the model or the path names a route, the serving model is not known yet. For an
 	// empty name, CacheAware reports whether any model needs prefix hashes.
-	if v.names.Routes()[v.route.model] != nil {
+	if inbound.names.Routes()[inbound.route.model] != nil {
 		return g.opts.CacheAware("")
 	}
-	return g.opts.CacheAware(v.names.Canonical(v.route.model))
+	return g.opts.CacheAware(inbound.names.Canonical(inbound.route.model))
 }
 
 // keepHashes stores the hashes of a single prompt's blocks. Prompts that the engine caches apart share none.
-func (v *requestState) keepHashes(blocks []uint64) {
-	if v.rec.Shape.Prompts > 1 {
+func (inbound *requestState) keepHashes(blocks []uint64) {
+	if inbound.rec.Shape.Prompts > 1 {
 		return
 	}
 	for i := range blocks {
-		blocks[i] ^= v.fields.CachePartition
+		blocks[i] ^= inbound.fields.CachePartition
 	}
-	v.blocks = blocks
+	inbound.blocks = blocks
 }
 
 // cacheableBlocks returns [regions.Request.Prefix].
-func (g *Gateway) cacheableBlocks(v *requestState) []uint64 {
-	if v.blocks == nil || v.fields.BypassesCache || !g.opts.CacheAware(v.route.model) {
+func (g *Gateway) cacheableBlocks(inbound *requestState) []uint64 {
+	if inbound.blocks == nil || inbound.fields.BypassesCache || !g.opts.CacheAware(inbound.route.model) {
 		return nil
 	}
-	return v.blocks
+	return inbound.blocks
 }
 
 // turns returns [regions.Request.Turns].
-func (g *Gateway) turns(v *requestState) (turns []regions.Turn) {
+func (g *Gateway) turns(inbound *requestState) (turns []regions.Turn) {
 	if !g.opts.HashTurns {
 		return nil
 	}
-	for i, hash := range v.blocks {
-		turns = append(turns, regions.Turn{Hash: hash, Bytes: min(prefix.Bytes(i+1), v.promptBytes)})
+	for i, hash := range inbound.blocks {
+		turns = append(turns, regions.Turn{Hash: hash, Bytes: min(prefix.Bytes(i+1), inbound.promptBytes)})
 	}
 	return turns
 }

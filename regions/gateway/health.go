@@ -21,13 +21,13 @@ func regionHealthModel(method, path string) (model regions.ModelName, ok bool) {
 }
 
 // serveRegionHealth tells a global balancer whether to send a model's clients here. It needs no key.
-func (g *Gateway) serveRegionHealth(v *requestState, r *http.Request, model regions.ModelName) error {
-	v.route.name = routeHealth
-	v.Header().Set("Cache-Control", "no-store")
-	if err := g.checkResidency(v, r); err != nil {
+func (g *Gateway) serveRegionHealth(inbound *requestState, r *http.Request, model regions.ModelName) error {
+	inbound.route.name = routeHealth
+	inbound.Header().Set("Cache-Control", "no-store")
+	if err := g.checkResidency(inbound, r); err != nil {
 		return err
 	}
-	state, passes := g.opts.Health(model, v.residency)
+	state, passes := g.opts.Health(model, inbound.residency)
 	if state == "" {
 		return notFound()
 	}
@@ -35,6 +35,6 @@ func (g *Gateway) serveRegionHealth(v *requestState, r *http.Request, model regi
 	if passes {
 		status = http.StatusOK
 	}
-	writeBody(v, status, "text/plain; charset=utf-8", []byte(state+"\n"))
+	writeBody(inbound, status, "text/plain; charset=utf-8", []byte(state+"\n"))
 	return nil
 }

@@ -22,44 +22,44 @@ const maxBudgetWait = 5 * time.Minute
 // reserve checks a request against the limits of its user, key and team, and counts it if it is within them.
 // It skips requests that only look something up, and those that spilled over from another region, which has
 // already counted them. The caller must call endGrant when the request is done.
-func (g *Gateway) reserve(ctx context.Context, v *requestState) error {
-	v.chosen = v.route.model
-	engineWorks := !v.route.takesNoSlot() || v.route.name == routeTokenize
-	if v.spilled.From != "" || !engineWorks {
+func (g *Gateway) reserve(ctx context.Context, inbound *requestState) error {
+	inbound.chosen = inbound.route.model
+	engineWorks := !inbound.route.takesNoSlot() || inbound.route.name == routeTokenize
+	if inbound.spilled.From != "" || !engineWorks {
 		return nil
 	}
-	if err := g.expectBackground(v); err != nil || v.key == nil {
+	if err := g.expectBackground(inbound); err != nil || inbound.key == nil {
 		return err
 	}
-	if no := g.awaitGrant(ctx, v); no != nil {
+	if no := g.awaitGrant(ctx, inbound); no != nil {
 		return no
 	}
-	if v.stream != nil {
-		v.stream.enforce(ctx, g, v)
+	if inbound.stream != nil {
+		inbound.stream.enforce(ctx, g, inbound)
 	}
 	return nil
 }
 
 // admitToAccounts decides whether a request, or a further one on a gRPC stream, is within the limits of its tariff.
 // The grant is nil if it is refused.
-func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.Grant, accounts.Decision, *refusal) {
-	t := g.tariffOf(v)
+func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*accounts.Grant, accounts.Decision, *refusal) {
+	t := g.tariffOf(inbound)
 	if no := t.checkTeam(); no != nil {
 		return nil, accounts.Decision{}, no
 	}
-	payer := t.payer(v.user)
-	price, priced := g.quote(v, t)
+	payer := t.payer(inbound.user)
+	price, priced := g.quote(inbound, t)
 	if !priced && payer.HasBudget() {
-		return nil, accounts.Decision{}, g.unpriced(v)
+		return nil, accounts.Decision{}, g.unpriced(inbound)
 	}
-	if v.stream.enforces() && !v.stream.tracked { // the stream's first grant covers it as a whole
+	if inbound.stream.enforces() && !inbound.stream.tracked { // the stream's first grant covers it as a whole
 		payer.Key.Limits.ConcurrentStreams = 0
 		payer.Team.Limits.ConcurrentStreams = 0
 		payer.User.Limits.ConcurrentStreams = 0
 		size = quota.Size{}
 	}
 	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
-	if isMonthly := d.Exceeded == accounts.Spent || d.Exceeded == accounts.Reserved; isMonthly && g.isFree(v, t) {
+	if isMonthly := d.Exceeded == accounts.Spent || d.Exceeded == accounts.Reserved; isMonthly && g.isFree(inbound, t) {
 		grant, d = g.accounts.AdmitFree(g.opts.Now(), payer, size)
 	}
 	if grant == nil {
@@ -68,51 +68,51 @@ func (g *Gateway) admitToAccounts(v *requestState, size quota.Size) (*accounts.G
 	return grant, d, nil
 }
 
-// awaitGrant sets v.grant if the request has limits. While requests in progress may use up a monthly limit, it waits for
+// awaitGrant sets inbound.grant if the request has limits. While requests in progress may use up a monthly limit, it waits for
 // them: admitting could overspend, and refusing could turn away a key that has money left.
-func (g *Gateway) awaitGrant(ctx context.Context, v *requestState) (no *refusal) {
-	if !isLimited(v.key) {
+func (g *Gateway) awaitGrant(ctx context.Context, inbound *requestState) (no *refusal) {
+	if !isLimited(inbound.key) {
 		return nil
 	}
-	g.awaitCounts(ctx, v)
+	g.awaitCounts(ctx, inbound)
 	var d accounts.Decision
-	size := g.sizeOf(v)
+	size := g.sizeOf(inbound)
 	decide := func() bool {
-		v.book = &g.policy.Load().book
-		v.grant, d, no = g.admitToAccounts(v, size)
+		inbound.book = &g.policy.Load().book
+		inbound.grant, d, no = g.admitToAccounts(inbound, size)
 		return d.Exceeded != accounts.Reserved
 	}
 	if !decide() {
-		g.awaitBudget(ctx, v, d.By, decide)
+		g.awaitBudget(ctx, inbound, d.By, decide)
 	}
-	v.allowance = &d
+	inbound.allowance = &d
 	if no != nil {
 		g.metrics.limited.WithLabelValues(no.reason).Inc()
 	}
 	if d.RetryAfter > time.Minute {
 		// OpenAI's and Anthropic's SDKs ignore so long a Retry-After and retry at once, unless this
 		// header tells them not to.
-		v.Header().Set("X-Should-Retry", "false")
+		inbound.Header().Set("X-Should-Retry", "false")
 	}
 	return no
 }
 
 // awaitBudget queues a request until decide returns true. The time counts as queue time.
-func (g *Gateway) awaitBudget(ctx context.Context, v *requestState, a accounts.Account, decide func() bool) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(v.maxWait, maxBudgetWait))
+func (g *Gateway) awaitBudget(ctx context.Context, inbound *requestState, a accounts.Account, decide func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(inbound.maxWait, maxBudgetWait))
 	defer cancel()
 	began := g.opts.Now()
-	_, _ = v.deadlines.SetReadDeadline(time.Time{}), v.deadlines.SetWriteDeadline(time.Time{})
+	_, _ = inbound.deadlines.SetReadDeadline(time.Time{}), inbound.deadlines.SetWriteDeadline(time.Time{})
 	g.budgetQueues.Wait(ctx, a, decide)
-	_ = v.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
+	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	waited := g.opts.Now().Sub(began)
-	v.maxWait = remainingWait(v.maxWait, waited)
-	v.rec.Queue += usage.Duration(waited)
+	inbound.maxWait = remainingWait(inbound.maxWait, waited)
+	inbound.rec.Queue += usage.Duration(waited)
 }
 
 // awaitCounts delays a request at a new gateway until the ledgers that it needs have the earlier counts.
-func (g *Gateway) awaitCounts(ctx context.Context, v *requestState) {
-	wait := g.opts.LedgerWait - v.begun.Sub(g.started)
+func (g *Gateway) awaitCounts(ctx context.Context, inbound *requestState) {
+	wait := g.opts.LedgerWait - inbound.begun.Sub(g.started)
 	if wait <= 0 {
 		return
 	}
@@ -124,7 +124,7 @@ func (g *Gateway) awaitCounts(ctx context.Context, v *requestState) {
 		case <-ctx.Done():
 		}
 	}
-	p := g.tariffOf(v).payer(v.user)
+	p := g.tariffOf(inbound).payer(inbound.user)
 	if p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 || p.User.Limits.TokensPerDay > 0 {
 		await(g.opts.Ledger)
 	}
@@ -145,29 +145,29 @@ func limitsUsers(key *keyring.Key) bool {
 
 // finish records a request that has ended. Its grant ends after its tokens have been counted, which for a
 // background response is later.
-func (g *Gateway) finish(v *requestState, r *http.Request) {
-	if v.stream.enforces() {
-		v.stream.end(v)
-		defer v.stream.settle(meter.Progress{Tokens: v.rec.Tokens, Received: math.MaxInt})
+func (g *Gateway) finish(inbound *requestState, r *http.Request) {
+	if inbound.stream.enforces() {
+		inbound.stream.end(inbound)
+		defer inbound.stream.settle(meter.Progress{Tokens: inbound.rec.Tokens, Received: math.MaxInt})
 	}
 	var follow func()
-	if v.background != nil {
-		follow = g.detach(v)
+	if inbound.background != nil {
+		follow = g.detach(inbound)
 	}
-	g.record(v, r)
+	g.record(inbound, r)
 	if follow == nil {
-		g.endGrant(v)
+		g.endGrant(inbound)
 		return
 	}
 	g.background.start(follow)
 }
 
 // endGrant tells the ledger that a request is no longer in progress.
-func (g *Gateway) endGrant(v *requestState) {
-	if v.grant != nil {
-		v.grant.End(g.opts.Now())
+func (g *Gateway) endGrant(inbound *requestState) {
+	if inbound.grant != nil {
+		inbound.grant.End(g.opts.Now())
 	}
-	v.resort.End()
+	inbound.resort.End()
 }
 
 // setAllowance sets the headers in which OpenAI's API reports limits. It replaces those of a pod,

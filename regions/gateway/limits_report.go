@@ -19,15 +19,15 @@ func (g *Gateway) Limits(f usage.Filter, ids []string) []usage.KeyLimits {
 
 // keyLimits is like [Gateway.Limits] for the limits that used returns, in any order. only, if set, selects one key.
 func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, accounts.Account) []usage.Limit) []usage.KeyLimits {
-	now, d := g.opts.Now(), g.policy.Load()
+	now, policy := g.opts.Now(), g.policy.Load()
 	out, noted := []usage.KeyLimits{}, g.limitedKeys.Today(now)
-	if d.keys == nil {
+	if policy.keys == nil {
 		return out
 	}
-	ids = slices.AppendSeq(slices.Concat(ids, g.spenders(now, d.keys)), maps.Keys(noted))
+	ids = slices.AppendSeq(slices.Concat(ids, g.spenders(now, policy.keys)), maps.Keys(noted))
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		key := d.keys.Named(id)
+		key := policy.keys.Named(id)
 		if isSubject(id) {
 			key = &keyring.Key{Limits: noted[id].Limits}
 		}
@@ -57,14 +57,14 @@ func (g *Gateway) spenders(now time.Time, keys *keyring.Ring) (ids []string) {
 
 // TeamLimits returns the fleet's use of the limits of all teams, or of the team of the key that f names.
 func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
-	now, d := g.opts.Now(), g.policy.Load()
+	now, policy := g.opts.Now(), g.policy.Load()
 	var out []usage.KeyLimits
 	var selected tariff
-	if d.keys != nil {
-		selected.key = d.keys.Named(f.Key)
+	if policy.keys != nil {
+		selected.key = policy.keys.Named(f.Key)
 	}
 	noted := g.limitedTeams.Today(now)
-	for name, team := range d.book.Teams {
+	for name, team := range policy.book.Teams {
 		if f.Key == "" || selected.team() == name {
 			limits := g.accounts.Used(now, accounts.Account{Name: name, IsTeam: true, Limits: team.Limits})
 			out = append(out, usage.KeyLimits{Team: name, Refused: noted[name].Refused, Limits: limits})

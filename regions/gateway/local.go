@@ -32,8 +32,8 @@ const serverName = "rhumb"
 var extensions = []string{"classification", "sequence", "schedule_policy", "model_configuration", "binary_tensor_data", "parameters", "statistics"}
 
 // serverMetadata answers GET /v2.
-func (g *Gateway) serverMetadata(v *requestState) {
-	writeJSON(v, struct {
+func (g *Gateway) serverMetadata(inbound *requestState) {
+	writeJSON(inbound, struct {
 		Name       string   `json:"name"`
 		Version    string   `json:"version"`
 		Extensions []string `json:"extensions"`
@@ -41,38 +41,38 @@ func (g *Gateway) serverMetadata(v *requestState) {
 }
 
 // live responds like Triton, with an empty 200.
-func (g *Gateway) live(v *requestState) { v.WriteHeader(http.StatusOK) }
+func (g *Gateway) live(inbound *requestState) { inbound.WriteHeader(http.StatusOK) }
 
 // ready responds like Triton, with an empty 200 if ready and an empty 400 otherwise.
-func (g *Gateway) ready(v *requestState) {
+func (g *Gateway) ready(inbound *requestState) {
 	if g.opts.Ready() {
-		v.WriteHeader(http.StatusOK)
+		inbound.WriteHeader(http.StatusOK)
 		return
 	}
-	v.WriteHeader(http.StatusBadRequest)
+	inbound.WriteHeader(http.StatusBadRequest)
 }
 
 // health responds like vLLM, with an empty 200 if ready and an empty 503 otherwise.
-func (g *Gateway) health(v *requestState) {
+func (g *Gateway) health(inbound *requestState) {
 	if g.opts.Ready() {
-		v.WriteHeader(http.StatusOK)
+		inbound.WriteHeader(http.StatusOK)
 		return
 	}
-	v.WriteHeader(http.StatusServiceUnavailable)
+	inbound.WriteHeader(http.StatusServiceUnavailable)
 }
 
 // status serves a director's status probe and reports whether r was a valid one.
-func (g *Gateway) status(v *requestState, r *http.Request) bool {
+func (g *Gateway) status(inbound *requestState, r *http.Request) bool {
 	if r.Method != http.MethodGet {
 		return false
 	}
-	answer := g.opts.Status(r.URL.Query().Get("nonce"), v.begun)
+	answer := g.opts.Status(r.URL.Query().Get("nonce"), inbound.begun)
 	if answer == nil {
 		return false
 	}
-	v.route.name = routeStatus
-	v.Header().Set("Cache-Control", "no-store")
-	writeBody(v, http.StatusOK, "application/octet-stream", answer)
+	inbound.route.name = routeStatus
+	inbound.Header().Set("Cache-Control", "no-store")
+	writeBody(inbound, http.StatusOK, "application/octet-stream", answer)
 	return true
 }
 
@@ -85,21 +85,23 @@ type listed struct {
 	engine.Details
 }
 
-func (g *Gateway) listed(v *requestState, m regions.ModelName) listed {
-	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb", Details: g.details(v, m)}
+func (g *Gateway) listed(inbound *requestState, m regions.ModelName) listed {
+	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb", Details: g.details(inbound, m)}
 }
 
 // list serves GET /v1/models in OpenAI's format.
-func (g *Gateway) list(v *requestState) {
+func (g *Gateway) list(inbound *requestState) {
 	data := []listed{}
-	for _, m := range g.usableNames(v) {
-		data = append(data, g.listed(v, m))
+	for _, m := range g.usableNames(inbound) {
+		data = append(data, g.listed(inbound, m))
 	}
-	writeJSON(v, struct {
+	writeJSON(inbound, struct {
 		Object string   `json:"object"`
 		Data   []listed `json:"data"`
 	}{"list", data})
 }
 
 // show serves GET /v1/models/M in OpenAI's format. Unknown models are rejected earlier.
-func (g *Gateway) show(v *requestState) { writeJSON(v, g.listed(v, v.route.model)) }
+func (g *Gateway) show(inbound *requestState) {
+	writeJSON(inbound, g.listed(inbound, inbound.route.model))
+}

@@ -79,9 +79,9 @@ func (f *ollamaFields) set(key, value string) {
 }
 
 // applyOllama corrects the model and the streaming of a request that has been read as one to OpenAI's API.
-func (v *requestState) applyOllama(f ollamaFields) {
-	v.streams = ollama.Generates(v.route.fixed) && (v.streams || !f.hasStream)
-	if v.route.name == routeShow && v.route.model == "" {
-		v.route.model, v.usesName = f.name, true
+func (inbound *requestState) applyOllama(f ollamaFields) {
+	inbound.streams = ollama.Generates(inbound.route.fixed) && (inbound.streams || !f.hasStream)
+	if inbound.route.name == routeShow && inbound.route.model == "" {
+		inbound.route.model, inbound.usesName = f.name, true
 	}
 }

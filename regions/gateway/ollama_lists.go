@@ -11,45 +11,45 @@ import (
 
 // describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because
 // applications use them to recognize Ollama.
-func (g *Gateway) describeOllama(v *requestState, r *http.Request) error {
-	path, from := v.route.fixed, g.ollamaRegions(v)
+func (g *Gateway) describeOllama(inbound *requestState, r *http.Request) error {
+	path, from := inbound.route.fixed, g.ollamaRegions(inbound)
 	switch {
 	case len(from) > 0:
 	case path == "/":
-		v.route.name = routeNone
+		inbound.route.name = routeNone
 		return notFound()
 	default:
-		v.route.name = routeNone
+		inbound.route.name = routeNone
 		return g.unlessLoading(&refusal{status: http.StatusNotFound, text: "no pod runs Ollama; use the OpenAI API under /v1"})
 	}
 	if path == "/" {
-		writeBody(v, http.StatusOK, "text/plain; charset=utf-8", []byte("Ollama is running"))
+		writeBody(inbound, http.StatusOK, "text/plain; charset=utf-8", []byte("Ollama is running"))
 		return nil
 	}
-	pages, err := g.forwarder.OllamaPages(r.Context(), path, from, g.request(v, r))
+	pages, err := g.forwarder.OllamaPages(r.Context(), path, from, g.request(inbound, r))
 	switch {
 	case err != nil:
 		return &refusal{status: http.StatusServiceUnavailable, reason: "no-pod", text: err.Error(), retry: 1}
 	case path == ollama.VersionPath:
-		writeBody(v, http.StatusOK, "application/json", ollama.Oldest(pages))
+		writeBody(inbound, http.StatusOK, "application/json", ollama.Oldest(pages))
 	default:
-		writeJSON(v, ollama.List{Models: g.usableEntries(v, ollama.Union(pages))})
+		writeJSON(inbound, ollama.List{Models: g.usableEntries(inbound, ollama.Union(pages))})
 	}
 	return nil
 }
 
 // ollamaRegions returns the regions whose Ollama pods may serve a request. Another region asks only about this one.
-func (g *Gateway) ollamaRegions(v *requestState) []regions.ID {
+func (g *Gateway) ollamaRegions(inbound *requestState) []regions.ID {
 	if g.forwarder.ollamaPods == nil {
 		return nil
 	}
-	found := v.names.RegionsWith(engine.Ollama, g.scopeOf(v))
-	return slices.DeleteFunc(found, func(region regions.ID) bool { return v.spilled.From != "" && region != g.opts.Region })
+	found := inbound.names.RegionsWith(engine.Ollama, g.scopeOf(inbound))
+	return slices.DeleteFunc(found, func(region regions.ID) bool { return inbound.spilled.From != "" && region != g.opts.Region })
 }
 
 // usableEntries returns an entry for each name that the request's key may use, in the order of the pods' entries.
-func (g *Gateway) usableEntries(v *requestState, entries []ollama.Model) []ollama.Model {
-	namesOf := g.namesByModel(v)
+func (g *Gateway) usableEntries(inbound *requestState, entries []ollama.Model) []ollama.Model {
+	namesOf := g.namesByModel(inbound)
 	usable := []ollama.Model{}
 	for _, entry := range entries {
 		for _, name := range slices.Concat(namesOf[entry.Name()], namesOf[engine.OllamaShortName(entry.Name())]) {
@@ -61,23 +61,23 @@ func (g *Gateway) usableEntries(v *requestState, entries []ollama.Model) []ollam
 
 // namesByModel returns the names to list for each Ollama model, in one spelling each. A route counts for its heaviest
 // target. Another region gets the models' own names, and applies the routes itself.
-func (g *Gateway) namesByModel(v *requestState) map[regions.ModelName][]regions.ModelName {
-	namesOf, rights := map[regions.ModelName][]regions.ModelName{}, v.rights()
+func (g *Gateway) namesByModel(inbound *requestState) map[regions.ModelName][]regions.ModelName {
+	namesOf, rights := map[regions.ModelName][]regions.ModelName{}, inbound.rights()
 	add := func(model, name regions.ModelName) {
-		if described, _ := g.lookUp(v, model); slices.Contains(described.APIs, engine.Ollama) {
+		if described, _ := g.lookUp(inbound, model); slices.Contains(described.APIs, engine.Ollama) {
 			namesOf[model] = append(namesOf[model], name)
 		}
 	}
-	if v.spilled.From != "" {
-		for _, model := range g.fleetModels(v) {
+	if inbound.spilled.From != "" {
+		for _, model := range g.fleetModels(inbound) {
 			if rights.Reaches(model) {
 				add(model, model)
 			}
 		}
 		return namesOf
 	}
-	for _, name := range g.usableNames(v) {
-		switch route, model := rights.Route(name), v.names.Canonical(name); {
+	for _, name := range g.usableNames(inbound) {
+		switch route, model := rights.Route(name), inbound.names.Canonical(name); {
 		case name != rights.Spelling(name):
 		case route == nil:
 			add(model, name)

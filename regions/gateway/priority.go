@@ -23,40 +23,40 @@ const longestWait = 24 * time.Hour
 // parseOptions reads the request's priority, queue timeout and gRPC deadline, and the stream that it continues.
 // The priority is capped at the API key's priority, or at normal if keys are
 // not in use, since every client could otherwise claim the highest.
-func (v *requestState) parseOptions(h http.Header) error {
+func (inbound *requestState) parseOptions(h http.Header) error {
 	most := regions.ClassNormal
-	if v.key != nil {
-		most = v.key.Class
+	if inbound.key != nil {
+		most = inbound.key.Class
 	}
-	v.class = most
-	if v.spilled.From != "" {
-		v.class = v.spilled.Class // validated by the source region
+	inbound.class = most
+	if inbound.spilled.From != "" {
+		inbound.class = inbound.spilled.Class // validated by the source region
 	} else if values, ok := h[classHeader]; ok {
 		c, known := regions.ParseClass(values[0])
 		if !known || len(values) > 1 {
 			return badHeader(classHeader, "high, normal or low")
 		}
-		v.class = min(c, most)
+		inbound.class = min(c, most)
 	}
 	if values, ok := h[offer.Header]; ok {
-		v.continues = offer.Parse(values[0])
+		inbound.continues = offer.Parse(values[0])
 	}
 	if values, ok := h[waitHeader]; ok {
 		d, known := parseWait(values[0])
 		if !known || len(values) > 1 {
 			return badHeader(waitHeader, "seconds or a duration like 5s, of at most 24h")
 		}
-		v.maxWait = d
+		inbound.maxWait = d
 	}
-	if values, ok := h[rpc.TimeoutHeader]; ok && v.route.frontend == regions.GRPC {
+	if values, ok := h[rpc.TimeoutHeader]; ok && inbound.route.frontend == regions.GRPC {
 		d, err := rpc.ParseTimeout(values[0])
 		if err != nil {
 			return badRequest(err.Error())
 		}
-		// Use at least 1 ns, because a v.timeout of zero means that there is no timeout.
-		v.timeout = max(d, 1)
-		if v.maxWait == 0 || v.maxWait > v.timeout {
-			v.maxWait = v.timeout
+		// Use at least 1 ns, because a inbound.timeout of zero means that there is no timeout.
+		inbound.timeout = max(d, 1)
+		if inbound.maxWait == 0 || inbound.maxWait > inbound.timeout {
+			inbound.maxWait = inbound.timeout
 		}
 	}
 	return nil
@@ -66,10 +66,10 @@ func (v *requestState) parseOptions(h http.Header) error {
 const flexWait = 9 * time.Minute
 
 // applyServiceTier gives low priority to a request whose body, which has been read, asks for the flex tier.
-func (v *requestState) applyServiceTier() {
-	if v.state.flex && v.route.frontend == regions.OpenAI {
-		v.class = regions.ClassLow
-		v.maxWait = cmp.Or(v.maxWait, flexWait)
+func (inbound *requestState) applyServiceTier() {
+	if inbound.state.flex && inbound.route.frontend == regions.OpenAI {
+		inbound.class = regions.ClassLow
+		inbound.maxWait = cmp.Or(inbound.maxWait, flexWait)
 	}
 }
 

@@ -16,24 +16,24 @@ import (
 
 // providersFor returns the hosted providers that may serve a request, or nil. A request that another region has spilled
 // over is that region's to place, and one that continues a stream needs the weights that began it.
-func (g *Gateway) providersFor(v *requestState, req *regions.Request, fallback bool) *provider.Resort {
-	if v.key == nil || len(v.key.Providers) == 0 || g.opts.Providers == nil {
+func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fallback bool) *provider.Resort {
+	if inbound.key == nil || len(inbound.key.Providers) == 0 || g.opts.Providers == nil {
 		return nil
 	}
 	relays := g.forwarder.relayer != nil
-	hosted := v.route.name == routeChat || v.route.name == routeCompletions || v.route.name == routeEmbeddings
-	if !relays || !hosted || v.route.isOllama() || req.From != "" || v.continues != (offer.Offer{}) || req.State.ID != "" || len(v.fields.Adapters) > 0 {
+	hosted := inbound.route.name == routeChat || inbound.route.name == routeCompletions || inbound.route.name == routeEmbeddings
+	if !relays || !hosted || inbound.route.isOllama() || req.From != "" || inbound.continues != (offer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
 		return nil
 	}
 	need := provider.Need{
-		Key: v.key.ID, Limits: v.key.Limits, Providers: v.key.Providers, Models: v.names.SpellingsOf(req.Model),
-		Residency: req.Residency, Size: g.sizeOf(v), Streams: req.Streams,
+		Key: inbound.key.ID, Limits: inbound.key.Limits, Providers: inbound.key.Providers, Models: inbound.names.SpellingsOf(req.Model),
+		Residency: req.Residency, Size: g.sizeOf(inbound), Streams: req.Streams,
 	}
 	if fallback {
-		need.Models = append(need.Models, v.names.SpellingsOf(v.routing.route.Fallback)...)
+		need.Models = append(need.Models, inbound.names.SpellingsOf(inbound.routing.route.Fallback)...)
 	}
 	isTooCostly := func(name string) bool {
-		return slices.ContainsFunc(need.Models, func(m regions.ModelName) bool { return !g.affords(v, name, v.names.Canonical(m)) })
+		return slices.ContainsFunc(need.Models, func(m regions.ModelName) bool { return !g.affords(inbound, name, inbound.names.Canonical(m)) })
 	}
 	need.Providers = slices.DeleteFunc(slices.Clone(need.Providers), isTooCostly)
 	return g.opts.Providers.For(need)
@@ -47,36 +47,36 @@ const (
 // sendToProvider sends the request to the provider that it has claimed. If the client gets the response, the claim lasts
 // until the request's tokens have been counted.
 func (it *itinerary) sendToProvider(w *missFilter) {
-	g, v, req := it.g, it.v, &it.req
-	claim := v.resort.Claimed()
-	ours := v.names.Canonical(claim.Model())
+	g, inbound, req := it.g, it.inbound, &it.req
+	claim := inbound.resort.Claimed()
+	ours := inbound.names.Canonical(claim.Model())
 	r := it.r.WithContext(it.r.Context())
-	body, err := client.Replace(r, g.bodyLimits(v), func(to io.Writer) error {
-		return claim.WriteBody(to, it.original.Content(), v.route.name == routeChat)
+	body, err := client.Replace(r, g.bodyLimits(inbound), func(to io.Writer) error {
+		return claim.WriteBody(to, it.original.Content(), inbound.route.name == routeChat)
 	})
 	if err != nil {
-		v.resort.End()
+		inbound.resort.End()
 		w.fate = discard
 		return
 	}
 	defer body.Release()
 	w.passed = func() {
 		it.releaseBody()
-		if v.route.model = ours; v.routing.route != nil {
-			v.Header().Set(modelHeader, string(ours))
+		if inbound.route.model = ours; inbound.routing.route != nil {
+			inbound.Header().Set(modelHeader, string(ours))
 		}
 	}
 	defer func() { // also if the response is aborted
-		v.rec.Pod, v.rec.SpilledTo = "", ""
-		v.rec.Provider, v.rec.Geography = claim.Name, strings.Join(claim.Geographies, ",")
+		inbound.rec.Pod, inbound.rec.SpilledTo = "", ""
+		inbound.rec.Provider, inbound.rec.Geography = claim.Name, strings.Join(claim.Geographies, ",")
 	}()
 	g.forwarder.Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		Only: req.Only, Residency: req.Residency,
 	}, claim)
 	if w.fate == discard {
-		v.rec.Tokens = usage.Tokens{}
-		v.resort.End()
+		inbound.rec.Tokens = usage.Tokens{}
+		inbound.resort.End()
 	}
 }
 
@@ -89,11 +89,11 @@ func providerFailed(status int, reason string) bool {
 // stands if its pods are merely busy, since they may accept what a provider rejects.
 func (it *itinerary) refuse(fleet *missFilter) {
 	hasNoPod := fleet.fate == discard || fleet.header.Get(proxy.ReasonHeader) == "no-pod"
-	switch no := it.v.resort.Rejection(it.g.opts.Now()); {
+	switch no := it.inbound.resort.Rejection(it.g.opts.Now()); {
 	case hasNoPod && no != nil:
-		writeError(it.v, it.r, &refusal{status: no.Status, text: no.Text, code: no.Code, param: no.Param})
-	case fleet.fate == discard, hasNoPod && !it.g.isInFleet(it.v, it.req.Model):
-		writeError(it.v, it.r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText, retry: 1})
+		writeError(it.inbound, it.r, &refusal{status: no.Status, text: no.Text, code: no.Code, param: no.Param})
+	case fleet.fate == discard, hasNoPod && !it.g.isInFleet(it.inbound, it.req.Model):
+		writeError(it.inbound, it.r, &refusal{status: http.StatusServiceUnavailable, reason: "no-provider", text: noProviderText, retry: 1})
 	default:
 		fleet.release()
 	}

@@ -8,18 +8,18 @@ import (
 )
 
 // remember adds a request that has ended to the recent ones. keep says whether it gets a record.
-func (g *Gateway) remember(v *requestState, model string, keep bool) {
-	v.rec.Aside = v.route.takesNoSlot()
-	v.rec.LowPriority = v.class == regions.ClassLow
-	g.recent.Add(&v.rec, model, keep)
-	if v.allowance == nil || v.allowance.By.User != "" { // a user at its limit says nothing about the key's
+func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
+	inbound.rec.Aside = inbound.route.takesNoSlot()
+	inbound.rec.LowPriority = inbound.class == regions.ClassLow
+	g.recent.Add(&inbound.rec, model, keep)
+	if inbound.allowance == nil || inbound.allowance.By.User != "" { // a user at its limit says nothing about the key's
 		return
 	}
-	if refused := v.allowance.Exceeded != ""; refused || isSubject(v.key.ID) {
-		g.limitedKeys.Note(v.rec.Time, v.key.ID, v.key.Limits, refused)
+	if refused := inbound.allowance.Exceeded != ""; refused || isSubject(inbound.key.ID) {
+		g.limitedKeys.Note(inbound.rec.Time, inbound.key.ID, inbound.key.Limits, refused)
 	}
-	if by := v.allowance.By; by.IsTeam {
-		g.limitedTeams.Note(v.rec.Time, by.Name, by.Limits, true)
+	if by := inbound.allowance.By; by.IsTeam {
+		g.limitedTeams.Note(inbound.rec.Time, by.Name, by.Limits, true)
 	}
 }
 

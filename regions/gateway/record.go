@@ -23,37 +23,39 @@ type Tracer interface {
 }
 
 // begin gives a request its ID and span. It returns a copy of r whose context carries the record.
-func (g *Gateway) begin(v *requestState, r *http.Request) *http.Request {
-	v.id = usage.RequestID(r.Header[usage.IDHeader])
-	v.rec.ID, v.rec.Arrived, v.mover = v.id, v.begun, moverOf(r)
+func (g *Gateway) begin(inbound *requestState, r *http.Request) *http.Request {
+	inbound.id = usage.RequestID(r.Header[usage.IDHeader])
+	inbound.rec.ID, inbound.rec.Arrived, inbound.mover = inbound.id, inbound.begun, moverOf(r)
 	if g.opts.Tracer != nil {
-		v.rec.TraceID, v.endSpan = g.opts.Tracer.Start(r, v.begun)
+		inbound.rec.TraceID, inbound.endSpan = g.opts.Tracer.Start(r, inbound.begun)
 	}
 	if rpc.IsCall(r) {
-		v.rec.Progress = func(p meter.Progress) { g.recordProgress(v, p) }
+		inbound.rec.Progress = func(p meter.Progress) { g.recordProgress(inbound, p) }
 	}
-	return r.WithContext(meter.NewContext(r.Context(), &v.rec))
+	return r.WithContext(meter.NewContext(r.Context(), &inbound.rec))
 }
 
 // describe fills in the fields of a record that identify the request.
-func (g *Gateway) describe(v *requestState, rec *usage.Record) {
+func (g *Gateway) describe(inbound *requestState, rec *usage.Record) {
 	rec.Time = g.opts.Now()
-	rec.Took = usage.Duration(rec.Time.Sub(v.begun))
-	rec.Key, rec.Client, rec.Route = keyLabel(v.key), v.client.String(), cmp.Or(v.route.name, routeNone)
-	rec.Team = g.tariffOf(v).team()
-	rec.User = v.user
-	rec.Model, rec.RequestedModel = clip(string(v.route.model)), clip(string(cmp.Or(v.asked, v.route.model)))
-	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(v.spilled.From), v.status
+	rec.Took = usage.Duration(rec.Time.Sub(inbound.begun))
+	rec.Key, rec.Client, rec.Route = keyLabel(inbound.key), inbound.client.String(), cmp.Or(inbound.route.name, routeNone)
+	rec.Team = g.tariffOf(inbound).team()
+	rec.User = inbound.user
+	rec.Model, rec.RequestedModel = clip(string(inbound.route.model)), clip(string(cmp.Or(inbound.asked, inbound.route.model)))
+	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(inbound.spilled.From), inbound.status
 	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider
 		rec.Provider, rec.Geography = "", g.servingGeography(rec)
 	}
-	if !v.countsTokens() {
+	if !inbound.countsTokens() {
 		rec.Tokens = usage.Tokens{}
 	}
 }
 
 // countsTokens reports whether this region counts the request's tokens. The one that accepted the client does if it can.
-func (v *requestState) countsTokens() bool { return v.spilled.From == "" || v.rec.Delegated }
+func (inbound *requestState) countsTokens() bool {
+	return inbound.spilled.From == "" || inbound.rec.Delegated
+}
 
 // maxLogged is the most bytes of a path or model name in a record. A valid request needs fewer.
 const maxLogged = 512
@@ -62,41 +64,41 @@ func clip(text string) string { return text[:min(len(text), maxLogged)] }
 
 // recordProgress records tokens apart from their request's own record: those of inferences that have finished on an
 // open gRPC stream, or those of a background response.
-func (g *Gateway) recordProgress(v *requestState, p meter.Progress) {
+func (g *Gateway) recordProgress(inbound *requestState, p meter.Progress) {
 	t := p.Tokens
-	rec := usage.Record{ID: v.id, TraceID: v.rec.TraceID, Outcome: usage.Open, Tokens: t}
-	if g.describe(v, &rec); rec.Total() > 0 {
-		g.charge(v, &rec, 0)
-		v.reported, v.reportedCost = v.reported.Plus(t), v.reportedCost.Plus(rec.Cost)
+	rec := usage.Record{ID: inbound.id, TraceID: inbound.rec.TraceID, Outcome: usage.Open, Tokens: t}
+	if g.describe(inbound, &rec); rec.Total() > 0 {
+		g.charge(inbound, &rec, 0)
+		inbound.reported, inbound.reportedCost = inbound.reported.Plus(t), inbound.reportedCost.Plus(rec.Cost)
 	}
-	if v.stream.enforces() {
-		v.stream.settle(p)
+	if inbound.stream.enforces() {
+		inbound.stream.settle(p)
 	}
 }
 
 // modelLabel returns the request's model as a metric label. A model that no region or provider is known to have
 // may be made up by the client, and gets the label otherModel.
-func (g *Gateway) modelLabel(v *requestState) string {
-	if v.route.model != "" && v.rec.SpilledTo == "" && v.resort == nil && v.names.Model(v.route.model) == nil {
+func (g *Gateway) modelLabel(inbound *requestState) string {
+	if inbound.route.model != "" && inbound.rec.SpilledTo == "" && inbound.resort == nil && inbound.names.Model(inbound.route.model) == nil {
 		return otherModel
 	}
-	return string(v.route.model)
+	return string(inbound.route.model)
 }
 
 // record completes the record of a request that has ended, updates the metrics and writes the access
 // log. Requests for unknown paths, and served requests without a model, such as frequent health
 // checks, are logged only at debug level.
-func (g *Gateway) record(v *requestState, r *http.Request) {
-	rec, model := &v.rec.Record, g.modelLabel(v)
-	g.describe(v, rec)
-	if v.rec.Declined {
-		g.recordDeclined(v, r, model)
+func (g *Gateway) record(inbound *requestState, r *http.Request) {
+	rec, model := &inbound.rec.Record, g.modelLabel(inbound)
+	g.describe(inbound, rec)
+	if inbound.rec.Declined {
+		g.recordDeclined(inbound, r, model)
 		return
 	}
-	g.metrics.observe(rec.Route, model, v.key.Label(), v.status, time.Duration(rec.Took))
+	g.metrics.observe(rec.Route, model, inbound.key.Label(), inbound.status, time.Duration(rec.Took))
 	if rpc.IsCall(r) {
 		rec.GRPCStatus = "none"
-		if code, ok := rpc.Answered(v.Header()); ok {
+		if code, ok := rpc.Answered(inbound.Header()); ok {
 			rec.GRPCStatus = code.String()
 			if code != rpc.OK && rec.Outcome == usage.Served {
 				rec.Outcome, rec.Reason = usage.Failed, "pod-error"
@@ -108,8 +110,8 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 		g.metrics.calls.WithLabelValues(rec.Route, model, rec.GRPCStatus).Inc()
 	}
 	rec.Outcome = cmp.Or(rec.Outcome, usage.Served)
-	unbilled := g.estimateUnseen(v)
-	keep := v.route.model != ""
+	unbilled := g.estimateUnseen(inbound)
+	keep := inbound.route.model != ""
 	refused := rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound)
 	if refused && rec.Total() == 0 {
 		if rec.Skipped, keep = g.refusals.Keep(rec.Time, rec.Key, rec.Status); !keep {
@@ -119,42 +121,42 @@ func (g *Gateway) record(v *requestState, r *http.Request) {
 	level := slog.LevelDebug
 	if keep {
 		level = slog.LevelInfo
-		g.charge(v, rec, unbilled)
+		g.charge(inbound, rec, unbilled)
 	}
-	rec.Tokens = rec.Plus(v.reported) // the span and the log line describe the whole of a gRPC stream
-	rec.Cost = rec.Cost.Plus(v.reportedCost)
+	rec.Tokens = rec.Plus(inbound.reported) // the span and the log line describe the whole of a gRPC stream
+	rec.Cost = rec.Cost.Plus(inbound.reportedCost)
 	if keep || refused {
-		g.remember(v, model, keep)
+		g.remember(inbound, model, keep)
 	}
-	if keep && v.endSpan != nil {
-		v.endSpan(rec)
+	if keep && inbound.endSpan != nil {
+		inbound.endSpan(rec)
 	}
 	if g.log.Enabled(context.Background(), level) {
-		g.logRequest(level, v, r)
+		g.logRequest(level, inbound, r)
 	}
 }
 
 // recordDeclined counts a spillover request that this region had no room for. The record of its own region lists the attempt.
-func (g *Gateway) recordDeclined(v *requestState, r *http.Request, model string) {
+func (g *Gateway) recordDeclined(inbound *requestState, r *http.Request, model string) {
 	g.metrics.declined.WithLabelValues(model).Inc()
 	if g.log.Enabled(context.Background(), slog.LevelDebug) {
-		g.logRequest(slog.LevelDebug, v, r)
+		g.logRequest(slog.LevelDebug, inbound, r)
 	}
 }
 
 // logRequest writes a line of the access log. It omits the query and headers, which may hold secrets.
-func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request) {
-	rec := &v.rec.Record
+func (g *Gateway) logRequest(level slog.Level, inbound *requestState, r *http.Request) {
+	rec := &inbound.rec.Record
 	attrs := append(make([]slog.Attr, 0, 28),
 		slog.String("method", clip(r.Method)), slog.String("path", clip(r.URL.Path)), slog.String("route", rec.Route),
-		slog.String("model", rec.Model), slog.Int("status", rec.Status), slog.Int64("bytes", v.bytes),
-		slog.Duration("took", time.Duration(rec.Took)), slog.String("client", rec.Client), slog.String("key", rec.Key), slog.Bool("cut", !v.done),
+		slog.String("model", rec.Model), slog.Int("status", rec.Status), slog.Int64("bytes", inbound.bytes),
+		slog.Duration("took", time.Duration(rec.Took)), slog.String("client", rec.Client), slog.String("key", rec.Key), slog.Bool("cut", !inbound.done),
 		slog.String("request_id", rec.ID), slog.String("outcome", string(rec.Outcome)),
 	)
 	for _, a := range [...]struct{ key, value string }{
-		{"grpc_status", rec.GRPCStatus}, {"reason", rec.Reason}, {"requested_model", clip(string(v.asked))}, {"pod", rec.Pod},
+		{"grpc_status", rec.GRPCStatus}, {"reason", rec.Reason}, {"requested_model", clip(string(inbound.asked))}, {"pod", rec.Pod},
 		{"spilled_to", rec.SpilledTo}, {"spilled_from", rec.SpilledFrom}, {"provider", rec.Provider},
-		{"geography", rec.Geography}, {"trace_id", rec.TraceID}, {"error", clip(v.refusalText)},
+		{"geography", rec.Geography}, {"trace_id", rec.TraceID}, {"error", clip(inbound.refusalText)},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))
@@ -178,10 +180,10 @@ func (g *Gateway) logRequest(level slog.Level, v *requestState, r *http.Request)
 
 // refused notes in the record that the gateway itself rejected the request with the given status.
 // The reason is the one sent to the client or, if there is none, the name of the status.
-func (v *requestState) refused(status int) {
-	v.rec.Outcome, v.rec.Reason = usage.Refused, v.Header().Get(proxy.ReasonHeader)
-	if v.rec.Reason == "" {
-		v.rec.Reason = statusName(status)
+func (inbound *requestState) refused(status int) {
+	inbound.rec.Outcome, inbound.rec.Reason = usage.Refused, inbound.Header().Get(proxy.ReasonHeader)
+	if inbound.rec.Reason == "" {
+		inbound.rec.Reason = statusName(status)
 	}
 }
 

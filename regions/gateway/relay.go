@@ -42,50 +42,50 @@ func (h relay) serveLane(w http.ResponseWriter, r *http.Request, whole *lanes.St
 }
 
 func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream) {
-	v := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: time.Now(), release: func() {}}
-	v.lanes = whole
-	v.names = h.gateway.namesUnder(h.gateway.policy.Load())
-	defer func() { v.release() }()
+	inbound := &requestState{recorder: recorder{ResponseWriter: w}, deadlines: deadlines.Of(w), begun: time.Now(), release: func() {}}
+	inbound.lanes = whole
+	inbound.names = h.gateway.namesUnder(h.gateway.policy.Load())
+	defer func() { inbound.release() }()
 	r = r.WithContext(r.Context()) // a copy, because the body is replaced
-	v.id = usage.RequestID(r.Header[usage.IDHeader])
-	r.Header.Set(usage.IDHeader, v.id) // the same in every region that gets the request
-	req, err := h.describe(v, r)
+	inbound.id = usage.RequestID(r.Header[usage.IDHeader])
+	r.Header.Set(usage.IDHeader, inbound.id) // the same in every region that gets the request
+	req, err := h.describe(inbound, r)
 	if err != nil {
-		v.Header().Del("Rhumb-Region")
-		writeError(v, r, err)
+		inbound.Header().Del("Rhumb-Region")
+		writeError(inbound, r, err)
 		return
 	}
 	h.gateway.opts.Forward.Forward(w, r, req)
 }
 
 // describe receives the body of a known route, and returns what decides about retries.
-func (h relay) describe(v *requestState, r *http.Request) (regions.Request, error) {
+func (h relay) describe(inbound *requestState, r *http.Request) (regions.Request, error) {
 	path, err := validate(r)
 	if err != nil {
 		return regions.Request{}, err
 	}
-	if err := v.bindRequest(r); err != nil {
+	if err := inbound.bindRequest(r); err != nil {
 		return regions.Request{}, err
 	}
-	if v.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
+	if inbound.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
 		return regions.Request{}, err // it may be a stream, whose body never ends
 	}
-	if err != nil || v.route.isLocal() {
+	if err != nil || inbound.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
-		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: v.residency}, nil
+		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}, nil
 	}
-	if err := v.parseOptions(r.Header); err != nil {
+	if err := inbound.parseOptions(r.Header); err != nil {
 		return regions.Request{}, err
 	}
 	g := h.gateway
-	err = g.read(g.policy.Load(), v, r)
+	err = g.read(g.policy.Load(), inbound, r)
 	if no, ok := errors.AsType[*refusal](err); err != nil && (!ok || no.param != "model") { // a region may have a default model
 		return regions.Request{}, err
 	}
-	req := g.request(v, r)
+	req := g.request(inbound, r)
 	req.Same = regions.Fingerprint{}
 	state := req.State
-	stateful := v.fields.Background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
+	stateful := inbound.fields.Background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
 	req.Replayable = (req.Replayable || req.Aside) && !stateful
 	return req, nil
 }

@@ -15,9 +15,9 @@ type indexEntry struct {
 }
 
 // index lists the names in /v1/models. All are ready, since a request for one without a pod may wait or spill over.
-func (g *Gateway) index(v *requestState) []indexEntry {
+func (g *Gateway) index(inbound *requestState) []indexEntry {
 	entries := []indexEntry{}
-	for _, name := range g.usableNames(v) {
+	for _, name := range g.usableNames(inbound) {
 		entries = append(entries, indexEntry{name, "READY"})
 	}
 	return entries
@@ -28,18 +28,18 @@ const maxIndexRequest = 4 << 10
 
 // repositoryIndex serves POST /v2/repository/index. It waits for the body, because an earlier response resets an HTTP/2
 // stream, which some clients report as a failure.
-func (g *Gateway) repositoryIndex(v *requestState, r *http.Request) error {
+func (g *Gateway) repositoryIndex(inbound *requestState, r *http.Request) error {
 	_, _ = io.CopyN(io.Discard, r.Body, maxIndexRequest) // the response does not depend on it
-	writeJSON(v, g.index(v))
+	writeJSON(inbound, g.index(inbound))
 	return nil
 }
 
 // indexCall serves RepositoryIndex.
-func (g *Gateway) indexCall(v *requestState) {
+func (g *Gateway) indexCall(inbound *requestState) {
 	const models, name, state = 1, 1, 3 // field numbers
 	var response rpc.Message
-	for _, e := range g.index(v) {
+	for _, e := range g.index(inbound) {
 		response = response.String(models, string(rpc.Message(nil).String(name, string(e.Name)).String(state, e.State)))
 	}
-	rpc.Reply(v, response)
+	rpc.Reply(inbound, response)
 }

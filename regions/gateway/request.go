@@ -119,9 +119,9 @@ func (w *recorder) Write(p []byte) (int, error) {
 }
 
 // deadline returns the client's deadline, or the zero time.
-func (v *requestState) deadline() time.Time {
-	if v.timeout == 0 {
+func (inbound *requestState) deadline() time.Time {
+	if inbound.timeout == 0 {
 		return time.Time{}
 	}
-	return v.begun.Add(v.timeout)
+	return inbound.begun.Add(inbound.timeout)
 }

@@ -21,30 +21,30 @@ func (id storedID) heldBy(model regions.ModelName) bool {
 }
 
 // owner returns the ID of the key that stored responses are bound to, or "" if all clients share them.
-func (d *accessPolicy) owner(v *requestState) string {
-	if d.shareResponses {
+func (policy *accessPolicy) owner(inbound *requestState) string {
+	if policy.shareResponses {
 		return ""
 	}
-	return keyLabel(v.key)
+	return keyLabel(inbound.key)
 }
 
 // openResponseID checks that the stored response that a request names belongs to its key, and replaces
 // the ID by the engine's. The source region has already done this for a spilled request.
-func (d *accessPolicy) openResponseID(v *requestState) error {
-	id := &v.route.response
+func (policy *accessPolicy) openResponseID(inbound *requestState) error {
+	id := &inbound.route.response
 	if *id == "" {
-		id = &v.state.previousResponse
+		id = &inbound.state.previousResponse
 	}
-	if *id == "" || v.route.frontend != regions.OpenAI || v.spilled.From != "" {
+	if *id == "" || inbound.route.frontend != regions.OpenAI || inbound.spilled.From != "" {
 		return nil
 	}
-	engineID, model, ok := d.responses.Open(d.owner(v), *id)
+	engineID, model, ok := policy.responses.Open(policy.owner(inbound), *id)
 	switch {
 	case ok:
-		v.routing.stored = storedID{client: *id, engine: engineID, model: model}
-		v.route.fixed = strings.Replace(v.route.fixed, *id, engineID, 1)
+		inbound.routing.stored = storedID{client: *id, engine: engineID, model: model}
+		inbound.route.fixed = strings.Replace(inbound.route.fixed, *id, engineID, 1)
 		*id = engineID
-	case d.owner(v) != "":
+	case policy.owner(inbound) != "":
 		return &refusal{status: http.StatusNotFound, text: "this API key has no stored response " + *id, code: "response_not_found"}
 	}
 	return nil
@@ -52,12 +52,12 @@ func (d *accessPolicy) openResponseID(v *requestState) error {
 
 // sealResponseIDs returns a writer that encrypts the response IDs in a pod's response. It returns w if
 // the route has no such IDs, or if neither their owner nor their model needs to be recorded.
-func (d *accessPolicy) sealResponseIDs(w http.ResponseWriter, v *requestState) http.ResponseWriter {
-	stored := v.routing.stored
-	if v.route.name != routeResponses && v.route.name != routeStoredResponse || v.spilled.From != "" {
+func (policy *accessPolicy) sealResponseIDs(w http.ResponseWriter, inbound *requestState) http.ResponseWriter {
+	stored := inbound.routing.stored
+	if inbound.route.name != routeResponses && inbound.route.name != routeStoredResponse || inbound.spilled.From != "" {
 		return w
 	}
-	if d.owner(v) == "" && v.asked == "" && stored.engine == "" {
+	if policy.owner(inbound) == "" && inbound.asked == "" && stored.engine == "" {
 		return w
 	}
 	latest := stored // some engines repeat the ID in every event
@@ -67,7 +67,7 @@ func (d *accessPolicy) sealResponseIDs(w http.ResponseWriter, v *requestState) h
 			return stored.client
 		case latest.engine:
 		default:
-			latest = storedID{engine: engineID, client: d.responses.Seal(d.owner(v), engineID, responseid.HintOf(v.route.model))}
+			latest = storedID{engine: engineID, client: policy.responses.Seal(policy.owner(inbound), engineID, responseid.HintOf(inbound.route.model))}
 		}
 		return latest.client
 	}

@@ -38,63 +38,63 @@ func newSplitMemory() *splitMemory {
 	return &splitMemory{targets: targets}
 }
 
-// resolve replaces a route's name or a spelling in v.route.model by the model that will serve the request. A
+// resolve replaces a route's name or a spelling in inbound.route.model by the model that will serve the request. A
 // spilled request was resolved by its source region.
-func (g *Gateway) resolve(v *requestState, r *http.Request) error {
-	name := v.route.model
-	route, model := v.rights().Route(name), v.names.Canonical(name)
+func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
+	name := inbound.route.model
+	route, model := inbound.rights().Route(name), inbound.names.Canonical(name)
 	isResolved := route == nil && model == name
-	if isResolved || v.spilled.From != "" || v.route.isLocal() {
+	if isResolved || inbound.spilled.From != "" || inbound.route.isLocal() {
 		return nil
 	}
-	v.asked, v.routing.route, v.routing.version = name, route, v.route.version
+	inbound.asked, inbound.routing.route, inbound.routing.version = name, route, inbound.route.version
 	if route == nil {
-		g.serveBy(v, modelroute.Target{Model: model})
+		g.serveBy(inbound, modelroute.Target{Model: model})
 		return nil
 	}
-	target, ok := g.holder(v)
+	target, ok := g.holder(inbound)
 	switch {
 	case ok:
-	case len(route.Targets) == 1 || v.route.takesNoSlot():
-		target, ok = g.reachablePart(v).Heaviest(v.rights().Via(route))
+	case len(route.Targets) == 1 || inbound.route.takesNoSlot():
+		target, ok = g.reachablePart(inbound).Heaviest(inbound.rights().Via(route))
 	default:
-		target, ok = g.reachablePart(v).Choose(v.rights().Via(route), g.splitHash(v, r))
+		target, ok = g.reachablePart(inbound).Choose(inbound.rights().Via(route), g.splitHash(inbound, r))
 	}
 	if !ok {
 		return forbidden()
 	}
-	g.serveBy(v, target)
+	g.serveBy(inbound, target)
 	return nil
 }
 
 // reachablePart returns a request's route, with no weight for the targets that are out of reach. They keep it if a fallback
 // or a provider may stand in for them, or if no other target is left.
-func (g *Gateway) reachablePart(v *requestState) *modelroute.Route {
-	route := v.routing.route
-	isBound := len(v.key.Bound()) > 0 || v.residency != ""
-	hasProviders := v.key != nil && len(v.key.Providers) > 0
+func (g *Gateway) reachablePart(inbound *requestState) *modelroute.Route {
+	route := inbound.routing.route
+	isBound := len(inbound.key.Bound()) > 0 || inbound.residency != ""
+	hasProviders := inbound.key != nil && len(inbound.key.Providers) > 0
 	if !isBound || hasProviders || route.Fallback != "" || len(route.Targets) == 1 {
 		return route
 	}
 	part := *route
 	part.Targets = slices.Clone(route.Targets)
 	for i, t := range part.Targets {
-		if g.isOutOfReach(v, t.Model) {
+		if g.isOutOfReach(inbound, t.Model) {
 			part.Targets[i].Weight = 0
 		}
 	}
-	if _, hasTarget := part.Heaviest(v.rights().Via(route)); !hasTarget {
+	if _, hasTarget := part.Heaviest(inbound.rights().Via(route)); !hasTarget {
 		return route
 	}
 	return &part
 }
 
 // serveBy makes target the model that serves a routed request.
-func (g *Gateway) serveBy(v *requestState, target modelroute.Target) {
-	v.routing.target, v.route.model = target, target.Model
-	v.route.version = cmp.Or(v.routing.version, versionOf(target))
-	v.Header().Set(modelHeader, string(target.Model))
-	if hash, ok := v.stateHash(); ok {
+func (g *Gateway) serveBy(inbound *requestState, target modelroute.Target) {
+	inbound.routing.target, inbound.route.model = target, target.Model
+	inbound.route.version = cmp.Or(inbound.routing.version, versionOf(target))
+	inbound.Header().Set(modelHeader, string(target.Model))
+	if hash, ok := inbound.stateHash(); ok {
 		g.splits.targets.Add(hash, target)
 	}
 }
@@ -108,51 +108,51 @@ func versionOf(t modelroute.Target) string {
 }
 
 // stateHash identifies the Triton sequence or the request ID of a routed request, if it has one.
-func (v *requestState) stateHash() (hash uint64, ok bool) {
-	state, owner := v.state.of(v.route), ""
+func (inbound *requestState) stateHash() (hash uint64, ok bool) {
+	state, owner := inbound.state.of(inbound.route), ""
 	if state.Kind != regions.StateSequence && state.Kind != regions.StateRequest {
 		return 0, false
 	}
 	if state.Kind == regions.StateRequest {
-		owner = "\x00" + keyLabel(v.key) // different clients often use the same request IDs
+		owner = "\x00" + keyLabel(inbound.key) // different clients often use the same request IDs
 	}
-	return xxhash.Sum64String(string(v.asked) + "\x00" + state.ID + owner), true
+	return xxhash.Sum64String(string(inbound.asked) + "\x00" + state.ID + owner), true
 }
 
 // holder returns the target that holds the state that a routed request continues, if that is known.
-func (g *Gateway) holder(v *requestState) (modelroute.Target, bool) {
-	route, stored := v.routing.route, v.routing.stored
-	if began := v.continues; began.Model != "" && stored.engine == "" {
-		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool {
+func (g *Gateway) holder(inbound *requestState) (modelroute.Target, bool) {
+	route, stored := inbound.routing.route, inbound.routing.stored
+	if began := inbound.continues; began.Model != "" && stored.engine == "" {
+		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool {
 			return t.Model == began.Model && (t.Version == 0 || int64(t.Version) == began.Version)
 		})
 	}
 	if stored.engine != "" {
-		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
+		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
 	}
-	if hash, ok := v.stateHash(); ok && !v.state.of(v.route).Creates {
+	if hash, ok := inbound.stateHash(); ok && !inbound.state.of(inbound.route).Creates {
 		if earlier, known := g.splits.targets.Get(hash); known {
-			return route.Find(v.rights().Via(route), earlier.Same)
+			return route.Find(inbound.rights().Via(route), earlier.Same)
 		}
 	}
 	// A response ID that is not encrypted was issued before the route existed. If the route is named after
 	// one of its targets, that model holds the response.
-	if state := v.state.of(v.route); state.Kind == regions.StateResponse && state.ID != "" {
-		return route.Find(v.rights().Via(route), func(t modelroute.Target) bool { return t.Model == v.names.Canonical(route.Name) })
+	if state := inbound.state.of(inbound.route); state.Kind == regions.StateResponse && state.ID != "" {
+		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool { return t.Model == inbound.names.Canonical(route.Name) })
 	}
 	return modelroute.Target{}, false
 }
 
 // splitHash returns a hash that is equal for the requests that must share a target, and random for others.
-func (g *Gateway) splitHash(v *requestState, r *http.Request) uint64 {
-	route := v.routing.route
-	caller := string(route.Name) + "\x00" + keyLabel(v.key)
-	chat := v.route.name == routeChat || v.route.name == routeMessages || v.route.name == routeResponses
+func (g *Gateway) splitHash(inbound *requestState, r *http.Request) uint64 {
+	route := inbound.routing.route
+	caller := string(route.Name) + "\x00" + keyLabel(inbound.key)
+	chat := inbound.route.name == routeChat || inbound.route.name == routeMessages || inbound.route.name == routeResponses
 	switch {
-	case route.SplitBy == modelroute.ByKey && v.key != nil:
+	case route.SplitBy == modelroute.ByKey && inbound.key != nil:
 		return xxhash.Sum64String(caller)
-	case v.state.of(v.route).Kind == regions.StateSequence:
-		hash, _ := v.stateHash()
+	case inbound.state.of(inbound.route).Kind == regions.StateSequence:
+		hash, _ := inbound.stateHash()
 		return hash
 	case route.SplitBy == modelroute.ByConversation && chat:
 		text, firstTurn := opening(g.storedBody(r).Content())
@@ -174,9 +174,9 @@ func (g *Gateway) storedBody(r *http.Request) *client.Body {
 }
 
 // modelVersion returns the Triton model version that the pod will be asked for, or 0 if there is none.
-func (v *requestState) modelVersion() int64 {
-	text := cmp.Or(v.state.version, v.route.version)
-	if text == "" || v.route.frontend == regions.OpenAI {
+func (inbound *requestState) modelVersion() int64 {
+	text := cmp.Or(inbound.state.version, inbound.route.version)
+	if text == "" || inbound.route.frontend == regions.OpenAI {
 		return 0
 	}
 	version, _ := strconv.ParseInt(text, 10, 64) // the pod rejects one that is no number

@@ -14,40 +14,40 @@ import (
 
 // measureText sets the size of all text that the model reads, which limits, bills, balancing and speed then use. It
 // hashes the text in the order in which engines cache it.
-func (v *requestState) measureText(body *client.Body) {
+func (inbound *requestState) measureText(body *client.Body) {
 	var text meter.Text
 	var hasher *prompthash.Hasher
-	if v.needsHashes {
+	if inbound.needsHashes {
 		hasher = new(prompthash.Hasher)
 		text.To = hasher
 	}
-	v.fields.WriteText(&text, body, fields.Context)
-	v.fields.WriteText(&text, body, fields.Prompt)
+	inbound.fields.WriteText(&text, body, fields.Context)
+	inbound.fields.WriteText(&text, body, fields.Prompt)
 	if hasher != nil {
-		v.keepHashes(hasher.Blocks())
+		inbound.keepHashes(hasher.Blocks())
 	}
 	text.To = nil // what follows would keep a conversation's next turn from matching
-	v.fields.WriteText(&text, body, fields.Extra)
-	if v.route.name == routeExtra && text.Size == 0 { // any field may hold the prompt
+	inbound.fields.WriteText(&text, body, fields.Extra)
+	if inbound.route.name == routeExtra && text.Size == 0 { // any field may hold the prompt
 		_, _ = body.WriteTo(&text) // a body that cannot be read is not sent either
 	}
-	v.promptBytes = cmp.Or(text.Size, v.promptBytes)
+	inbound.promptBytes = cmp.Or(text.Size, inbound.promptBytes)
 }
 
 // sizeOf returns the tokens that a request can use.
-func (g *Gateway) sizeOf(v *requestState) quota.Size {
-	if tensors := v.route.name == routeInfer || v.route.frontend == regions.GRPC; tensors && !g.opts.Generates(v.route.model) {
+func (g *Gateway) sizeOf(inbound *requestState) quota.Size {
+	if tensors := inbound.route.name == routeInfer || inbound.route.frontend == regions.GRPC; tensors && !g.opts.Generates(inbound.route.model) {
 		return quota.Size{}
 	}
-	s := sizeFrom(&v.fields, v.promptBytes)
-	s.Choices *= int64(max(1, v.rec.Shape.Prompts))
+	s := sizeFrom(&inbound.fields, inbound.promptBytes)
+	s.Choices *= int64(max(1, inbound.rec.Shape.Prompts))
 	switch {
-	case v.route.name == routeEmbeddings, v.route.name == routeRerank, v.route.name == routeTokenize:
+	case inbound.route.name == routeEmbeddings, inbound.route.name == routeRerank, inbound.route.name == routeTokenize:
 		s.Choices = 0
-	case v.isForm: // the size of a file says little about its tokens
+	case inbound.isForm: // the size of a file says little about its tokens
 		s.Input = 0
 	}
-	if s.Output < maxUnmeasured && !g.obeysLimit(v) {
+	if s.Output < maxUnmeasured && !g.obeysLimit(inbound) {
 		s.Output = 0
 	}
 	return s
@@ -58,18 +58,18 @@ func sizeFrom(f *fields.Request, promptBytes int) quota.Size {
 }
 
 // obeysLimit reports whether the request limits its output with a field that its engine reads on this route.
-func (g *Gateway) obeysLimit(v *requestState) bool {
+func (g *Gateway) obeysLimit(inbound *requestState) bool {
 	switch {
-	case v.route.name == routeInfer: // the limit is a tensor
+	case inbound.route.name == routeInfer: // the limit is a tensor
 		return false
-	case v.route.isOllama():
-		return v.fields.States(fields.OllamaLimit)
-	case v.route.name == routeResponses:
-		return v.fields.States("max_output_tokens")
-	case v.fields.Triton, v.fields.States("max_tokens"):
+	case inbound.route.isOllama():
+		return inbound.fields.States(fields.OllamaLimit)
+	case inbound.route.name == routeResponses:
+		return inbound.fields.States("max_output_tokens")
+	case inbound.fields.Triton, inbound.fields.States("max_tokens"):
 		return true
-	case v.route.name == routeChat && v.fields.States("max_completion_tokens"):
-		model, _ := g.lookUp(v, v.route.model)
+	case inbound.route.name == routeChat && inbound.fields.States("max_completion_tokens"):
+		model, _ := g.lookUp(inbound, inbound.route.model)
 		return !model.NeedsMaxTokens
 	default:
 		return false

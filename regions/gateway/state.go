@@ -133,36 +133,36 @@ func (f *stateFields) of(r route) regions.State {
 
 // findResponse serves a request that names a stored response but no model. It
 // tries each model that the client's key allows.
-func (g *Gateway) findResponse(d *accessPolicy, v *requestState, r *http.Request) error {
+func (g *Gateway) findResponse(policy *accessPolicy, inbound *requestState, r *http.Request) error {
 	r.Body, r.ContentLength = http.NoBody, 0 // these routes take no body
-	models := g.fleetModels(v)
-	if v.routing.stored.engine != "" {
-		models = v.names.Routes().WithModels(models) // Options.Models lacks those of other regions
+	models := g.fleetModels(inbound)
+	if inbound.routing.stored.engine != "" {
+		models = inbound.names.Routes().WithModels(models) // Options.Models lacks those of other regions
 	}
 	for _, model := range models {
-		if !g.mayHoldResponse(v, model) {
+		if !g.mayHoldResponse(inbound, model) {
 			continue
 		}
-		v.route.model = model
-		w := &missFilter{ResponseWriter: v, header: http.Header{}, judge: discardNotFound}
-		if g.opts.Forward.Forward(d.sealResponseIDs(w, v), r, g.request(v, r)); w.fate == deliver {
+		inbound.route.model = model
+		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: discardNotFound}
+		if g.opts.Forward.Forward(policy.sealResponseIDs(w, inbound), r, g.request(inbound, r)); w.fate == deliver {
 			return nil
 		}
 	}
-	v.route.model = ""
-	id := cmp.Or(v.routing.stored.client, v.route.response)
+	inbound.route.model = ""
+	id := cmp.Or(inbound.routing.stored.client, inbound.route.response)
 	return &refusal{status: http.StatusNotFound, text: "no ready pod has the response " + id}
 }
 
 // mayHoldResponse reports whether to ask a model for the stored response that a request names.
-func (g *Gateway) mayHoldResponse(v *requestState, model regions.ModelName) bool {
-	if v.routing.stored.engine != "" {
-		return v.routing.stored.heldBy(model) && v.rights().Reaches(model)
+func (g *Gateway) mayHoldResponse(inbound *requestState, model regions.ModelName) bool {
+	if inbound.routing.stored.engine != "" {
+		return inbound.routing.stored.heldBy(model) && inbound.rights().Reaches(model)
 	}
-	m, _ := g.lookUp(v, model)
-	isAskedAsBase := m.Base != "" && v.rights().Reaches(m.Base)
+	m, _ := g.lookUp(inbound, model)
+	isAskedAsBase := m.Base != "" && inbound.rights().Reaches(m.Base)
 	lacksAPI := m.IsOnPods() && !slices.Contains(m.APIs, regions.OpenAI.String())
-	return !isAskedAsBase && !lacksAPI && v.rights().Reaches(model)
+	return !isAskedAsBase && !lacksAPI && inbound.rights().Reaches(model)
 }
 
 // discardNotFound discards the response of a model that does not have a stored response.

@@ -26,14 +26,14 @@ func (g *Gateway) modelExists(label string) bool {
 
 // keyExists reports whether a label names a key that is neither revoked nor expired, or the tokens of a trusted issuer.
 func (g *Gateway) keyExists(label string) bool {
-	d := g.policy.Load()
-	if label == otherKey || d.tokens.Named(label) != nil {
+	policy := g.policy.Load()
+	if label == otherKey || policy.tokens.Named(label) != nil {
 		return true
 	}
-	if d.keys == nil {
+	if policy.keys == nil {
 		return false
 	}
-	key := d.keys.Named(label)
+	key := policy.keys.Named(label)
 	return key != nil && !key.Expired(g.opts.Now())
 }
 

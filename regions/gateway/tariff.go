@@ -20,14 +20,14 @@ type tariff struct {
 
 // tariffOf returns the tariff under which a request was admitted. A gRPC stream carries new requests for hours, so it
 // has the present one.
-func (g *Gateway) tariffOf(v *requestState) tariff {
+func (g *Gateway) tariffOf(inbound *requestState) tariff {
 	switch {
-	case v.stream == nil:
-		return tariff{v.key, v.book}
-	case v.stream.enforces():
-		return tariff{v.stream.currentKey(), &g.policy.Load().book}
+	case inbound.stream == nil:
+		return tariff{inbound.key, inbound.book}
+	case inbound.stream.enforces():
+		return tariff{inbound.stream.currentKey(), &g.policy.Load().book}
 	default:
-		return tariff{v.key, &g.policy.Load().book}
+		return tariff{inbound.key, &g.policy.Load().book}
 	}
 }
 
@@ -61,29 +61,29 @@ func (t tariff) checkTeam() *refusal {
 }
 
 // quote returns the highest price that a request can meet, and whether its model has a price.
-func (g *Gateway) quote(v *requestState, t tariff) (highest budget.Price, priced bool) {
+func (g *Gateway) quote(inbound *requestState, t tariff) (highest budget.Price, priced bool) {
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}
-	highest, _, priced = g.quoteModel(v, t, v.route.model)
-	if route := v.routing.route; priced && route != nil && route.Fallback != "" && rightsOf(t.key, v.names).Model(route.Fallback) {
-		price, _, _ := g.quoteModel(v, t, route.Fallback)
+	highest, _, priced = g.quoteModel(inbound, t, inbound.route.model)
+	if route := inbound.routing.route; priced && route != nil && route.Fallback != "" && rightsOf(t.key, inbound.names).Model(route.Fallback) {
+		price, _, _ := g.quoteModel(inbound, t, route.Fallback)
 		highest = highest.Max(price)
 	}
 	return highest, priced
 }
 
 // quoteModel is like quote for one model. at is the last provider that has raised the price, or "".
-func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName) (highest budget.Price, at string, priced bool) {
-	highest, priced = v.names.PriceOf(t.book, "", model, v.asked)
+func (g *Gateway) quoteModel(inbound *requestState, t tariff, model regions.ModelName) (highest budget.Price, at string, priced bool) {
+	highest, priced = inbound.names.PriceOf(t.book, "", model, inbound.asked)
 	if t.key == nil || len(t.key.Providers) == 0 {
 		return highest, "", priced
 	}
-	if !priced && g.isInFleet(v, model) {
+	if !priced && g.isInFleet(inbound, model) {
 		return highest, "", false
 	}
 	for _, provider := range t.key.Providers {
-		price, ok := v.names.PriceOf(t.book, provider, model, v.asked)
+		price, ok := inbound.names.PriceOf(t.book, provider, model, inbound.asked)
 		if raises := !priced || highest.Max(price) != highest; ok && raises {
 			highest, at, priced = highest.Max(price), provider, true
 		}
@@ -92,12 +92,12 @@ func (g *Gateway) quoteModel(v *requestState, t tariff, model regions.ModelName)
 }
 
 // unpriced returns the error for a request that a budget could not count.
-func (g *Gateway) unpriced(v *requestState) *refusal {
-	model := v.route.model
+func (g *Gateway) unpriced(inbound *requestState) *refusal {
+	model := inbound.route.model
 	problem := "does not exist or has no price"
-	if g.isInFleet(v, model) {
+	if g.isInFleet(inbound, model) {
 		problem = "has no price"
-		g.unpricedUses.note(g.opts.Now(), modelUse{model: model, asked: v.asked})
+		g.unpricedUses.note(g.opts.Now(), modelUse{model: model, asked: inbound.asked})
 	}
 	return &refusal{
 		status: http.StatusForbidden, reason: "no-price", param: "model",

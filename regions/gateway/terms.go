@@ -25,41 +25,41 @@ type terms struct {
 
 // serveTerms needs a key, but does not count against its rate: the request that follows must not be refused because
 // of this one. It is also served in regions that the key may not use.
-func (g *Gateway) serveTerms(d *accessPolicy, v *requestState, r *http.Request) error {
-	v.route.name = routeTerms
-	if d.pending {
+func (g *Gateway) serveTerms(policy *accessPolicy, inbound *requestState, r *http.Request) error {
+	inbound.route.name = routeTerms
+	if policy.pending {
 		return errKeysPending
 	}
-	if d.keys != nil {
-		if err := g.findKey(d, v, r, ""); err != nil {
+	if policy.keys != nil {
+		if err := g.findKey(policy, inbound, r, ""); err != nil {
 			return err
 		}
 	}
-	route := g.recoveryOf(v, regions.ModelName(r.URL.Query().Get("model")))
-	v.Header().Set("Cache-Control", "no-store")
-	writeJSON(v, terms{
-		Regions: v.key.Bound(), Geography: v.key.Residency(),
+	route := g.recoveryOf(inbound, regions.ModelName(r.URL.Query().Get("model")))
+	inbound.Header().Set("Cache-Control", "no-store")
+	writeJSON(inbound, terms{
+		Regions: inbound.key.Bound(), Geography: inbound.key.Residency(),
 		Profile: profileName(route.Profile), NoReplay: route.NoReplay, NoResume: route.NoResume,
 	})
 	return nil
 }
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
-func (g *Gateway) recoveryOf(v *requestState, name regions.ModelName) proxy.Route {
+func (g *Gateway) recoveryOf(inbound *requestState, name regions.ModelName) proxy.Route {
 	models := g.forwarder.recoverer
-	switch route := v.rights().Route(name); {
-	case !v.rights().MaySend(name):
+	switch route := inbound.rights().Route(name); {
+	case !inbound.rights().MaySend(name):
 		return proxy.Route{}
 	case route == nil:
-		return models.RouteOf(v.names.Canonical(name))
+		return models.RouteOf(inbound.names.Canonical(name))
 	default:
 		var all []proxy.Route
 		for _, t := range route.Targets {
-			if route.Permits(v.rights().Via(route), t.Model) {
+			if route.Permits(inbound.rights().Via(route), t.Model) {
 				all = append(all, models.RouteOf(t.Model))
 			}
 		}
-		if route.Fallback != "" && v.rights().Model(route.Fallback) {
+		if route.Fallback != "" && inbound.rights().Model(route.Fallback) {
 			all = append(all, models.RouteOf(route.Fallback))
 		}
 		return strictest(all)

@@ -14,22 +14,22 @@ const maxUnmeasured = 4096
 //
 // If the pace is not known yet, the record gets the low estimate, and the result is the further output that counts
 // toward the key's limits. Otherwise a key that abandons all its requests would never reach them.
-func (g *Gateway) estimateUnseen(v *requestState) (unbilled int64) {
-	rec := &v.rec
-	if rec.PodWait.Unbilled > 0 && v.countsTokens() {
+func (g *Gateway) estimateUnseen(inbound *requestState) (unbilled int64) {
+	rec := &inbound.rec
+	if rec.PodWait.Unbilled > 0 && inbound.countsTokens() {
 		return rec.PodWait.Unbilled
 	}
 	if !rec.Unseen {
-		if rec.Outcome == usage.Served && rec.Provider == "" && rec.Shape.Choices() == 1 && v.fields.Samples <= 1 {
-			g.paces.Observe(v.route.model, rec.Output, rec.OnPod)
+		if rec.Outcome == usage.Served && rec.Provider == "" && rec.Shape.Choices() == 1 && inbound.fields.Samples <= 1 {
+			g.paces.Observe(inbound.route.model, rec.Output, rec.OnPod)
 		}
 		return 0
 	}
-	if !v.countsTokens() {
+	if !inbound.countsTokens() {
 		return 0
 	}
-	size := g.sizeOf(v)
-	low, high := g.paces.Output(v.route.model, rec.OnPod)
+	size := g.sizeOf(inbound)
+	low, high := g.paces.Output(inbound.route.model, rec.OnPod)
 	if size.Output > 0 {
 		low = min(low, size.Output)
 	}

@@ -8,26 +8,26 @@ import (
 )
 
 // seekUser sets the request's user if its key names users, or else has the scan of its body look for one.
-func (v *requestState) seekUser(h http.Header) {
-	if v.key == nil || v.key.UserFrom == "" {
+func (inbound *requestState) seekUser(h http.Header) {
+	if inbound.key == nil || inbound.key.UserFrom == "" {
 		return
 	}
-	switch name, isHeader := enduser.Header(v.key.UserFrom); {
-	case v.spilled.From != "":
-		v.user = enduser.Name(v.spilled.User)
+	switch name, isHeader := enduser.Header(inbound.key.UserFrom); {
+	case inbound.spilled.From != "":
+		inbound.user = enduser.Name(inbound.spilled.User)
 	case isHeader:
 		if values := h.Values(name); len(values) > 0 {
-			v.user = enduser.Name(values[len(values)-1]) // a proxy adds its value after any of the client's
+			inbound.user = enduser.Name(values[len(values)-1]) // a proxy adds its value after any of the client's
 		}
 	default:
-		v.fields.User = new(fields.User)
+		inbound.fields.User = new(fields.User)
 	}
 }
 
 // takeUserFromBody completes seekUser once the body has been scanned.
-func (v *requestState) takeUserFromBody() {
-	if found := v.fields.User; found != nil {
-		v.user = enduser.Name(found.Name())
-		v.fields.User = nil
+func (inbound *requestState) takeUserFromBody() {
+	if found := inbound.fields.User; found != nil {
+		inbound.user = enduser.Name(found.Name())
+		inbound.fields.User = nil
 	}
 }

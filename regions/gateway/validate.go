@@ -50,14 +50,14 @@ func overloaded() error {
 // be ambiguous. net/http silently prefers Transfer-Encoding to Content-Length, and ignores it
 // over HTTP/1.0. Bytes that another parser would treat as body must not become the next request
 // (RFC 9112 section 6.1).
-func setDeadlines(v *requestState, r *http.Request) {
+func setDeadlines(inbound *requestState, r *http.Request) {
 	now := time.Now()
-	_ = v.deadlines.SetWriteDeadline(now.Add(localWriteTimeout))
+	_ = inbound.deadlines.SetWriteDeadline(now.Add(localWriteTimeout))
 	if r.ContentLength != 0 {
-		_ = v.deadlines.SetReadDeadline(now.Add(localReadTimeout))
+		_ = inbound.deadlines.SetReadDeadline(now.Add(localReadTimeout))
 	}
 	if r.ProtoMajor == 1 && (len(r.TransferEncoding) > 0 || r.ProtoMinor == 0) {
-		v.Header().Set("Connection", "close")
+		inbound.Header().Set("Connection", "close")
 	}
 }
 

@@ -16,9 +16,9 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 	if current == nil {
 		return 0, math.MaxInt64
 	}
-	for _, s := range current.backends {
-		requests += s.inFlight + s.slotless + s.reportedByPeers(now)
-		silence = max(silence, now.Sub(s.stall.delivered))
+	for _, b := range current.backends {
+		requests += b.inFlight + b.slotless + b.reportedByPeers(now)
+		silence = max(silence, now.Sub(b.stall.delivered))
 	}
 	return requests, silence
 }
@@ -31,9 +31,9 @@ func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
 	if current == nil {
 		return nil
 	}
-	for _, s := range current.backends {
-		if s.inFlight > 0 || s.claimed != s.claimedWhenAsked {
-			names, s.claimedWhenAsked = append(names, s.model.name), s.claimed
+	for _, b := range current.backends {
+		if b.inFlight > 0 || b.claimed != b.claimedWhenAsked {
+			names, b.claimedWhenAsked = append(names, b.model.name), b.claimed
 		}
 	}
 	return names

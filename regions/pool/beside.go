@@ -19,14 +19,14 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 // Time measures one of the requests that share l through [Lease.More], so that each counts toward the pod's capacity
 // as it would with a lease of its own. Call it when the request is sent, and call served before its slot is released.
 func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.timed = true
-	ticket := s.arrivals.Add(sent, max(0, s.inFlight-1), s.load(sent)-s.inFlight, s.ended)
+	ticket := b.arrivals.Add(sent, max(0, b.inFlight-1), b.load(sent)-b.inFlight, b.ended)
 	return func(now time.Time) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		s.recordServed(now, ticket.Sample(s.ended, now.Sub(sent)), &p.options)
+		b.recordServed(now, ticket.Sample(b.ended, now.Sub(sent)), &p.options)
 	}
 }

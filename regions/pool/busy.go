@@ -16,8 +16,8 @@ func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
 	if m == nil {
 		return time.Time{}
 	}
-	for s := range p.eachAllowedLocked(m, req.Pods) {
-		if s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.isBusy(now) {
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		if b.fits(&req) && !slices.Contains(req.Tried, b.pod.id) && b.isBusy(now) {
 			return now
 		}
 	}
@@ -34,22 +34,22 @@ func (m *model) noteBusy(now time.Time) {
 }
 
 func (m *model) isBusy(now time.Time) bool {
-	return slices.ContainsFunc(m.backends, func(s *backend) bool { return s.isBusy(now) })
+	return slices.ContainsFunc(m.backends, func(b *backend) bool { return b.isBusy(now) })
 }
 
 // isBusy reports whether the pod is in rotation and has work, for any model, on which it does not seem to have stalled.
 // Responses that are not streamed show no progress until they end, so silence counts only once it is overdue.
-func (s *backend) isBusy(now time.Time) bool {
-	if s.mayRunLongCall(now) {
+func (b *backend) isBusy(now time.Time) bool {
+	if b.mayRunLongCall(now) {
 		return true
 	}
-	if s.open() == 0 || s.stall.stalled || s.model.health.breaker.open {
+	if b.open() == 0 || b.stall.stalled || b.model.health.breaker.open {
 		return false
 	}
-	if now.Sub(s.pod.restingDelivered) < suspectSilence {
+	if now.Sub(b.pod.restingDelivered) < suspectSilence {
 		return true
 	}
-	for other := range s.pod.eachAwake {
+	for other := range b.pod.eachAwake {
 		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
 		holdsWork := other.load(now) > 0 && !other.overdue()
 		if justDelivered || holdsWork {
@@ -61,14 +61,14 @@ func (s *backend) isBusy(now time.Time) bool {
 
 // mayRunLongCall reports whether the gateway holds the backlog of a silent pod by its own estimate, and no canary has shown
 // that pod to be stalled. A direct client would wait there, behind what may be one long call.
-func (s *backend) mayRunLongCall(now time.Time) bool {
-	isAtEstimate := s.source == regions.SlotsLearned && s.load(now) >= s.size.Admits
-	isHeldBack := isAtEstimate || s.mustLoad()
-	isUsable := s.open() > 0 || s.mayBeBusy()
-	if !isHeldBack || !isUsable || !s.probed.Pass() {
+func (b *backend) mayRunLongCall(now time.Time) bool {
+	isAtEstimate := b.source == regions.SlotsLearned && b.load(now) >= b.size.Admits
+	isHeldBack := isAtEstimate || b.mustLoad()
+	isUsable := b.open() > 0 || b.mayBeBusy()
+	if !isHeldBack || !isUsable || !b.probed.Pass() {
 		return false
 	}
-	for other := range s.pod.eachAwake {
+	for other := range b.pod.eachAwake {
 		if st := &other.stall; other.inFlight > 0 && st.isSilent() && !st.failing && !st.timedOut.After(st.lastOutput) {
 			return true
 		}
@@ -85,8 +85,8 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 		return 0
 	}
 	slots := 0
-	for _, s := range m.backends {
-		slots += s.open()
+	for _, b := range m.backends {
+		slots += b.open()
 	}
 	return m.residence.Value().Duration() / time.Duration(max(1, slots))
 }

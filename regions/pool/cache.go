@@ -19,16 +19,16 @@ type cache struct {
 }
 
 // describeCache fills in what a candidate has cached of the request's prompt.
-func (p *Pool) describeCache(now time.Time, s *backend, req *regions.Request, c *balance.Candidate) {
+func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
 	}
-	s.cache.match = p.matchLocked(now, s, req)
-	c.Cached = s.cache.retention.Expect(now, s.cache.match)
-	c.Continues = s.cache.match.Continues
-	c.RecentBytes = int(s.cache.sent.Value(now))
-	c.ServiceBytes = s.model.serviceBytes()
-	c.Parallel = s.parallel()
+	b.cache.match = p.matchLocked(now, b, req)
+	c.Cached = b.cache.retention.Expect(now, b.cache.match)
+	c.Continues = b.cache.match.Continues
+	c.RecentBytes = int(b.cache.sent.Value(now))
+	c.ServiceBytes = b.model.serviceBytes()
+	c.Parallel = b.parallel()
 }
 
 // recordPrompt records that the lease's pod is sent the request's prompt.
@@ -36,11 +36,11 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	if len(req.Prefix) == 0 {
 		return
 	}
-	s := l.backend
-	l.pool.options.Prefixes.Add(now, string(s.pod.id), req)
-	l.pool.recordHintsLocked(now, s, req)
-	l.forecast = &kvcache.Forecast{Match: s.cache.match, PromptBytes: req.PromptBytes, By: l.by}
-	s.cache.sent.Add(now, float64(req.PromptBytes))
+	b := l.backend
+	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
+	l.pool.recordHintsLocked(now, b, req)
+	l.forecast = &kvcache.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
+	b.cache.sent.Add(now, float64(req.PromptBytes))
 }
 
 // mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted its
@@ -71,9 +71,9 @@ func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request, wit
 		c := &p.candidates[i]
 		lowest = min(lowest, float64(c.InFlight)/float64(c.ModelSlots))
 	}
-	for i, s := range slices.Backward(p.backends) {
+	for i, b := range slices.Backward(p.backends) {
 		c := &p.candidates[i]
-		isOpaque := !s.cache.retention.HasHit() && now.Sub(s.gauged) >= gaugesFor
+		isOpaque := !b.cache.retention.HasHit() && now.Sub(b.gauged) >= gaugesFor
 		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
 			c.Cached = 0
 			if i >= withRoom {
@@ -154,12 +154,12 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	} else {
 		among = p.allowedLocked(m, req.Pods)
 	}
-	for _, s := range among {
-		if s.open() == 0 || !s.fits(&req) {
+	for _, b := range among {
+		if b.open() == 0 || !b.fits(&req) {
 			continue
 		}
-		match := p.matchLocked(now, s, &req)
-		out.Cached = max(out.Cached, s.cache.retention.Expect(now, match))
+		match := p.matchLocked(now, b, &req)
+		out.Cached = max(out.Cached, b.cache.retention.Expect(now, match))
 		if match.Whole.Bytes > out.Longest.Whole.Bytes {
 			out.Longest = match
 		}
@@ -179,13 +179,13 @@ func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.D
 	// The rate says little about prompts far above the usual size, so a few huge ones must not send others away.
 	longest := 2 * int(m.promptBytes.Value())
 	least := 0
-	for _, s := range m.backends {
-		prompts := len(s.starting)
-		for i := range s.peerLoads {
-			prompts += s.peerLoads[i].starting
+	for _, b := range m.backends {
+		prompts := len(b.starting)
+		for i := range b.peerLoads {
+			prompts += b.peerLoads[i].starting
 		}
-		switch bytes := min(s.backlog(now), prompts*longest) - cached; {
-		case s.open() == 0:
+		switch bytes := min(b.backlog(now), prompts*longest) - cached; {
+		case b.open() == 0:
 		case bytes <= 0:
 			return 0
 		case least == 0 || bytes < least:

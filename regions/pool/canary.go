@@ -42,17 +42,17 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	p.tickLocked(now)
 	var out []Canary
 	for _, m := range p.sortedModelsLocked() {
-		for _, s := range m.backends {
-			st := &s.stall
-			suspected := st.stalled || st.silent >= suspectSilence || s.mayShareStall(now)
-			if suspected && s.listed && !st.checking && !now.Before(st.nextCanary) {
+		for _, b := range m.backends {
+			st := &b.stall
+			suspected := st.stalled || st.silent >= suspectSilence || b.mayShareStall(now)
+			if suspected && b.listed && !st.checking && !now.Before(st.nextCanary) {
 				st.checking = true
-				out = append(out, s.canary(now, false))
+				out = append(out, b.canary(now, false))
 			}
 		}
-		if s := m.nextToCheck(now); s != nil {
+		if b := m.nextToCheck(now); b != nil {
 			m.health.checking = true
-			out = append(out, s.canary(now, true))
+			out = append(out, b.canary(now, true))
 		}
 	}
 	return out
@@ -61,16 +61,16 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 // mayShareStall reports whether a pod without requests of this agent is unchecked since others stalled. It would cost a
 // request to find out. Only an engine that reports its load is known not to charge for a canary. A full one may leave it
 // unanswered, and is checked only once the whole model is silent.
-func (s *backend) mayShareStall(now time.Time) bool {
-	h := &s.model.health
-	afterPod := s.stall.nextCanary.Before(h.stallSeen) && s.load(now) < s.open()
-	afterModel := s.stall.nextCanary.Before(h.silenceSeen) && s.open() > 0
+func (b *backend) mayShareStall(now time.Time) bool {
+	h := &b.model.health
+	afterPod := b.stall.nextCanary.Before(h.stallSeen) && b.load(now) < b.open()
+	afterModel := b.stall.nextCanary.Before(h.silenceSeen) && b.open() > 0
 	unchecked := afterPod || afterModel
-	return unchecked && s.inFlight == 0 && now.Sub(s.reported.at) < gaugesFor
+	return unchecked && b.inFlight == 0 && now.Sub(b.reported.at) < gaugesFor
 }
 
-func (s *backend) canary(now time.Time, forModel bool) Canary {
-	return Canary{Pod: *s.pod.spec, Model: s.model.name, backend: s, began: now, held: s.inFlight, ended: s.ended, forModel: forModel}
+func (b *backend) canary(now time.Time, forModel bool) Canary {
+	return Canary{Pod: *b.pod.spec, Model: b.model.name, backend: b, began: now, held: b.inFlight, ended: b.ended, forModel: forModel}
 }
 
 // nextToCheck returns the pod that should get the model's next canary, or nil if none is due.
@@ -81,8 +81,8 @@ func (m *model) nextToCheck(now time.Time) *backend {
 	}
 	for range m.backends {
 		h.canaries++
-		if s := m.backends[h.canaries%len(m.backends)]; s.open() > 0 && !s.stall.stalled {
-			return s
+		if b := m.backends[h.canaries%len(m.backends)]; b.open() > 0 && !b.stall.stalled {
+			return b
 		}
 	}
 	return nil
@@ -93,50 +93,50 @@ func (m *model) nextToCheck(now time.Time) *backend {
 func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := c.backend
-	p.wakeLocked(s)
-	s.watchProgress(now, 0)
-	if sight == regions.SawTimeout && (s.stall.lastOutput.After(c.began) || s.explainsSilence(now)) {
+	b := c.backend
+	p.wakeLocked(b)
+	b.watchProgress(now, 0)
+	if sight == regions.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
 		sight = 0 // the pod is busy
 	}
 	if sight == regions.SawReady {
-		s.recordOvertaking(c.held, c.ended)
+		b.recordOvertaking(c.held, c.ended)
 	}
-	p.judgePodLocked(now, s, sight)
-	if sight == regions.SawTimeout && !s.stall.hung && s.seemsHung(now, c) {
-		s.stall.hung = true
+	p.judgePodLocked(now, b, sight)
+	if sight == regions.SawTimeout && !b.stall.hung && b.seemsHung(now, c) {
+		b.stall.hung = true
 		p.notify()
 	}
 	if !c.forModel {
-		s.stall.checking = false
-		s.stall.nextCanary = now.Add(canaryPause)
-		if sight == 0 && !s.stall.stalled {
-			s.stall.nextCanary = now.Add(suspectSilence) // as after a canary that ended the silence
+		b.stall.checking = false
+		b.stall.nextCanary = now.Add(canaryPause)
+		if sight == 0 && !b.stall.stalled {
+			b.stall.nextCanary = now.Add(suspectSilence) // as after a canary that ended the silence
 		}
 		return
 	}
-	p.judgeModelLocked(now, s.model, sight)
+	p.judgeModelLocked(now, b.model, sight)
 }
 
 // judgePodLocked decides from a canary's result whether a pod has stalled.
-func (p *Pool) judgePodLocked(now time.Time, s *backend, sight regions.Sight) {
+func (p *Pool) judgePodLocked(now time.Time, b *backend, sight regions.Sight) {
 	if sight == regions.SawTimeout {
-		s.stall.timedOut = now
+		b.stall.timedOut = now
 	}
 	switch {
 	case sight == regions.SawReady:
-		s.model.health.canaryValid = true
-		s.recordStart(now)
-	case !s.responsive():
-	case sight == regions.SawTimeout, s.inFlight > 0 && s.overdue() && !s.explainsSilence(now):
-		p.markStalled(now, s)
-	case sight != 0 && now.Sub(s.stall.timedOut) < evidenceFor:
+		b.model.health.canaryValid = true
+		b.recordStart(now)
+	case !b.responsive():
+	case sight == regions.SawTimeout, b.inFlight > 0 && b.overdue() && !b.explainsSilence(now):
+		p.markStalled(now, b)
+	case sight != 0 && now.Sub(b.stall.timedOut) < evidenceFor:
 		// An error is no recovery. If only errors follow, though, the model may just reject canaries.
-	case s.inFlight == 0:
+	case b.inFlight == 0:
 		// The canary cannot tell, so let requests try the pod again.
-		s.endSilence()
+		b.endSilence()
 	}
-	s.watchProgress(now, 0)
+	b.watchProgress(now, 0)
 }
 
 // judgeModelLocked adds a canary's result to the evidence about a model. A suspicion lasts, and further

@@ -35,32 +35,32 @@ const (
 )
 
 // updateSlots recomputes the pod's size.
-func (s *backend) updateSlots(now time.Time, o *Options) {
+func (b *backend) updateSlots(now time.Time, o *Options) {
 	// All pods of a model share one guess of their maximum slots. With a guess per pod, a slow pod, on
 	// which requests pile up, would seem the largest and get even more requests.
-	m := s.model
-	if guess := s.workers.each(s.estimator.Guess()); guess > m.guess {
+	m := b.model
+	if guess := b.workers.each(b.estimator.Guess()); guess > m.guess {
 		m.guess = guess
 		for _, other := range m.backends {
 			other.resize(now, o)
 		}
 	}
-	s.resize(now, o)
+	b.resize(now, o)
 }
 
-func (s *backend) resize(now time.Time, o *Options) {
-	m := s.model
-	given, source := s.given(now, o)
-	s.size = s.estimator.Size(now, given)
-	s.slots, s.source = s.size.Slots, source
-	replacesGuess := o.Infer && source == regions.SlotsConfigured && s.size.Basis == capacity.Stated && s.facts.Batch == 0
-	s.rampsByWeight = s.size.Basis == capacity.Guessed || replacesGuess
-	if s.size.Basis != capacity.Found {
+func (b *backend) resize(now time.Time, o *Options) {
+	m := b.model
+	given, source := b.given(now, o)
+	b.size = b.estimator.Size(now, given)
+	b.slots, b.source = b.size.Slots, source
+	replacesGuess := o.Infer && source == regions.SlotsConfigured && b.size.Basis == capacity.Stated && b.facts.Batch == 0
+	b.rampsByWeight = b.size.Basis == capacity.Guessed || replacesGuess
+	if b.size.Basis != capacity.Found {
 		return
 	}
-	s.source = regions.SlotsLearned
-	if s.state().Takes() {
-		m.found, m.foundAt = s.workers.each(s.slots), now
+	b.source = regions.SlotsLearned
+	if b.state().Takes() {
+		m.found, m.foundAt = b.workers.each(b.slots), now
 	}
 }
 
@@ -70,21 +70,21 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 	if now.Sub(m.foundAt) >= foundFor {
 		m.found = 0
 	}
-	for _, s := range m.backends {
-		s.inferQueue(now, o)
-		s.recoverFromRefusal(now)
-		s.updateSlots(now, o)
+	for _, b := range m.backends {
+		b.inferQueue(now, o)
+		b.recoverFromRefusal(now)
+		b.updateSlots(now, o)
 	}
 }
 
 // given returns what is known about the pod's size without watching it, and the source of the lowest maximum.
-func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
-	f, w, m := &s.facts, s.workers, s.model
-	g := capacity.Given{Configured: max(0, s.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
+func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
+	f, w, m := &b.facts, b.workers, b.model
+	g := capacity.Given{Configured: max(0, b.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
 	// Memory can fill a pod far below a stated maximum, so its gauges matter as much as without one.
-	hasGauges := now.Sub(s.gauged) < gaugesFor
+	hasGauges := now.Sub(b.gauged) < gaugesFor
 	g.Gauged = hasGauges && f.Batch == 0
-	g.Silent = s.stall.silent >= silentAfter
+	g.Silent = b.stall.silent >= silentAfter
 	slots, source := f.Slots, f.Source
 	if w != nil && w.Slots > 0 {
 		slots, source = w.scale(w.Slots), w.Source
@@ -108,7 +108,7 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 		return g, regions.SlotsLearned
 	}
 	g.Guess = w.scale(m.guess)
-	g.Small = s.pod.small
+	g.Small = b.pod.small
 	g.Batch = f.Batch
 	g.Gauged = hasGauges
 	if m.found > 0 {
@@ -118,34 +118,34 @@ func (s *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 }
 
 // recordServed passes a completed request to the estimator, and returns the result of [capacity.Estimator.Served].
-func (s *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) time.Duration {
-	if !o.Infer || s.mayAwaitLoad(now.Add(-sample.Took)) {
+func (b *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) time.Duration {
+	if !o.Infer || b.mayAwaitLoad(now.Add(-sample.Took)) {
 		return sample.Took
 	}
-	given, _ := s.given(now, o)
-	running := s.estimator.Served(now, given, sample)
-	s.updateSlots(now, o)
+	given, _ := b.given(now, o)
+	running := b.estimator.Served(now, given, sample)
+	b.updateSlots(now, o)
 	return running
 }
 
 // applyGauges passes a new load report of the pod's engine to the estimator.
-func (s *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
-	e, known := &s.estimator, s.inFlight+s.reportedByPeers(now)+s.sharedLoad(now)
+func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
+	e, known := &b.estimator, b.inFlight+b.reportedByPeers(now)+b.sharedLoad(now)
 	if f.Batch > 0 && f.Waiting >= 0 {
 		e.Pending(f.Batch, known, f.Waiting)
-		s.gauged = now
+		b.gauged = now
 		return
 	}
-	load := s.streamLoad(now)
-	s.limitBackloggedSenders(now, &f, o)
-	s.judgeGauges(now, s.compareQueue(now, load, f.Waiting, o))
-	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, s.model.plateau
-	if s.doubt.holds(now) {
+	load := b.streamLoad(now)
+	b.limitBackloggedSenders(now, &f, o)
+	b.judgeGauges(now, b.compareQueue(now, load, f.Waiting, o))
+	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, b.model.plateau
+	if b.doubt.holds(now) {
 		load.Running, load.Waiting = -1, -1
 	}
-	if e.Reported(now, s.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
-		s.gauged = now
-		s.model.plateau = cmp.Or(e.Queue.Plateau(), s.model.plateau)
+	if e.Reported(now, b.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
+		b.gauged = now
+		b.model.plateau = cmp.Or(e.Queue.Plateau(), b.model.plateau)
 	}
 }
 
@@ -155,53 +155,53 @@ func (p *Pool) holdLocked(now time.Time, m *model) {
 		return
 	}
 	m.held = now
-	for _, s := range p.full {
-		s.hold(now, &p.options)
+	for _, b := range p.full {
+		b.hold(now, &p.options)
 	}
 }
 
 // hold records that a request waits for the pod, which may open its window.
-func (s *backend) hold(now time.Time, o *Options) {
-	if s.load(now)+s.unreportedByPeers(now) < s.size.Admits {
+func (b *backend) hold(now time.Time, o *Options) {
+	if b.load(now)+b.unreportedByPeers(now) < b.size.Admits {
 		return
 	}
-	signs := capacity.Signs{Completion: s.model.residence.Value().Duration()}
-	if len(s.starting) > 0 {
-		signs.FirstToken = max(TickEvery, 2*s.model.firstTokenDue(s.prefill))
+	signs := capacity.Signs{Completion: b.model.residence.Value().Duration()}
+	if len(b.starting) > 0 {
+		signs.FirstToken = max(TickEvery, 2*b.model.firstTokenDue(b.prefill))
 	}
-	given, _ := s.given(now, o)
-	opened, wantsGauges := s.estimator.Held(now, given, s.size, signs)
+	given, _ := b.given(now, o)
+	opened, wantsGauges := b.estimator.Held(now, given, b.size, signs)
 	if opened {
-		s.updateSlots(now, o)
+		b.updateSlots(now, o)
 	}
 	if wantsGauges && o.WantGauges != nil {
-		o.WantGauges(s.pod.id)
+		o.WantGauges(b.pod.id)
 	}
 }
 
 // inferQueue updates the slot limit of a pod that does not report its queue length, or has stopped
 // reporting it. It treats streams whose first token is overdue as queued.
-func (s *backend) inferQueue(now time.Time, o *Options) {
-	if now.Sub(s.gauged) < gaugesFor {
+func (b *backend) inferQueue(now time.Time, o *Options) {
+	if now.Sub(b.gauged) < gaugesFor {
 		return
 	}
-	load := s.streamLoad(now)
+	load := b.streamLoad(now)
 	switch {
-	case !o.Infer, s.streaming == 0, s.facts.Batch > 0, s.mayAwaitLoad(now):
+	case !o.Infer, b.streaming == 0, b.facts.Batch > 0, b.mayAwaitLoad(now):
 		load = slots.Load{Service: load.Service} // no evidence, so an old limit may lapse
 	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
-		s.estimator.Filled(now, s.running(now))
+		b.estimator.Filled(now, b.running(now))
 		load.Running = max(capacity.MinInferred, load.Running-load.Running/10)
 	case isBacklog(load):
-		s.estimator.Backlogged(now, s.running(now))
+		b.estimator.Backlogged(now, b.running(now))
 		return
 	case load.Waiting > 0:
 		return // one slow request, or a backlog of prompts
 	default:
 		// Count only the streams that have started, because the other requests may be queued.
-		load.Running = min(load.Running, s.running(now))
+		load.Running = min(load.Running, b.running(now))
 	}
-	s.estimator.Queue = s.estimator.Queue.Queue(load, now)
+	b.estimator.Queue = b.estimator.Queue.Queue(load, now)
 }
 
 // isBacklog reports whether too many streams are overdue for each to have a reason of its own.
@@ -209,16 +209,16 @@ func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverd
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.
-func (s *backend) streamLoad(now time.Time) slots.Load { return s.streamLoadOf(now, (*Lease).typical) }
+func (b *backend) streamLoad(now time.Time) slots.Load { return b.streamLoadOf(now, (*Lease).typical) }
 
 // streamLoadOf is like streamLoad, with a choice of the streams that may count as waiting.
-func (s *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
-	m := s.model
-	load := slots.Load{Running: s.inFlight + s.reportedByPeers(now) - len(s.starting), Service: m.residence.Value().Duration()}
+func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
+	m := b.model
+	load := slots.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
 	stalled := 0
-	for _, l := range s.starting {
+	for _, l := range b.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.
-		mayBeQueued := l.order > s.lastStarted && counts(l)
+		mayBeQueued := l.order > b.lastStarted && counts(l)
 		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && mayBeQueued {
 			load.Waiting++
 			if now.Sub(l.claimedAt) > m.firstTokenDue(l.work) {
@@ -254,46 +254,46 @@ func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 
 // mayBeQueued reports whether the request met a queue in its pod, or more requests than the pod is known to run.
 func (l *Lease) mayBeQueued() bool {
-	s := l.backend
-	isUntuned := l.pool.options.Infer && s.configured <= 0
-	known := min(s.slots, max(1, s.estimator.Shown().Running))
+	b := l.backend
+	isUntuned := l.pool.options.Infer && b.configured <= 0
+	known := min(b.slots, max(1, b.estimator.Shown().Running))
 	isBeyond := isUntuned && l.inFlight >= known
 	return l.ahead > 0 || isBeyond
 }
 
 // awaitFirstToken counts a stream's uncached prompt bytes as work that the pod has yet to do.
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
-	s := l.backend
-	s.prefill += uncached
-	l.uncached, l.work = uncached, s.backlog(now)
-	s.starting = append(s.starting, l)
+	b := l.backend
+	b.prefill += uncached
+	l.uncached, l.work = uncached, b.backlog(now)
+	b.starting = append(b.starting, l)
 }
 
 // endPrefill undoes awaitFirstToken, and reports whether the stream was still awaiting its token.
 func (l *Lease) endPrefill() bool {
-	s := l.backend
-	i := slices.Index(s.starting, l)
+	b := l.backend
+	i := slices.Index(b.starting, l)
 	if i < 0 {
 		return false
 	}
-	s.starting = slices.Delete(s.starting, i, i+1)
-	s.prefill -= l.uncached
+	b.starting = slices.Delete(b.starting, i, i+1)
+	b.prefill -= l.uncached
 	return true
 }
 
 // recordFirstToken adds a stream's time to first token to the model's mean. It also records
 // that the pod can run its current number of streams.
 func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
-	s, m, o := l.backend, l.backend.model, &l.pool.options
+	b, m, o := l.backend, l.backend.model, &l.pool.options
 	if !l.endPrefill() {
 		return
 	}
 	l.pool.notifyLoaded()
 	l.streaming = true
-	s.streaming++
-	if l.order >= s.lastStarted {
-		s.endedUnstarted = 0
-		s.lastStarted, s.stall.readUpTo = l.order, l.claimedAt
+	b.streaming++
+	if l.order >= b.lastStarted {
+		b.endedUnstarted = 0
+		b.lastStarted, b.stall.readUpTo = l.order, l.claimedAt
 	}
 	own := l.ownShare(regions.MicrosOf(ttft))
 	if due := m.firstTokenDue(l.uncached); due > 0 && ttft > due {
@@ -304,8 +304,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 		l.recordTimelyStart(now)
 	}
 	if o.Infer {
-		s.estimator.Started(min(l.inFlight+1, s.running(now)))
-		s.updateSlots(now, o)
+		b.estimator.Started(min(l.inFlight+1, b.running(now)))
+		b.updateSlots(now, o)
 	}
 	if l.typical() {
 		m.promptTTFT.Add(now, own, o.HalfLife)
@@ -317,8 +317,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 func (p *Pool) Estimate(id regions.PodID, name regions.ModelName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.backendLocked(id, name); s != nil && s.source == regions.SlotsLearned {
-		return s.slots
+	if b := p.backendLocked(id, name); b != nil && b.source == regions.SlotsLearned {
+		return b.slots
 	}
 	return 0
 }

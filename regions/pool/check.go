@@ -22,12 +22,12 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	if pinned {
 		refusal = PinnedOut
 	}
-	for s := range p.eachAllowedLocked(m, req.Pods) {
+	for b := range p.eachAllowedLocked(m, req.Pods) {
 		switch {
-		case !s.listed, pinned && s.open() == 0:
-		case s.hasAPI(&req):
+		case !b.listed, pinned && b.open() == 0:
+		case b.hasAPI(&req):
 			return Claimed
-		case s.open() > 0, req.Frontend != regions.OpenAI && !s.terminating:
+		case b.open() > 0, req.Frontend != regions.OpenAI && !b.terminating:
 			// The pod lacks the port. That is final for a pod in rotation, but not for an OpenAI
 			// request to a pod that is still starting, since inspection may yet show it to be an
 			// OpenAI server.
@@ -45,15 +45,15 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m == nil || !slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.hasPort(f) || s.limitsSender() })
+	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.hasPort(f) || b.limitsSender() })
 }
 
 // hasPort reports whether the pod has a port for f.
-func (s *backend) hasPort(f regions.Frontend) bool { return int(f) < len(s.ports) && s.ports[f] }
+func (b *backend) hasPort(f regions.Frontend) bool { return int(f) < len(b.ports) && b.ports[f] }
 
 // hasAPI reports whether the pod has the request's port, and is of the engine that the request needs.
-func (s *backend) hasAPI(req *regions.Request) bool {
-	return s.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == s.pod.engine)
+func (b *backend) hasAPI(req *regions.Request) bool {
+	return b.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
 }
 
 // SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod whose engine is not known at the
@@ -64,8 +64,8 @@ func (p *Pool) SetEngines(engines map[regions.PodID]string) {
 		if name := engines[pod.id]; name != "" && name != pod.engine {
 			pod.setEngine(p.ticked, name, &p.options)
 		}
-		for _, s := range pod.backends {
-			s.model.loading.onDemand = s.model.loading.onDemand || pod.memory.onDemand
+		for _, b := range pod.backends {
+			b.model.loading.onDemand = b.model.loading.onDemand || pod.memory.onDemand
 		}
 	}
 	p.mu.Unlock()
@@ -76,7 +76,7 @@ func (p *pod) setEngine(now time.Time, name string, o *Options) {
 	e := engine.Named(name)
 	p.engine, p.small = name, e.Small
 	p.memory = podMemory{onDemand: e.Small && e.LoadsOnDemand}
-	for _, s := range p.backends {
-		s.updateSlots(now, o)
+	for _, b := range p.backends {
+		b.updateSlots(now, o)
 	}
 }

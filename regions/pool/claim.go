@@ -112,11 +112,11 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 		return nil
 	}
 	var best *backend
-	for s := range p.eachAllowedLocked(m, req.Pods) {
-		usable := s.mayBeBusy() && s.fits(&req) && !slices.Contains(req.Tried, s.pod.id) && s.load(now) < s.size.Admits
-		usable = usable && !p.isReservedLocked(now, s, &req)
-		if usable && (best == nil || s.load(now) < best.load(now)) {
-			best = s
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		usable := b.mayBeBusy() && b.fits(&req) && !slices.Contains(req.Tried, b.pod.id) && b.load(now) < b.size.Admits
+		usable = usable && !p.isReservedLocked(now, b, &req)
+		if usable && (best == nil || b.load(now) < best.load(now)) {
+			best = b
 		}
 	}
 	if best == nil {
@@ -127,34 +127,34 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 	return p.occupyLocked(now, best, &req, 0)
 }
 
-// occupyLocked takes a slot of s for a request, of whose prompt s has cached so many bytes.
-func (p *Pool) occupyLocked(now time.Time, s *backend, req *regions.Request, cached int) *Lease {
-	p.wakeLocked(s)
-	inFlight := s.load(now)
-	s.pod.lastClaim = p.claims
-	ticket := s.arrivals.Add(now, s.inFlight, inFlight-s.inFlight, s.ended)
-	s.claim()
+// occupyLocked takes a slot of b for a request, of whose prompt b has cached so many bytes.
+func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cached int) *Lease {
+	p.wakeLocked(b)
+	inFlight := b.load(now)
+	b.pod.lastClaim = p.claims
+	ticket := b.arrivals.Add(now, b.inFlight, inFlight-b.inFlight, b.ended)
+	b.claim()
 	p.notifyLoaded()
-	l := p.leaseLocked(Lease{backend: s, slots: s.slots, inFlight: inFlight, ahead: s.waiting(now), served: s.served, ended: s.ended, by: sender.Of(req)})
-	l.ticket, l.order = ticket, s.claimed
-	l.onlyOwn = s.pod.load(now) == s.inFlight
-	l.loads = s.expectLoad(now)
+	l := p.leaseLocked(Lease{backend: b, slots: b.slots, inFlight: inFlight, ahead: b.waiting(now), served: b.served, ended: b.ended, by: sender.Of(req)})
+	l.ticket, l.order = ticket, b.claimed
+	l.onlyOwn = b.pod.load(now) == b.inFlight
+	l.loads = b.expectLoad(now)
 	if req.Class < regions.ClassNormal {
-		l.low = p.reserves[s.model.name]
+		l.low = p.reserves[b.model.name]
 	}
 	l.countLow(1)
 	l.recordPrompt(now, req)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
 	}
-	s.step(now, outlier.Tick, &p.options)
+	b.step(now, outlier.Tick, &p.options)
 	l.claimedAt = now
 	l.size = sizeOf(req)
 	l.unseen = max(1, req.PromptBytes-cached)
 	if req.Prefix == nil {
-		l.unseen = s.unseenBytes(req, &p.seen)
+		l.unseen = b.unseenBytes(req, &p.seen)
 	}
-	s.expectPrompt(now, max(l.work, req.PromptBytes))
+	b.expectPrompt(now, max(l.work, req.PromptBytes))
 	return l
 }
 
@@ -179,49 +179,49 @@ func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Reques
 func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	p.candidates, p.backends, p.full = p.candidates[:0], p.backends[:0], p.full[:0]
-	for _, s := range among {
-		open := s.open()
-		if open == 0 || !s.fits(req) {
+	for _, b := range among {
+		open := b.open()
+		if open == 0 || !b.fits(req) {
 			continue
 		}
-		if slices.Contains(req.Tried, s.pod.id) {
+		if slices.Contains(req.Tried, b.pod.id) {
 			refusal = max(refusal, AllTried)
 			continue
 		}
-		c, room := s.candidate(now, open)
+		c, room := b.candidate(now, open)
 		if req.Owed && !room {
-			room = s.mayPassPlace(now, c.ModelInFlight, open)
+			room = b.mayPassPlace(now, c.ModelInFlight, open)
 		}
-		room = room && !p.isReservedLocked(now, s, req)
-		room = room || s.holdsSlotFor(req)
-		if fenced := s.fenced() && !Pinned(*req) || s.refuses(now, s.model.senders.Latest()); (!room || fenced) && !req.Aside {
-			p.wakeLocked(s)
-			refusal, s.wanted = Full, now
+		room = room && !p.isReservedLocked(now, b, req)
+		room = room || b.holdsSlotFor(req)
+		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.senders.Latest()); (!room || fenced) && !req.Aside {
+			p.wakeLocked(b)
+			refusal, b.wanted = Full, now
 			if !fenced {
-				p.full = append(p.full, s)
+				p.full = append(p.full, b)
 			}
 			continue
 		}
-		switch isFree := s.trusted() && c.ModelInFlight < open; {
+		switch isFree := b.trusted() && c.ModelInFlight < open; {
 		case !isFree && trusted:
-			p.full = append(p.full, s)
+			p.full = append(p.full, b)
 			continue
 		case isFree && !trusted:
 			trusted = true
 			p.full = append(p.full, p.backends...)
 			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
 		}
-		p.describeCache(now, s, req, &c)
+		p.describeCache(now, b, req, &c)
 		p.candidates = append(p.candidates, c)
-		p.backends = append(p.backends, s)
+		p.backends = append(p.backends, b)
 	}
 	return refusal, trusted
 }
 
 // holdsSlotFor reports whether a request is a later step of a sequence, which keeps its slot in Triton between steps.
 // The pod's other requests may be starts that wait for that sequence to end.
-func (s *backend) holdsSlotFor(req *regions.Request) bool {
-	return s.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
+func (b *backend) holdsSlotFor(req *regions.Request) bool {
+	return b.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
 }
 
 // leaseBatch is the number of leases allocated together. Leases are never
@@ -248,7 +248,7 @@ func (p *Pool) trialPodLocked(req *regions.Request) int {
 	if !req.Replayable || len(req.Tried) > 0 || len(p.backends) == 1 {
 		return -1
 	}
-	return slices.IndexFunc(p.backends, func(s *backend) bool { return s.outlier.Trial() && s.inFlight == 0 })
+	return slices.IndexFunc(p.backends, func(b *backend) bool { return b.outlier.Trial() && b.inFlight == 0 })
 }
 
 // claimSlotlessLocked spreads requests that take no slot round-robin over the
@@ -262,9 +262,9 @@ func (p *Pool) claimSlotlessLocked() *Lease {
 }
 
 // fits reports whether the pod meets the request's port, version and fingerprint constraints.
-func (s *backend) fits(req *regions.Request) bool {
-	if !s.hasAPI(req) || s.lacksVersion(req) {
+func (b *backend) fits(req *regions.Request) bool {
+	if !b.hasAPI(req) || b.lacksVersion(req) {
 		return false
 	}
-	return req.Same == (regions.Fingerprint{}) || req.Same == s.facts.Fingerprint
+	return req.Same == (regions.Fingerprint{}) || req.Same == b.facts.Fingerprint
 }

@@ -51,10 +51,10 @@ func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
 	return nil
 }
 
-// take removes the newest connection to s, and reports whether there was one idle for at most maxIdle.
-func (c *connected) take(now time.Time, s *backend, maxIdle time.Duration) bool {
+// take removes the newest connection to b, and reports whether there was one idle for at most maxIdle.
+func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool {
 	for i := len(c.ends) - 1; i >= 0 && now.Sub(c.ends[i].at) <= maxIdle; i-- {
-		if c.ends[i].on == s {
+		if c.ends[i].on == b {
 			c.ends = slices.Delete(c.ends, i, i+1)
 			return true
 		}

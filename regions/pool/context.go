@@ -16,10 +16,10 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.models {
-		for _, s := range m.backends {
-			s.context = listed[regions.Seat{Pod: s.pod.id, Model: m.name}]
+		for _, b := range m.backends {
+			b.context = listed[regions.Seat{Pod: b.pod.id, Model: m.name}]
 		}
-		m.contextsDiffer = slices.ContainsFunc(m.backends, func(s *backend) bool { return s.context != m.backends[0].context })
+		m.contextsDiffer = slices.ContainsFunc(m.backends, func(b *backend) bool { return b.context != m.backends[0].context })
 	}
 }
 
@@ -30,17 +30,17 @@ func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
 	best, anyTooSmall := int64(0), false
-	for _, s := range p.backends {
-		best = max(best, s.contextRank(tokens))
-		anyTooSmall = anyTooSmall || s.contextRank(tokens) < rankUnlisted
+	for _, b := range p.backends {
+		best = max(best, b.contextRank(tokens))
+		anyTooSmall = anyTooSmall || b.contextRank(tokens) < rankUnlisted
 	}
 	if !anyTooSmall {
 		return
 	}
 	kept := 0
-	for i, s := range p.backends {
-		if s.contextRank(tokens) == best {
-			p.backends[kept], p.candidates[kept] = s, p.candidates[i]
+	for i, b := range p.backends {
+		if b.contextRank(tokens) == best {
+			p.backends[kept], p.candidates[kept] = b, p.candidates[i]
 			kept++
 		}
 	}
@@ -54,14 +54,14 @@ const (
 )
 
 // contextRank is the higher, the likelier the pod is to hold so many tokens.
-func (s *backend) contextRank(tokens int64) int64 {
+func (b *backend) contextRank(tokens int64) int64 {
 	switch {
-	case s.context == 0:
+	case b.context == 0:
 		return rankUnlisted
-	case s.context >= tokens:
+	case b.context >= tokens:
 		return rankFits
 	default:
-		return s.context
+		return b.context
 	}
 }
 
@@ -77,11 +77,11 @@ func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
 	}
 	var pods []regions.PodID
 	hasOther := false
-	for s := range p.eachAllowedLocked(m, req.Pods) {
-		isSmaller := s.context > 0 && s.context < l.backend.context
-		if isSmaller || s.context == l.backend.context {
-			pods = append(pods, s.pod.id)
-		} else if s.open() > 0 && s.fits(req) && !slices.Contains(req.Tried, s.pod.id) {
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		isSmaller := b.context > 0 && b.context < l.backend.context
+		if isSmaller || b.context == l.backend.context {
+			pods = append(pods, b.pod.id)
+		} else if b.open() > 0 && b.fits(req) && !slices.Contains(req.Tried, b.pod.id) {
 			hasOther = true
 		}
 	}

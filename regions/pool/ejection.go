@@ -24,10 +24,10 @@ const (
 //
 // A response that is not streamed is silent until its end, which can take minutes. It holds up the
 // slow start only of a pod that has failed before.
-func (s *backend) step(now time.Time, kind outlier.Kind, o *Options) {
-	isOnTrial := s.outlier.Trial() && s.record.Waited() > 0
-	waited := len(s.starting) > 0 || isOnTrial
-	s.outlier = o.Outlier.Step(s.outlier, outlier.Event{Kind: kind, Slots: s.slots, Waited: waited}, now)
+func (b *backend) step(now time.Time, kind outlier.Kind, o *Options) {
+	isOnTrial := b.outlier.Trial() && b.record.Waited() > 0
+	waited := len(b.starting) > 0 || isOnTrial
+	b.outlier = o.Outlier.Step(b.outlier, outlier.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
 }
 
 // tickLocked expires peers and ejections, advances slow start and compares pod
@@ -53,13 +53,13 @@ func (p *Pool) tickLocked(now time.Time) {
 		if compare {
 			m.refreshSlots(now, &p.options)
 		}
-		for _, s := range m.backends {
-			old := s.state()
-			s.sampleOutput(now)
-			if s.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
-				s.step(now, outlier.Tick, &p.options)
+		for _, b := range m.backends {
+			old := b.state()
+			b.sampleOutput(now)
+			if b.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
+				b.step(now, outlier.Tick, &p.options)
 			}
-			changed = changed || s.state() != old
+			changed = changed || b.state() != old
 		}
 		changed = m.divideWorkers(now, &p.options) || changed
 		changed = p.checkSaturationLocked(now, m) || changed
@@ -82,9 +82,9 @@ func (p *Pool) tickLocked(now time.Time) {
 // any.
 func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	full := false
-	for _, s := range m.backends {
-		if open := s.open(); open > 0 {
-			if s.hasFreeSlot(now, open) {
+	for _, b := range m.backends {
+		if open := b.open(); open > 0 {
+			if b.hasFreeSlot(now, open) {
 				m.fullSince = time.Time{}
 				return false
 			}
@@ -95,9 +95,9 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 		m.fullSince = now
 	}
 	readmitted := false
-	for _, s := range m.backends {
-		if m.saturated(now) && s.slow && s.state() == regions.PodEjected {
-			s.step(now, outlier.Pardoned, &p.options)
+	for _, b := range m.backends {
+		if m.saturated(now) && b.slow && b.state() == regions.PodEjected {
+			b.step(now, outlier.Pardoned, &p.options)
 			readmitted = true
 		}
 	}
@@ -105,11 +105,11 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 }
 
 // hasFreeSlot reports whether a backend in rotation could start a request at once.
-func (s *backend) hasFreeSlot(now time.Time, open int) bool {
-	if s.pod.isCrowded() { // a sum over the pod for each of its models would take quadratic time
-		return s.load(now) < min(open, s.admits(open))
+func (b *backend) hasFreeSlot(now time.Time, open int) bool {
+	if b.pod.isCrowded() { // a sum over the pod for each of its models would take quadratic time
+		return b.load(now) < min(open, b.admits(open))
 	}
-	c, room := s.candidate(now, open)
+	c, room := b.candidate(now, open)
 	return room && c.ModelInFlight < open
 }
 
@@ -123,48 +123,48 @@ func (m *model) saturated(now time.Time) bool {
 // outliers.
 func (p *Pool) compareLocked(now time.Time, m *model) {
 	p.paces, p.residences = p.paces[:0], p.residences[:0]
-	for _, s := range m.backends {
-		if pace, n := s.record.Pace(now); s.state().Takes() && n >= p.options.Outlier.Samples {
+	for _, b := range m.backends {
+		if pace, n := b.record.Pace(now); b.state().Takes() && n >= p.options.Outlier.Samples {
 			p.paces = append(p.paces, pace)
 		}
-		if s.record.Residence.Samples(now, p.options.HalfLife) > 0 {
-			p.residences = append(p.residences, s.record.Residence.Value())
+		if b.record.Residence.Samples(now, p.options.HalfLife) > 0 {
+			p.residences = append(p.residences, b.record.Residence.Value())
 		}
 	}
 	m.median, m.compared = outlier.Median(p.paces), len(p.paces)
 	residence := outlier.Median(p.residences)
-	for _, s := range m.backends {
-		s.pace = outlier.ResidencePace(s.record.Residence.Value(), s.record.Residence.Samples(now, p.options.HalfLife), residence)
+	for _, b := range m.backends {
+		b.pace = outlier.ResidencePace(b.record.Residence.Value(), b.record.Residence.Samples(now, p.options.HalfLife), residence)
 	}
-	for _, s := range m.backends {
-		p.maybeEjectLocked(now, s)
+	for _, b := range m.backends {
+		p.maybeEjectLocked(now, b)
 	}
 }
 
 // maybeEjectLocked ejects a failing or slow backend, unless more than half of
 // the pool would then be ejected.
-func (p *Pool) maybeEjectLocked(now time.Time, s *backend) {
-	if !s.state().Takes() {
+func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
+	if !b.state().Takes() {
 		return
 	}
-	policy, m := &p.options.Outlier, s.model
-	pace, n := s.record.Pace(now)
-	isConfirmed := pace <= s.plausiblePace
+	policy, m := &p.options.Outlier, b.model
+	pace, n := b.record.Pace(now)
+	isConfirmed := pace <= b.plausiblePace
 	evidence := n
-	if s.slow && s.outlier.Trial() {
+	if b.slow && b.outlier.Trial() {
 		evidence = policy.Samples // a trial only has to confirm the samples that ejected the pod
 	}
 	var reason, why string
 	switch {
-	case policy.Errs(&s.outlier):
+	case policy.Errs(&b.outlier):
 		reason, why = "errors", "consecutive requests failed"
-	case isConfirmed && !m.saturated(now) && policy.Slow(&s.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, s)):
+	case isConfirmed && !m.saturated(now) && policy.Slow(&b.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, b)):
 		reason = "slow"
 		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
 	default:
 		return
 	}
-	p.ejectLocked(now, s, reason, why)
+	p.ejectLocked(now, b, reason, why)
 }
 
 // showsSpeed reports whether the request's latency is the pod's own. A request that has waited behind others, or has run in
@@ -194,15 +194,15 @@ func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
 }
 
 // ejectLocked ejects a backend, and reports false if more than half of the pool would then be ejected.
-func (p *Pool) ejectLocked(now time.Time, s *backend, reason, why string) bool {
-	if !outlier.MayEject(s.model.countEjected()) {
+func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
+	if !outlier.MayEject(b.model.countEjected()) {
 		return false
 	}
-	p.wakeLocked(s)
-	s.step(now, outlier.Ejected, &p.options)
-	s.record.Forget()
-	s.why, s.slow, s.pace = why, reason == "slow", 0
-	p.metrics.ejections.WithLabelValues(string(s.model.name), reason).Inc()
+	p.wakeLocked(b)
+	b.step(now, outlier.Ejected, &p.options)
+	b.record.Forget()
+	b.why, b.slow, b.pace = why, reason == "slow", 0
+	p.metrics.ejections.WithLabelValues(string(b.model.name), reason).Inc()
 	p.notify()
 	return true
 }
@@ -214,17 +214,17 @@ const contrastsPerRunning = 4
 // So many senders have had so many errors, of which contrasts had a peer's success before them. A few senders cannot
 // eject a pod that others use. Call it before [Lease.Done].
 func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	hasQuorum := senders > sender.Doubted(s.model.senders.Since(now.Add(-evidenceFor)))
-	mayBeSlow := (s.inFlight-1)*contrastsPerRunning > contrasts
-	if p.options.Outlier.Errors == 0 || !s.state().Takes() || !hasQuorum || mayBeSlow {
+	hasQuorum := senders > sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor)))
+	mayBeSlow := (b.inFlight-1)*contrastsPerRunning > contrasts
+	if p.options.Outlier.Errors == 0 || !b.state().Takes() || !hasQuorum || mayBeSlow {
 		return false
 	}
-	ejected := p.ejectLocked(now, s, "errors", "it fails requests like those that other pods serve")
+	ejected := p.ejectLocked(now, b, "errors", "it fails requests like those that other pods serve")
 	if ejected {
-		s.failed += uint64(max(0, errors))
+		b.failed += uint64(max(0, errors))
 	}
 	return ejected
 }
@@ -238,10 +238,10 @@ const maxLoadAfterEjection regions.Permille = 850
 // client queue, and in a full pool a pod can look slow by chance.
 func (m *model) canSpare(now time.Time, slow *backend) bool {
 	held, room := 0, 0
-	for _, s := range m.backends {
-		held += s.load(now)
-		if s != slow {
-			room += s.open()
+	for _, b := range m.backends {
+		held += b.load(now)
+		if b != slow {
+			room += b.open()
 		}
 	}
 	return held*int(regions.Whole) <= room*int(maxLoadAfterEjection)
@@ -250,12 +250,12 @@ func (m *model) canSpare(now time.Time, slow *backend) bool {
 // countEjected returns how many of a model's pods pass their probes, and how
 // many of those are ejected.
 func (m *model) countEjected() (taking, ejected int) {
-	for _, s := range m.backends {
-		if !s.listed || s.terminating || !s.responsive() {
+	for _, b := range m.backends {
+		if !b.listed || b.terminating || !b.responsive() {
 			continue
 		}
 		taking++
-		if s.outlier.Pod() == regions.PodEjected {
+		if b.outlier.Pod() == regions.PodEjected {
 			ejected++
 		}
 	}
@@ -268,9 +268,9 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	readmitted := false
 	for outlier.Excessive(m.countEjected()) {
 		var first *backend
-		for _, s := range m.backends {
-			if s.state() == regions.PodEjected && s.responsive() && (first == nil || s.outlier.Until().Before(first.outlier.Until())) {
-				first = s
+		for _, b := range m.backends {
+			if b.state() == regions.PodEjected && b.responsive() && (first == nil || b.outlier.Until().Before(first.outlier.Until())) {
+				first = b
 			}
 		}
 		if first == nil {

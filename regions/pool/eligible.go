@@ -11,9 +11,9 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 		return nil
 	}
 	var pods []regions.PodID
-	for _, s := range p.allowedLocked(m, req.Pods) {
-		if s.open() > 0 && s.fits(&req) {
-			pods = append(pods, s.pod.id)
+	for _, b := range p.allowedLocked(m, req.Pods) {
+		if b.open() > 0 && b.fits(&req) {
+			pods = append(pods, b.pod.id)
 		}
 	}
 	return pods
@@ -28,8 +28,8 @@ func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
 }
 
 func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID) bool {
-	for s := range p.eachAllowedLocked(m, req.Pods) {
-		if s.pod.id != than && s.open() > 0 && s.fits(req) {
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		if b.pod.id != than && b.open() > 0 && b.fits(req) {
 			return true
 		}
 	}

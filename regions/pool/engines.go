@@ -20,53 +20,53 @@ type engineGroup struct {
 }
 
 // sharedEngine returns the engine whose slots the backend may share, or "". Slots that the operator gives a model are its own.
-func (s *backend) sharedEngine() regions.ModelName {
-	if s.configured > 0 {
+func (b *backend) sharedEngine() regions.ModelName {
+	if b.configured > 0 {
 		return ""
 	}
-	return s.facts.Engine
+	return b.facts.Engine
 }
 
 // linkEngines rebuilds the pod's engine groups, and ends the rest of all its backends.
 func (p *pod) linkEngines() {
 	p.engines = map[regions.ModelName]*engineGroup{}
-	for _, s := range p.backends {
-		s.join()
+	for _, b := range p.backends {
+		b.join()
 	}
 	p.wakeAll()
 }
 
 // join adds the backend to the members of its engine's group.
-func (s *backend) join() {
-	name := s.sharedEngine()
-	if s.group = s.pod.engines[name]; s.group == nil {
-		s.group = new(engineGroup)
+func (b *backend) join() {
+	name := b.sharedEngine()
+	if b.group = b.pod.engines[name]; b.group == nil {
+		b.group = new(engineGroup)
 	}
 	if name != "" {
-		s.pod.engines[name] = s.group
+		b.pod.engines[name] = b.group
 	}
-	i, _ := slices.BinarySearchFunc(s.group.members, s, func(a, b *backend) int { return cmp.Compare(a.model.name, b.model.name) })
-	s.group.members = slices.Insert(s.group.members, i, s)
+	i, _ := slices.BinarySearchFunc(b.group.members, b, func(x, y *backend) int { return cmp.Compare(x.model.name, y.model.name) })
+	b.group.members = slices.Insert(b.group.members, i, b)
 }
 
 // relinkLocked moves a backend out of the group of its previous engine, and into that of its present one.
-func (p *Pool) relinkLocked(now time.Time, s *backend, previous regions.ModelName) {
-	p.wakeLocked(s)
-	left, isThis := s.group, func(other *backend) bool { return other == s }
+func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelName) {
+	p.wakeLocked(b)
+	left, isThis := b.group, func(other *backend) bool { return other == b }
 	left.members, left.awake = slices.DeleteFunc(left.members, isThis), slices.DeleteFunc(left.awake, isThis)
 	if len(left.members) == 0 {
-		delete(s.pod.engines, previous)
+		delete(b.pod.engines, previous)
 	}
-	s.pod.restIdleGroups(now)
-	s.join()
-	s.resting = true // so that it is counted as awake in the new group
-	p.wakeLocked(s)
+	b.pod.restIdleGroups(now)
+	b.join()
+	b.resting = true // so that it is counted as awake in the new group
+	p.wakeLocked(b)
 }
 
 // sharedLoad returns the requests that all agents have on the backend's engine for other models.
-func (s *backend) sharedLoad(now time.Time) (load int) {
-	for _, other := range s.group.awake {
-		if other != s {
+func (b *backend) sharedLoad(now time.Time) (load int) {
+	for _, other := range b.group.awake {
+		if other != b {
 			load += other.inFlight + other.reportedByPeers(now)
 		}
 	}
@@ -74,8 +74,8 @@ func (s *backend) sharedLoad(now time.Time) (load int) {
 }
 
 // ownLoad returns the requests that this agent has on the backend's engine.
-func (s *backend) ownLoad() (load int) {
-	for _, member := range s.group.awake {
+func (b *backend) ownLoad() (load int) {
+	for _, member := range b.group.awake {
 		load += member.inFlight
 	}
 	return load
@@ -87,5 +87,5 @@ func (g *engineGroup) leader() *backend {
 	if len(g.members) == 1 {
 		return g.members[0]
 	}
-	return g.members[max(0, slices.IndexFunc(g.members, func(s *backend) bool { return s.state().Takes() }))]
+	return g.members[max(0, slices.IndexFunc(g.members, func(b *backend) bool { return b.state().Takes() }))]
 }

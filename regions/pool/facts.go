@@ -44,49 +44,49 @@ type report struct {
 // lower its slots further; see [capacity.Estimator].
 func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
-	s := p.backendLocked(id, name)
-	if s == nil {
+	b := p.backendLocked(id, name)
+	if b == nil {
 		p.mu.Unlock()
 		return
 	}
-	f = s.workers.ownLoad(f)
-	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != s.facts.Generated
-	isResized := f.Slots != s.facts.Slots || f.Batch != s.facts.Batch
-	if countsInSum := hasWork && s.group.leader() == s; countsInSum || isResized {
-		p.wakeLocked(s)
+	f = b.workers.ownLoad(f)
+	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != b.facts.Generated
+	isResized := f.Slots != b.facts.Slots || f.Batch != b.facts.Batch
+	if countsInSum := hasWork && b.group.leader() == b; countsInSum || isResized {
+		p.wakeLocked(b)
 	}
-	changed := s.facts.Fingerprint != f.Fingerprint
-	if changed && s.incarnation.fingerprint != (regions.Fingerprint{}) {
-		s.incarnation = new(incarnation)
-		s.cache.emptied = now
-		s.forgetLimits()
+	changed := b.facts.Fingerprint != f.Fingerprint
+	if changed && b.incarnation.fingerprint != (regions.Fingerprint{}) {
+		b.incarnation = new(incarnation)
+		b.cache.emptied = now
+		b.forgetLimits()
 	}
-	s.incarnation.fingerprint = f.Fingerprint
-	s.checkProof(f.Fingerprint)
-	given, source := s.given(now, &p.options)
-	fresh := f.At.After(s.facts.At)
-	if fresh && f.Generated > s.facts.Generated && s.facts.Generated > 0 && !s.resting {
-		s.stall.progress.Mark() // responses that are not streamed show no tokens
+	b.incarnation.fingerprint = f.Fingerprint
+	b.checkProof(f.Fingerprint)
+	given, source := b.given(now, &p.options)
+	fresh := f.At.After(b.facts.At)
+	if fresh && f.Generated > b.facts.Generated && b.facts.Generated > 0 && !b.resting {
+		b.stall.progress.Mark() // responses that are not streamed show no tokens
 	}
-	engine := s.sharedEngine()
-	s.facts = f
-	if s.sharedEngine() != engine {
-		p.relinkLocked(now, s, engine)
+	engine := b.sharedEngine()
+	b.facts = f
+	if b.sharedEngine() != engine {
+		p.relinkLocked(now, b, engine)
 	}
-	if f.At.After(s.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
+	if f.At.After(b.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
-		s.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, own: s.ownLoad(), peers: s.reportedByPeers(now)}
+		b.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, own: b.ownLoad(), peers: b.reportedByPeers(now)}
 	}
 	// Signal a change only if the pod's maximum slots or their source changed. The current limit
 	// below that maximum moves with every report, and the next periodic status publishes it soon
 	// enough.
-	if g, from := s.given(now, &p.options); g != given || from != source {
+	if g, from := b.given(now, &p.options); g != given || from != source {
 		changed = true
 	}
 	if fresh {
-		s.applyGauges(now, f, &p.options)
+		b.applyGauges(now, f, &p.options)
 	}
-	s.updateSlots(now, &p.options)
+	b.updateSlots(now, &p.options)
 	if changed {
 		p.notify()
 	}
@@ -101,8 +101,8 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 	if current == nil {
 		return nil
 	}
-	if s := current.backend(name); s != nil && s.listed {
-		return s
+	if b := current.backend(name); b != nil && b.listed {
+		return b
 	}
 	return nil
 }
@@ -111,24 +111,24 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 // peer counts, or the pod's self-reported load if that is higher. The self-reported load is
 // adjusted for local requests that started or finished after the report, so that a burst between
 // two reports does not all go to one pod.
-func (s *backend) load(now time.Time) int {
-	peers := s.reportedByPeers(now)
-	known := s.inFlight + peers + s.sharedLoad(now)
-	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
+func (b *backend) load(now time.Time) int {
+	peers := b.reportedByPeers(now)
+	known := b.inFlight + peers + b.sharedLoad(now)
+	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
 		return known
 	}
-	reported := s.reported.load + s.ownLoad() - s.reported.own
-	if reported >= s.open() { // slots that peers have freed must not lie idle until the next report
-		reported -= max(0, s.reported.peers-peers)
+	reported := b.reported.load + b.ownLoad() - b.reported.own
+	if reported >= b.open() { // slots that peers have freed must not lie idle until the next report
+		reported -= max(0, b.reported.peers-peers)
 	}
 	return max(known, reported)
 }
 
 // waiting returns the pod's reported queue length, or zero without a recent
 // report.
-func (s *backend) waiting(now time.Time) int {
-	if s.reported.at.IsZero() || now.Sub(s.reported.at) > freshFor {
+func (b *backend) waiting(now time.Time) int {
+	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
 		return 0
 	}
-	return s.reported.waiting
+	return b.reported.waiting
 }

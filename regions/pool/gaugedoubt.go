@@ -28,16 +28,16 @@ const (
 )
 
 // compareQueue compares the reported length of the pod's queue with the result of [backend.streamLoad].
-func (s *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
-	isGenerating := s.streaming > 0 && s.stall.silent < silentAfter && !s.mayAwaitLoad(now)
+func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
+	isGenerating := b.streaming > 0 && b.stall.silent < silentAfter && !b.mayAwaitLoad(now)
 	showsQueue := streams.Stalled || isBacklog(streams)
-	isRouter := s.workers != nil // one worker's queue does not fill the pool
+	isRouter := b.workers != nil // one worker's queue does not fill the pool
 	switch {
 	case !o.Infer, !showsQueue, !isGenerating, isRouter, reported < 0:
 		return noQueueSeen
 	case streams.Waiting <= hiddenFactor*reported:
 		return queueReported
-	case now.Sub(s.overduePassed) < evidenceFor:
+	case now.Sub(b.overduePassed) < evidenceFor:
 		return noQueueSeen
 	default:
 		return queueHidden
@@ -47,25 +47,25 @@ func (s *backend) compareQueue(now time.Time, streams slots.Load, reported int, 
 // recordTimelyStart notes if a stream whose first token came in time was sent behind overdue ones that still wait. A queue
 // would not allow that, so they are late for reasons of their own.
 func (l *Lease) recordTimelyStart(now time.Time) {
-	s := l.backend
-	if len(s.starting) < minOverdue {
+	b := l.backend
+	if len(b.starting) < minOverdue {
 		return
 	}
-	ahead := s.starting[minOverdue-1]
-	if due := s.model.firstTokenDue(ahead.uncached); due > 0 && l.claimedAt.Sub(ahead.claimedAt) > due {
-		s.overduePassed = now
+	ahead := b.starting[minOverdue-1]
+	if due := b.model.firstTokenDue(ahead.uncached); due > 0 && l.claimedAt.Sub(ahead.claimedAt) > due {
+		b.overduePassed = now
 	}
 }
 
 // judgeGauges records that evidence. When doubt begins, the pod is full at what it runs, whatever size the gauges
 // had seemed to prove.
-func (s *backend) judgeGauges(now time.Time, evidence queueEvidence) {
-	wereBelieved := !s.doubt.holds(now)
-	if s.doubt = s.doubt.after(now, evidence); wereBelieved && s.doubt.holds(now) {
-		s.gauged = time.Time{} // inferQueue takes over
-		s.estimator.Queue = slots.Limit{}
-		s.estimator.Restore(now, capacity.Proof{})
-		s.estimator.Filled(now, s.running(now))
+func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
+	wereBelieved := !b.doubt.holds(now)
+	if b.doubt = b.doubt.after(now, evidence); wereBelieved && b.doubt.holds(now) {
+		b.gauged = time.Time{} // inferQueue takes over
+		b.estimator.Queue = slots.Limit{}
+		b.estimator.Restore(now, capacity.Proof{})
+		b.estimator.Filled(now, b.running(now))
 	}
 }
 

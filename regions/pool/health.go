@@ -62,15 +62,15 @@ type failures struct {
 
 // repeats records that the pod failed a request that began at the given time, and reports whether it had failed
 // an earlier one by then. A crash fails many requests at once, but is no pattern.
-func (s *backend) repeats(now, began time.Time) bool {
-	if !s.responsive() {
+func (b *backend) repeats(now, began time.Time) bool {
+	if !b.responsive() {
 		return false
 	}
-	if s.failures.of != s.incarnation || now.Sub(s.failures.last) > patternWithin {
-		s.failures = failures{first: now, of: s.incarnation}
+	if b.failures.of != b.incarnation || now.Sub(b.failures.last) > patternWithin {
+		b.failures = failures{first: now, of: b.incarnation}
 	}
-	s.failures.last = now
-	return began.After(s.failures.first)
+	b.failures.last = now
+	return began.After(b.failures.first)
 }
 
 // Report records the final result of a request that ran on this lease's pod. It may be called after
@@ -105,10 +105,10 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 // mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served.
 func (m *model) mostPodsBlamed(now time.Time) bool {
 	blamed, taking := 0, 0
-	for _, s := range m.backends {
-		if s.listed && s.responsive() {
+	for _, b := range m.backends {
+		if b.listed && b.responsive() {
 			taking++
-			if now.Sub(s.blamed) < evidenceFor {
+			if now.Sub(b.blamed) < evidenceFor {
 				blamed++
 			}
 		}
@@ -136,16 +136,16 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	h := &m.health
 	h.stalledPods, h.takingPods = 0, 0
 	failing := false
-	for _, s := range m.backends {
-		wasFailing := s.stall.failing
-		s.watchProgress(now, passed)
-		if s.stall.failing != wasFailing {
+	for _, b := range m.backends {
+		wasFailing := b.stall.failing
+		b.watchProgress(now, passed)
+		if b.stall.failing != wasFailing {
 			p.notify()
 		}
-		if s.state().Takes() {
+		if b.state().Takes() {
 			h.takingPods++
-			failing = failing || s.stall.failing
-			if s.stall.stalled {
+			failing = failing || b.stall.failing
+			if b.stall.stalled {
 				h.stalledPods++
 			}
 		}

@@ -79,7 +79,7 @@ func (l *Lease) Fingerprint() regions.Fingerprint {
 // Call it at most once, before Done. prompt is the request's size in bytes, as in
 // [regions.Outcome].
 func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	first := !l.began && !l.done && !l.slotless && ttft > 0
 	if first {
@@ -88,7 +88,7 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 	}
 	p.mu.Unlock()
 	if first {
-		p.notifyFree(s.model.name)
+		p.notifyFree(b.model.name)
 	}
 }
 
@@ -116,59 +116,59 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 // first byte.
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
-	p, s := l.pool, l.backend
-	s.recordStart(now)
+	p, b := l.pool, l.backend
+	b.recordStart(now)
 	if l.done {
-		s.recordOvertaking(l.inFlight, l.ended+1) // its own end is not among theirs
+		b.recordOvertaking(l.inFlight, l.ended+1) // its own end is not among theirs
 	} else {
-		s.recordOvertaking(l.inFlight, l.ended)
+		b.recordOvertaking(l.inFlight, l.ended)
 	}
-	s.model.first.Add(now, took, p.options.HalfLife)
-	s.record.Answered(now, pace, l.inFlight)
+	b.model.first.Add(now, took, p.options.HalfLife)
+	b.record.Answered(now, pace, l.inFlight)
 	if l.showsSpeed() {
-		s.plausiblePace = l.plausiblePace(pace)
-	} else if s.plausiblePace == slowestPace {
-		s.plausiblePace = 0 // the stream does not vouch for requests that have waited
+		b.plausiblePace = l.plausiblePace(pace)
+	} else if b.plausiblePace == slowestPace {
+		b.plausiblePace = 0 // the stream does not vouch for requests that have waited
 	}
-	s.step(now, outlier.Answered, &p.options)
-	if s.outlier.Trial() {
-		p.maybeEjectLocked(now, s)
+	b.step(now, outlier.Answered, &p.options)
+	if b.outlier.Trial() {
+		p.maybeEjectLocked(now, b)
 	}
 }
 
 // More reserves another slot for a request that runs several generations at
 // once. It reports whether one was free.
 func (l *Lease) More(now time.Time) bool {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.done || l.slotless {
 		return false
 	}
-	if _, room := s.candidate(now, s.open()); !room {
-		s.hold(now, &p.options)
+	if _, room := b.candidate(now, b.open()); !room {
+		b.hold(now, &p.options)
 		return false
 	}
-	if l.low != nil && p.isReservedLocked(now, s, &regions.Request{Model: s.model.name, Class: regions.ClassLow}) {
+	if l.low != nil && p.isReservedLocked(now, b, &regions.Request{Model: b.model.name, Class: regions.ClassLow}) {
 		return false
 	}
 	l.more++
 	l.countLow(1)
-	s.inFlight++
-	s.claimed++
+	b.inFlight++
+	b.claimed++
 	p.notifyLoaded()
 	return true
 }
 
 // Less releases a slot reserved by [Lease.More].
 func (l *Lease) Less() {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	held := l.more > 0 && !l.done
 	if held {
 		l.more--
 		l.countLow(-1)
-		s.release()
+		b.release()
 		p.notifyLoaded()
 	}
 	p.mu.Unlock()
@@ -200,18 +200,18 @@ func (l *Lease) notifyFree() {
 // Done releases the lease and records the outcome. Call it exactly once;
 // further calls only increment a metric.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	if !l.release(now, out) {
 		p.metrics.doubles.Inc()
 		return
 	}
-	p.metrics.ends.Get(labels[regions.End]{s.model.name, out.End}).Inc()
+	p.metrics.ends.Get(labels[regions.End]{b.model.name, out.End}).Inc()
 	if l.slotless {
 		return
 	}
 	l.notifyFree()
 	if p.options.OnDone != nil {
-		p.options.OnDone(now, Result{Pod: l.spec.ID, Model: s.model.name, InFlight: l.inFlight, Ahead: l.ahead, Outcome: out})
+		p.options.OnDone(now, Result{Pod: l.spec.ID, Model: b.model.name, InFlight: l.inFlight, Ahead: l.ahead, Outcome: out})
 	}
 }
 
@@ -251,18 +251,18 @@ func (l *Lease) setSuspectLocked(suspect bool) {
 // Blame records a [regions.EndFailed] as the pod's failure, after another pod
 // has served the same request.
 func (l *Lease) Blame(now time.Time) {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.setSuspectLocked(false)
-	s.failed++
-	s.step(now, outlier.Refused, &p.options)
-	p.maybeEjectLocked(now, s)
+	b.failed++
+	b.step(now, outlier.Refused, &p.options)
+	p.maybeEjectLocked(now, b)
 }
 
 // release frees the lease's slots. It returns false if they were already freed.
 func (l *Lease) release(now time.Time, out regions.Outcome) bool {
-	p, s := l.pool, l.backend
+	p, b := l.pool, l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.done {
@@ -273,24 +273,24 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 		l.incarnation = nil
 	}
 	if l.slotless {
-		s.slotless--
+		b.slotless--
 	} else {
 		for range 1 + l.more {
 			l.countLow(-1)
-			s.release()
+			b.release()
 		}
-		if l.order > s.lastStarted {
-			s.endedUnstarted++
+		if l.order > b.lastStarted {
+			b.endedUnstarted++
 		}
 		if l.endPrefill(); l.streaming {
-			s.streaming--
+			b.streaming--
 		}
 		p.notifyLoaded()
 		l.recordOutcome(now, out)
 	}
-	if !s.listed && s.idle() {
-		s.pod.sweep()
-		p.wakeModelsLocked(s.pod)
+	if !b.listed && b.idle() {
+		b.pod.sweep()
+		p.wakeModelsLocked(b.pod)
 		p.sweepLocked()
 		p.notify()
 	}
@@ -301,47 +301,47 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 // requests enter the latency means, so that a pod that fails quickly does not
 // look fast.
 func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
-	s := l.backend
+	b := l.backend
 	switch {
 	case l.full:
-		s.recordRefusal(now, l.by, s.load(now), &l.pool.options)
+		b.recordRefusal(now, l.by, b.load(now), &l.pool.options)
 		out.End = regions.EndNotStarted
 	case out.End == regions.EndFailed && l.lost():
 		out.End = regions.EndPodLost
 	}
 	switch out.End {
 	case regions.EndServed:
-		s.fullUntil, s.refusesIdle = time.Time{}, false
-		s.served++
-		s.model.completions++
-		s.model.largest.include(l.size)
+		b.fullUntil, b.refusesIdle = time.Time{}, false
+		b.served++
+		b.model.completions++
+		b.model.largest.include(l.size)
 		l.measure(now, out)
 		l.learnRetention(now, out)
 		l.recordConnection(now)
-		s.step(now, outlier.Served, &l.pool.options)
+		b.step(now, outlier.Served, &l.pool.options)
 	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
-		if out.End == regions.EndTimeout && !out.Parts && s.served > l.served {
+		if out.End == regions.EndTimeout && !out.Parts && b.served > l.served {
 			break // the pod completed others meanwhile, so this request may just be long
 		}
-		s.failed++
-		if s.probed.Finding == verdict.Unanswered && !s.delivering {
+		b.failed++
+		if b.probed.Finding == verdict.Unanswered && !b.delivering {
 			break // the request left a paused pod, which must not be ejected for it when it goes on
 		}
-		s.record.Failed(now, l.inFlight, !l.began)
+		b.record.Failed(now, l.inFlight, !l.began)
 		if l.began || out.SawBytes {
-			s.step(now, outlier.Failed, &l.pool.options)
+			b.step(now, outlier.Failed, &l.pool.options)
 		} else {
-			s.step(now, outlier.Refused, &l.pool.options)
+			b.step(now, outlier.Refused, &l.pool.options)
 		}
-		l.pool.maybeEjectLocked(now, s)
+		l.pool.maybeEjectLocked(now, b)
 		return
 	case regions.EndClientGone, regions.EndNotStarted, regions.EndFailed, regions.EndOverdue:
 		// Not attributable to the pod.
 	}
 	if !l.began {
-		s.record.Dropped()
+		b.record.Dropped()
 	}
-	s.step(now, outlier.Tick, &l.pool.options)
+	b.step(now, outlier.Tick, &l.pool.options)
 }
 
 // measure adds a completed request to the latency means. An outcome without a
@@ -364,10 +364,10 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
 	running := residence
-	if s := l.backend; !l.timed {
-		sample := l.ticket.Sample(s.ended-1, out.Took)
+	if b := l.backend; !l.timed {
+		sample := l.ticket.Sample(b.ended-1, out.Took)
 		sample.Streamed = l.streaming
-		running = min(running, regions.MicrosOf(s.recordServed(now, sample, o)))
+		running = min(running, regions.MicrosOf(b.recordServed(now, sample, o)))
 	}
 	if out.Parts {
 		m.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), o.HalfLife)

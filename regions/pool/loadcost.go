@@ -14,13 +14,13 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 	all, l := p.allowedLocked(m, req.Pods), &m.loading
 	var warm, cold []*backend
 	wait := never
-	for _, s := range all {
+	for _, b := range all {
 		switch {
-		case !s.isUsable(req):
-		case s.mustLoad():
-			cold = append(cold, s)
+		case !b.isUsable(req):
+		case b.mustLoad():
+			cold = append(cold, b)
 		default:
-			warm, wait = append(warm, s), min(wait, s.expectedDelay(now, &p.options))
+			warm, wait = append(warm, b), min(wait, b.expectedDelay(now, &p.options))
 		}
 	}
 	if len(cold) == 0 {
@@ -31,8 +31,8 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 		l.waitingSince = time.Time{}
 	}
 	waited := now.Sub(cmp.Or(l.waitingSince, now))
-	if s, cost := p.cheapestLoadLocked(now, cold, len(warm)); s != nil && wait > cost-waited {
-		if p.examineLocked(now, req, []*backend{s}); len(p.backends) > 0 {
+	if b, cost := p.cheapestLoadLocked(now, cold, len(warm)); b != nil && wait > cost-waited {
+		if p.examineLocked(now, req, []*backend{b}); len(p.backends) > 0 {
 			return Claimed
 		}
 	}
@@ -47,10 +47,10 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 // cheapestLoadLocked returns the best pod on which to load a model that so many others have, or nil if none may.
 func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (best *backend, least time.Duration) {
 	least = never
-	for _, s := range among {
-		cost := p.loadCostLocked(now, s, warm)
-		if isIdleLonger := best != nil && cost == least && s.pod.lastClaim < best.pod.lastClaim; cost < least || isIdleLonger {
-			best, least = s, cost
+	for _, b := range among {
+		cost := p.loadCostLocked(now, b, warm)
+		if isIdleLonger := best != nil && cost == least && b.pod.lastClaim < best.pod.lastClaim; cost < least || isIdleLonger {
+			best, least = b, cost
 		}
 	}
 	return best, least
@@ -59,13 +59,13 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 func (m *model) isHeld(now time.Time) bool { return now.Sub(m.held) < 2*TickEvery }
 
 // isUsable reports whether the pod can serve the request, and is under no suspicion.
-func (s *backend) isUsable(req *regions.Request) bool {
-	return s.open() > 0 && s.fits(req) && s.trusted() && !s.stall.stalled && !slices.Contains(req.Tried, s.pod.id)
+func (b *backend) isUsable(req *regions.Request) bool {
+	return b.open() > 0 && b.fits(req) && b.trusted() && !b.stall.stalled && !slices.Contains(req.Tried, b.pod.id)
 }
 
 // expectedDelay returns how much longer than on an idle pod a request would take.
-func (s *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration) {
-	for other := range s.pod.eachAwake {
+func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration) {
+	for other := range b.pod.eachAwake {
 		if load := other.load(now); load > 0 {
 			service := max(cmp.Or(other.model.loading.service.Value().Duration(), assumedLoad), other.stall.silent)
 			delay += service * time.Duration(load) / time.Duration(max(1, other.proof(now, o).Running))
@@ -77,16 +77,16 @@ func (s *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 // never is the cost of a load that must not happen now.
 const never = time.Duration(math.MaxInt64)
 
-// loadCostLocked returns the wait that justifies loading a model on s, if so many pods have it.
-func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration {
-	l, delay := &s.model.loading, s.expectedDelay(now, &p.options)
+// loadCostLocked returns the wait that justifies loading a model on b, if so many pods have it.
+func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration {
+	l, delay := &b.model.loading, b.expectedDelay(now, &p.options)
 	cost := l.loadTime() - l.forgone // a load that displaces nothing serves all later requests too
-	for _, other := range s.pod.backends {
+	for _, other := range b.pod.backends {
 		m := other.model
-		isWorthTrying := m.loading.fate == unknownFate && s.pod.memory.lists && delay == 0
+		isWorthTrying := m.loading.fate == unknownFate && b.pod.memory.lists && delay == 0
 		contends := m.loading.fate == displaced || l.fate == displaced && !other.loaded && m.loading.fate != stays
 		switch {
-		case contends && s.awaitsTurn(now, other):
+		case contends && b.awaitsTurn(now, other):
 			return never
 		case !other.loaded, m.loading.fate == stays, isWorthTrying, now.Sub(m.loading.used) >= inUseFor:
 		case m.canSpareCopy(now, warm):
@@ -100,14 +100,14 @@ func (p *Pool) loadCostLocked(now time.Time, s *backend, warm int) time.Duration
 	return cost + delay
 }
 
-// awaitsTurn reports whether s must leave its pod to another model for now, or else the pod would do little but load them.
-func (s *backend) awaitsTurn(now time.Time, other *backend) bool {
+// awaitsTurn reports whether b must leave its pod to another model for now, or else the pod would do little but load them.
+func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
-		return m.isHeld(now) && now.Sub(s.pod.memory.changed) < displaceLoads*m.loading.loadTime()
+		return m.isHeld(now) && now.Sub(b.pod.memory.changed) < displaceLoads*m.loading.loadTime()
 	}
 	since := m.loading.waitingSince
-	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(s.model.loading.waitingSince, now))
+	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(b.model.loading.waitingSince, now))
 	isNext := hasWaitedLonger && m.loadedCopies() == 0
 	return isNext || other.load(now) > 0
 }
@@ -121,8 +121,8 @@ func (m *model) canSpareCopy(now time.Time, others int) bool {
 }
 
 func (m *model) loadedCopies() (count int) {
-	for _, s := range m.backends {
-		if s.open() > 0 && !s.mustLoad() {
+	for _, b := range m.backends {
+		if b.open() > 0 && !b.mustLoad() {
 			count++
 		}
 	}

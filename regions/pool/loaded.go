@@ -56,13 +56,13 @@ type loading struct {
 
 func (l *loading) loadTime() time.Duration { return cmp.Or(l.load.Value().Duration(), assumedLoad) }
 
-func (s *backend) mustLoad() bool { return s.pod.memory.onDemand && !s.loaded }
+func (b *backend) mustLoad() bool { return b.pod.memory.onDemand && !b.loaded }
 
-func (s *backend) takesMemory() bool { return s.model.loading.listed || !s.pod.memory.lists }
+func (b *backend) takesMemory() bool { return b.model.loading.listed || !b.pod.memory.lists }
 
 // mayAwaitLoad reports whether a request that was sent at the given time may have waited for a change of models.
-func (s *backend) mayAwaitLoad(sent time.Time) bool {
-	memory := &s.pod.memory
+func (b *backend) mayAwaitLoad(sent time.Time) bool {
+	memory := &b.pod.memory
 	isLoading := memory.loading != nil && memory.lists
 	return isLoading || !sent.After(memory.changed)
 }
@@ -76,20 +76,20 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 		return
 	}
 	memory := &current.memory
-	isAbsent := func(s *backend) bool { return !slices.Contains(models, s.model.name) }
-	for _, s := range current.backends {
-		if isAbsent(s) && s.load(at) > 0 && slices.Contains(memory.listed, s.model.name) {
-			s.model.loading.fate = displaced // a model with requests does not expire
-			s.loaded = s == memory.loading
+	isAbsent := func(b *backend) bool { return !slices.Contains(models, b.model.name) }
+	for _, b := range current.backends {
+		if isAbsent(b) && b.load(at) > 0 && slices.Contains(memory.listed, b.model.name) {
+			b.model.loading.fate = displaced // a model with requests does not expire
+			b.loaded = b == memory.loading
 		}
-		s.model.loading.listed = s.model.loading.listed || !isAbsent(s)
+		b.model.loading.listed = b.model.loading.listed || !isAbsent(b)
 	}
 	memory.listed = models
-	awaitsLoad := func(s *backend) bool { return s.model.loading.listed && isAbsent(s) && s.load(at) > 0 }
+	awaitsLoad := func(b *backend) bool { return b.model.loading.listed && isAbsent(b) && b.load(at) > 0 }
 	if slices.ContainsFunc(current.backends, awaitsLoad) {
 		return // the list is about to change
 	}
-	if s := memory.loading; s != nil && !isAbsent(s) {
+	if b := memory.loading; b != nil && !isAbsent(b) {
 		memory.changed = at
 		for _, other := range memory.before {
 			if other.model.loading.fate = stays; isAbsent(other) {
@@ -98,34 +98,34 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 		}
 	}
 	memory.lists, memory.loading = true, nil
-	for _, s := range current.backends {
-		s.loaded = !isAbsent(s) || s.load(at) > 0
+	for _, b := range current.backends {
+		b.loaded = !isAbsent(b) || b.load(at) > 0
 	}
 }
 
-// expectLoad records that s is sent a request, and reports whether it must load the model first.
-func (s *backend) expectLoad(now time.Time) bool {
-	if s.model.loading.used = now; !s.mustLoad() {
+// expectLoad records that b is sent a request, and reports whether it must load the model first.
+func (b *backend) expectLoad(now time.Time) bool {
+	if b.model.loading.used = now; !b.mustLoad() {
 		return false
 	}
-	memory := &s.pod.memory
-	memory.loading, memory.before, memory.changed = s, nil, now
-	for _, other := range s.pod.backends {
+	memory := &b.pod.memory
+	memory.loading, memory.before, memory.changed = b, nil, now
+	for _, other := range b.pod.backends {
 		if other.loaded && other.takesMemory() {
 			memory.before = append(memory.before, other)
-			other.loaded = other.model.loading.fate == stays || !s.takesMemory()
+			other.loaded = other.model.loading.fate == stays || !b.takesMemory()
 		}
 	}
-	s.loaded = true
-	s.model.loading.forgone, s.model.loading.waitingSince = 0, time.Time{}
+	b.loaded = true
+	b.model.loading.forgone, b.model.loading.waitingSince = 0, time.Time{}
 	return true
 }
 
 // expectPeerLoad is expectLoad for another agent's request, which may have crossed this agent's report of a change.
-func (s *backend) expectPeerLoad(now time.Time) {
-	memory := &s.pod.memory
-	if crossed := now.Sub(memory.changed) < extrapolateFor && slices.Contains(memory.before, s); !crossed {
-		s.expectLoad(now)
+func (b *backend) expectPeerLoad(now time.Time) {
+	memory := &b.pod.memory
+	if crossed := now.Sub(memory.changed) < extrapolateFor && slices.Contains(memory.before, b); !crossed {
+		b.expectLoad(now)
 	}
 }
 

@@ -19,7 +19,7 @@ func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 // normally.
 func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
-	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(s *backend) bool { return s.listed }) {
+	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.listed }) {
 		delete(p.models, name)
 		p.removed[name], p.sorted = m, nil
 		p.awake, m.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m }), false

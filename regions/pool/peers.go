@@ -34,19 +34,19 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	from := p.peerLocked(agent)
 	from.at = now
 	for _, current := range p.pods {
-		for s := range current.eachAwake {
-			*s.peerEntry(from) = peerLoad{peer: from, own: s.inFlight, earlier: s.peerEntry(from).inFlight}
+		for b := range current.eachAwake {
+			*b.peerEntry(from) = peerLoad{peer: from, own: b.inFlight, earlier: b.peerEntry(from).inFlight}
 		}
 	}
 	for _, l := range loads {
-		if s := p.backendLocked(l.Pod, l.Model); s != nil {
-			p.wakeLocked(s)
-			entry := s.peerEntry(from)
+		if b := p.backendLocked(l.Pod, l.Model); b != nil {
+			p.wakeLocked(b)
+			entry := b.peerEntry(from)
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
 			entry.prefill = int(min(l.Prefill, maxPrefill))
 			if entry.inFlight > entry.earlier {
-				s.expectPeerLoad(now)
+				b.expectPeerLoad(now)
 			}
 		}
 	}
@@ -89,8 +89,8 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 			return false
 		}
 		for _, current := range p.pods {
-			for _, s := range current.backends {
-				s.peerLoads = slices.DeleteFunc(s.peerLoads, func(f peerLoad) bool { return f.peer == x })
+			for _, b := range current.backends {
+				b.peerLoads = slices.DeleteFunc(b.peerLoads, func(f peerLoad) bool { return f.peer == x })
 			}
 		}
 		return true
@@ -98,14 +98,14 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 }
 
 // peerEntry returns a peer's entry for the backend, creating it if needed.
-func (s *backend) peerEntry(from *peer) *peerLoad {
-	for i := range s.peerLoads {
-		if s.peerLoads[i].peer == from {
-			return &s.peerLoads[i]
+func (b *backend) peerEntry(from *peer) *peerLoad {
+	for i := range b.peerLoads {
+		if b.peerLoads[i].peer == from {
+			return &b.peerLoads[i]
 		}
 	}
-	s.peerLoads = append(s.peerLoads, peerLoad{peer: from, own: s.inFlight})
-	return &s.peerLoads[len(s.peerLoads)-1]
+	b.peerLoads = append(b.peerLoads, peerLoad{peer: from, own: b.inFlight})
+	return &b.peerLoads[len(b.peerLoads)-1]
 }
 
 // extrapolateFor is how long after its last report a peer is assumed to add load at this agent's
@@ -117,24 +117,24 @@ const extrapolateFor = 250 * time.Millisecond
 
 // reportedByPeers returns the peers' in-flight requests, weighted by report age
 // and rounded up.
-func (s *backend) reportedByPeers(now time.Time) int {
+func (b *backend) reportedByPeers(now time.Time) int {
 	sum := 0
-	for i := range s.peerLoads {
-		f := &s.peerLoads[i]
+	for i := range b.peerLoads {
+		f := &b.peerLoads[i]
 		sum += f.weigh(now, f.inFlight)
 	}
 	return sum
 }
 
 // mayPassPlace reports whether a full pod with so many requests takes one that is [regions.Request.Owed].
-func (s *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
-	isSound := s.trusted() && open == s.slots && !now.Before(s.fullUntil)
-	isPending := s.passing.isPending(s.load(now))
+func (b *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
+	isSound := b.trusted() && open == b.slots && !now.Before(b.fullUntil)
+	isPending := b.passing.isPending(b.load(now))
 	limit := math.MaxInt
-	if s.configured > 0 {
-		limit = s.admits(open) + 1
+	if b.configured > 0 {
+		limit = b.admits(open) + 1
 	}
-	return isSound && s.reportedByPeers(now) > 0 && !isPending && inFlight < s.estimator.Refusals.Slots(limit)
+	return isSound && b.reportedByPeers(now) > 0 && !isPending && inFlight < b.estimator.Refusals.Slots(limit)
 }
 
 // passingPlace is the latest place that was to pass from the peers to this agent.
@@ -151,25 +151,25 @@ func (p passingPlace) isPending(load int) bool {
 // running returns the requests of all agents that first tokens show to be past the pod's queue. Engines start requests in
 // order, so those are all that were sent up to the newest stream with a token. The peers' requests are assumed to fare
 // like this agent's, unless gauges make that unnecessary.
-func (s *backend) running(now time.Time) int {
-	if now.Sub(s.gauged) < gaugesFor {
-		return s.streaming
+func (b *backend) running(now time.Time) int {
+	if now.Sub(b.gauged) < gaugesFor {
+		return b.streaming
 	}
-	later := int(s.claimed-s.lastStarted) - s.endedUnstarted
-	own := max(s.streaming, s.inFlight-max(later, len(s.starting)))
+	later := int(b.claimed-b.lastStarted) - b.endedUnstarted
+	own := max(b.streaming, b.inFlight-max(later, len(b.starting)))
 	sum := own
-	for i := range s.peerLoads {
-		f := &s.peerLoads[i]
-		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*own/max(1, s.inFlight)))
+	for i := range b.peerLoads {
+		f := &b.peerLoads[i]
+		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*own/max(1, b.inFlight)))
 	}
 	return sum
 }
 
 // backlog returns the prompt bytes that the pod has yet to read for the streams of all agents.
-func (s *backend) backlog(now time.Time) int {
-	sum := s.prefill
-	for i := range s.peerLoads {
-		f := &s.peerLoads[i]
+func (b *backend) backlog(now time.Time) int {
+	sum := b.prefill
+	for i := range b.peerLoads {
+		f := &b.peerLoads[i]
 		sum += f.weigh(now, f.prefill)
 	}
 	return sum
@@ -185,11 +185,11 @@ func (f *peerLoad) weigh(now time.Time, n int) int {
 // each peer's count has grown as much as this agent's. Traffic is usually spread evenly over
 // agents, and the next report corrects any error. Without the estimate, every agent would hand out
 // the same last free slots.
-func (s *backend) unreportedByPeers(now time.Time) int {
+func (b *backend) unreportedByPeers(now time.Time) int {
 	sum := 0
-	for i := range s.peerLoads {
-		if f := &s.peerLoads[i]; now.Sub(f.peer.at) <= extrapolateFor {
-			sum += max(0, s.inFlight-f.own)
+	for i := range b.peerLoads {
+		if f := &b.peerLoads[i]; now.Sub(f.peer.at) <= extrapolateFor {
+			sum += max(0, b.inFlight-f.own)
 		}
 	}
 	return sum
@@ -209,15 +209,15 @@ func (p *Pool) Loads() []regions.PodLoad {
 	defer p.mu.Unlock()
 	var out []regions.PodLoad
 	for id, current := range p.pods {
-		for s := range current.eachAwake {
-			if s.inFlight > 0 {
+		for b := range current.eachAwake {
+			if b.inFlight > 0 {
 				out = append(out, regions.PodLoad{
-					Pod: id, Model: s.model.name, InFlight: uint32(s.inFlight),
-					Starting: uint32(len(s.starting)), Prefill: uint32(min(s.prefill, maxPrefill)),
+					Pod: id, Model: b.model.name, InFlight: uint32(b.inFlight),
+					Starting: uint32(len(b.starting)), Prefill: uint32(min(b.prefill, maxPrefill)),
 				})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b regions.PodLoad) int { return compareBackends(a.Pod, b.Pod, a.Model, b.Model) })
+	slices.SortFunc(out, func(x, y regions.PodLoad) int { return compareBackends(x.Pod, y.Pod, x.Model, y.Model) })
 	return out
 }

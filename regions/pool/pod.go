@@ -158,65 +158,65 @@ type model struct {
 
 // open returns the number of usable slots, occupied or not. It is zero exactly
 // when the backend is out of rotation.
-func (s *backend) open() int {
-	if !s.state().Takes() {
+func (b *backend) open() int {
+	if !b.state().Takes() {
 		return 0
 	}
-	return s.outlier.Open(s.slots)
+	return b.outlier.Open(b.slots)
 }
 
 // admits returns the load at which the backend gets no more requests, given its open slots. Slow start lowers a
 // limit, but sets none of its own except for a pod that has been failing.
-func (s *backend) admits(open int) int {
-	hasLimit := !s.rampsByWeight && s.size.Admits < capacity.Unlimited
-	isLimited := hasLimit || s.outlier.Trial()
-	if isSlowed := open < s.slots && isLimited; isSlowed || open == 0 {
+func (b *backend) admits(open int) int {
+	hasLimit := !b.rampsByWeight && b.size.Admits < capacity.Unlimited
+	isLimited := hasLimit || b.outlier.Trial()
+	if isSlowed := open < b.slots && isLimited; isSlowed || open == 0 {
 		return open
 	}
-	return s.size.Admits
+	return b.size.Admits
 }
 
 // weight returns the backend's weight for balancing, given its open slots.
-func (s *backend) weight(open int) regions.MilliSlots {
-	whole := regions.Slots(s.size.Weight)
-	if open == s.slots {
+func (b *backend) weight(open int) regions.MilliSlots {
+	whole := regions.Slots(b.size.Weight)
+	if open == b.slots {
 		return whole
 	}
-	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(s.slots))
+	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.slots))
 }
 
 // idleBatcherWeight favors a small idle Triton pod over a large one, which would first have to end its batch.
 const idleBatcherWeight = 4
 
 // candidate describes the backend for a selector and reports whether it may be given a request.
-func (s *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
+func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
-		Pod: s.pod.id, LastClaim: s.pod.lastClaim, Draw: s.pod.draw,
-		ModelInFlight: s.load(now) + s.unreportedByPeers(now), ModelSlots: s.weight(open), Pace: s.pace, Record: &s.record,
+		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
+		ModelInFlight: b.load(now) + b.unreportedByPeers(now), ModelSlots: b.weight(open), Pace: b.pace, Record: &b.record,
 	}
-	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, s.backlog(now)
-	admits := s.admits(open)
-	others := s.pod.restingRoom - s.group.room
-	for _, g := range s.pod.awake {
+	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, b.backlog(now)
+	admits := b.admits(open)
+	others := b.pod.restingRoom - b.group.room
+	for _, g := range b.pod.awake {
 		for _, other := range g.awake {
-			if other != s {
+			if other != b {
 				c.Prefill += other.backlog(now)
 			}
 		}
-		if g != s.group {
+		if g != b.group {
 			leader := g.leader()
 			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
 			others += leader.room()
 		}
 	}
 	c.Slots += others
-	if isIdleBatcher := s.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == s.slots && s.pace <= regions.Whole {
+	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.slots && b.pace <= regions.Whole {
 		c.ModelSlots *= idleBatcherWeight
 	}
 	isBelowLimit := c.ModelInFlight < admits
-	isBelowShare := s.size.Shared && open == s.slots && s.ownLoad()*(1+len(s.peerLoads)) < admits
+	isBelowShare := b.size.Shared && open == b.slots && b.ownLoad()*(1+len(b.peerLoads)) < admits
 	room = isBelowLimit || isBelowShare
-	return c, room && !now.Before(s.fullUntil)
+	return c, room && !now.Before(b.fullUntil)
 }
 
 // load returns the requests of all agents and models.
@@ -229,23 +229,23 @@ func (p *pod) load(now time.Time) (sum int) {
 
 // trusted reports whether the pod is not suspect. Suspect pods get requests
 // only when no other pod has a free slot.
-func (s *backend) trusted() bool { return !s.suspect && s.pendingRetries == 0 && s.probed.Pass() }
+func (b *backend) trusted() bool { return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() }
 
 // claim counts a request that takes a slot.
-func (s *backend) claim() {
-	s.inFlight++
-	s.claimed++
-	s.record.Claimed()
+func (b *backend) claim() {
+	b.inFlight++
+	b.claimed++
+	b.record.Claimed()
 }
 
 // release frees one slot.
-func (s *backend) release() {
-	s.inFlight--
-	s.ended++
+func (b *backend) release() {
+	b.inFlight--
+	b.ended++
 }
 
 // idle reports whether the backend has no requests.
-func (s *backend) idle() bool { return s.inFlight == 0 && s.slotless == 0 }
+func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
 
 // update syncs the pod's backends with spec and reports whether anything
 // changed. Backends missing from spec drain.
@@ -257,36 +257,36 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	for _, m := range spec.Models {
 		kept[m.Name] = true
 	}
-	for _, s := range p.backends {
-		s.terminating = spec.Terminating
-		if s.listed && !kept[s.model.name] {
-			s.listed, changed = false, true
+	for _, b := range p.backends {
+		b.terminating = spec.Terminating
+		if b.listed && !kept[b.model.name] {
+			b.listed, changed = false, true
 		}
 	}
 	for _, m := range spec.Models {
-		s, of := p.backend(m.Name), find(m.Name)
-		if s == nil {
-			s = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating}
-			p.backends, p.byModel[m.Name] = append(p.backends, s), s
-			s.model.addBackend(s)
+		b, of := p.backend(m.Name), find(m.Name)
+		if b == nil {
+			b = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating}
+			p.backends, p.byModel[m.Name] = append(p.backends, b), b
+			b.model.addBackend(b)
 		}
-		if !s.listed {
+		if !b.listed {
 			// Discard state from before the backend was unlisted.
-			s.listed, s.probed, s.suspect, s.outlier, s.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
-			s.facts, s.incarnation, s.reported, s.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
-			s.workers = nil
-			s.cache.emptied = now
-			s.forgetLimits()
-			s.record.Forget()
+			b.listed, b.probed, b.suspect, b.outlier, b.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
+			b.facts, b.incarnation, b.reported, b.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
+			b.workers = nil
+			b.cache.emptied = now
+			b.forgetLimits()
+			b.record.Forget()
 		}
-		before := s.slots
-		s.configured = m.Slots
-		s.updateSlots(now, o)
-		changed = changed || s.slots != before
+		before := b.slots
+		b.configured = m.Slots
+		b.updateSlots(now, o)
+		changed = changed || b.slots != before
 	}
-	for _, s := range p.backends {
+	for _, b := range p.backends {
 		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
-		s.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
+		b.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
 	}
 	p.linkEngines()
 	return changed
@@ -294,8 +294,8 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 
 // unlist marks all of the pod's backends as removed by discovery.
 func (p *pod) unlist() {
-	for _, s := range p.backends {
-		s.listed = false
+	for _, b := range p.backends {
+		b.listed = false
 	}
 	p.wakeAll()
 }
@@ -306,12 +306,12 @@ func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] 
 // sweep deletes idle unlisted backends and reports whether any backend remains.
 func (p *pod) sweep() bool {
 	before := len(p.backends)
-	p.backends = slices.DeleteFunc(p.backends, func(s *backend) bool {
-		ended := !s.listed && s.idle()
+	p.backends = slices.DeleteFunc(p.backends, func(b *backend) bool {
+		ended := !b.listed && b.idle()
 		if ended {
-			delete(p.byModel, s.model.name)
-			s.group = &engineGroup{members: []*backend{s}, awake: []*backend{s}} // its leases may outlive it
-			s.model.backends = slices.DeleteFunc(s.model.backends, func(other *backend) bool { return other == s })
+			delete(p.byModel, b.model.name)
+			b.group = &engineGroup{members: []*backend{b}, awake: []*backend{b}} // its leases may outlive it
+			b.model.backends = slices.DeleteFunc(b.model.backends, func(other *backend) bool { return other == b })
 		}
 		return ended
 	})
@@ -321,10 +321,10 @@ func (p *pod) sweep() bool {
 	return len(p.backends) > 0
 }
 
-// addBackend inserts s in order of pod ID.
-func (m *model) addBackend(s *backend) {
-	i, _ := slices.BinarySearchFunc(m.backends, s, func(a, b *backend) int {
-		return cmp.Compare(a.pod.id, b.pod.id)
+// addBackend inserts b in order of pod ID.
+func (m *model) addBackend(b *backend) {
+	i, _ := slices.BinarySearchFunc(m.backends, b, func(x, y *backend) int {
+		return cmp.Compare(x.pod.id, y.pod.id)
 	})
-	m.backends = slices.Insert(m.backends, i, s)
+	m.backends = slices.Insert(m.backends, i, b)
 }

@@ -12,9 +12,9 @@ import (
 const steadyUse regions.Permille = 690
 
 // proof returns what can be relied on of the pod's size.
-func (s *backend) proof(now time.Time, o *Options) capacity.Proof {
-	given, _ := s.given(now, o)
-	return s.estimator.Proof(given, s.size)
+func (b *backend) proof(now time.Time, o *Options) capacity.Proof {
+	given, _ := b.given(now, o)
+	return b.estimator.Proof(given, b.size)
 }
 
 // PodSize returns two means over a model's pods in rotation. fitting is how many requests an autoscaler should count
@@ -31,27 +31,27 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		return 0, 0
 	}
 	var load, limits, settings, full, shown, proven meanPerPod
-	for _, s := range m.backends {
-		if !s.state().Takes() {
+	for _, b := range m.backends {
+		if !b.state().Takes() {
 			continue
 		}
-		load.add(s, s.inFlight+s.reportedByPeers(p.ticked))
+		load.add(b, b.inFlight+b.reportedByPeers(p.ticked))
 		// A pod that has had the time to prove its load is filling if it holds more than twice its proof.
-		if hasHadTime := s.served > uint64(s.inFlight); hasHadTime || s.size.Basis != capacity.Guessed || s.pod.small {
-			limits.add(s, s.slots)
+		if hasHadTime := b.served > uint64(b.inFlight); hasHadTime || b.size.Basis != capacity.Guessed || b.pod.small {
+			limits.add(b, b.slots)
 		}
-		if s.configured > 0 {
-			settings.add(s, s.configured)
+		if b.configured > 0 {
+			settings.add(b, b.configured)
 		}
-		proof := s.proof(p.ticked, &p.options)
+		proof := b.proof(p.ticked, &p.options)
 		if proof.Running > 0 {
-			proven.add(s, proof.Running)
+			proven.add(b, proof.Running)
 		}
 		if proof.Full {
-			full.add(s, proof.Running)
+			full.add(b, proof.Running)
 		}
-		if s.estimator.Shown().Full {
-			shown.add(s, proof.Running)
+		if b.estimator.Shown().Full {
+			shown.add(b, proof.Running)
 		}
 	}
 	if load.pods == 0 {
@@ -81,9 +81,9 @@ type meanPerPod struct {
 	pods int // in thousandths
 }
 
-func (m *meanPerPod) add(s *backend, count int) {
+func (m *meanPerPod) add(b *backend, count int) {
 	m.sum += regions.Slots(count)
-	m.pods += s.workers.scale(1000)
+	m.pods += b.workers.scale(1000)
 }
 
 func (m *meanPerPod) mean() regions.MilliSlots {

@@ -171,8 +171,8 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 // gets requests only when no other pod has a free slot.
 func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool) {
 	p.mu.Lock()
-	if s := p.backendLocked(id, name); s != nil {
-		s.suspect = suspect
+	if b := p.backendLocked(id, name); b != nil {
+		b.suspect = suspect
 	}
 	p.mu.Unlock()
 	if !suspect {

@@ -26,58 +26,58 @@ type refused struct {
 
 // recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it held. If it held
 // none, the refusal has another cause than their number, and only a pause follows.
-func (s *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
-	others := slices.DeleteFunc(s.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
+func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
+	others := slices.DeleteFunc(b.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
 	others = others[max(0, len(others)-sender.Few):]
 	own := refused{by: by, at: now, held: held, alone: true}
-	if len(others) >= sender.Doubted(s.model.senders.Since(now.Add(-evidenceFor))) {
+	if len(others) >= sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor))) {
 		agreed := own.held // the load at which all these senders were refused
 		for _, r := range others {
 			agreed = max(agreed, r.held)
 		}
 		own.alone = own.held < agreed
 		if agreed > 0 {
-			s.estimator.Refusals = s.estimator.Refusals.Refused(agreed, now)
-			s.updateSlots(now, o)
+			b.estimator.Refusals = b.estimator.Refusals.Refused(agreed, now)
+			b.updateSlots(now, o)
 		}
 	}
 	if !own.alone {
-		s.fullUntil = now.Add(refusalPause)
+		b.fullUntil = now.Add(refusalPause)
 	} else if own.held > 0 {
 		own.limit = own.limit.Refused(own.held, now)
 	}
-	s.refusesIdle = own.held == 0
-	s.refused = slices.Concat(others, []refused{own})
+	b.refusesIdle = own.held == 0
+	b.refused = slices.Concat(others, []refused{own})
 }
 
 // limits reports whether the pod may have less room for the sender of r than for the others.
-func (s *backend) limits(r refused) bool {
-	mayBePaused := r.alone && s.refusesIdle
-	return mayBePaused || r.limit.Slots(s.size.Admits) < s.size.Admits
+func (b *backend) limits(r refused) bool {
+	mayBePaused := r.alone && b.refusesIdle
+	return mayBePaused || r.limit.Slots(b.size.Admits) < b.size.Admits
 }
 
 // limitsSender reports whether the pod limits any sender.
-func (s *backend) limitsSender() bool { return slices.ContainsFunc(s.refused, s.limits) }
+func (b *backend) limitsSender() bool { return slices.ContainsFunc(b.refused, b.limits) }
 
 // refuses reports whether the pod has no room for one sender in particular.
-func (s *backend) refuses(now time.Time, by sender.ID) bool {
-	for _, r := range s.refused {
-		if r.by == by && s.limits(r) {
-			paused := s.refusesIdle && now.Sub(r.at) < refusalPause
-			return paused || s.load(now) >= r.limit.Slots(s.size.Admits)
+func (b *backend) refuses(now time.Time, by sender.ID) bool {
+	for _, r := range b.refused {
+		if r.by == by && b.limits(r) {
+			paused := b.refusesIdle && now.Sub(r.at) < refusalPause
+			return paused || b.load(now) >= r.limit.Slots(b.size.Admits)
 		}
 	}
 	return false
 }
 
 // recoverFromRefusal gradually undoes recordRefusal.
-func (s *backend) recoverFromRefusal(now time.Time) {
-	if len(s.refused) == 0 {
+func (b *backend) recoverFromRefusal(now time.Time) {
+	if len(b.refused) == 0 {
 		return
 	}
-	s.refusesIdle = s.refusesIdle && now.Sub(s.refused[len(s.refused)-1].at) < refusalPause+evidenceFor
-	for i, r := range s.refused {
-		s.refused[i].limit, _ = r.limit.Recover(s.load(now), now)
+	b.refusesIdle = b.refusesIdle && now.Sub(b.refused[len(b.refused)-1].at) < refusalPause+evidenceFor
+	for i, r := range b.refused {
+		b.refused[i].limit, _ = r.limit.Recover(b.load(now), now)
 	}
-	s.estimator.Refusals, _ = s.estimator.Refusals.Recover(s.load(now), now)
+	b.estimator.Refusals, _ = b.estimator.Refusals.Recover(b.load(now), now)
 }

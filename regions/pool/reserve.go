@@ -84,20 +84,20 @@ func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
 	return now.Before(r.until) || now.Before(r.peerUntil)
 }
 
-// isReservedLocked reports whether the free slots of s are kept from a request. An agent's only low request may take
+// isReservedLocked reports whether the free slots of b are kept from a request. An agent's only low request may take
 // any slot, so that a job never starves.
-func (p *Pool) isReservedLocked(now time.Time, s *backend, req *regions.Request) bool {
+func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request) bool {
 	if !p.restrainsLocked(now, req) {
 		return false
 	}
 	r := p.reserves[req.Model]
-	return r.lowInFlight > 0 && s.load(now)+s.unreportedByPeers(now) >= p.lowLimitLocked(now, s)
+	return r.lowInFlight > 0 && b.load(now)+b.unreportedByPeers(now) >= p.lowLimitLocked(now, b)
 }
 
-// lowLimitLocked returns the load at which s gets no more low requests.
-func (p *Pool) lowLimitLocked(now time.Time, s *backend) int {
-	given, _ := s.given(now, &p.options)
-	return max(1, s.estimator.Share(now, given, s.size, p.currentLowShare())*s.open()/s.slots)
+// lowLimitLocked returns the load at which b gets no more low requests.
+func (p *Pool) lowLimitLocked(now time.Time, b *backend) int {
+	given, _ := b.given(now, &p.options)
+	return max(1, b.estimator.Share(now, given, b.size, p.currentLowShare())*b.open()/b.slots)
 }
 
 // countLow adjusts the number of slots that low requests hold, if the lease is for one.

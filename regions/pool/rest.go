@@ -23,12 +23,12 @@ const (
 )
 
 // room returns what the backend adds to its pod's capacity if it leads its group.
-func (s *backend) room() regions.MilliSlots {
-	open := s.open()
+func (b *backend) room() regions.MilliSlots {
+	open := b.open()
 	if open == 0 {
 		return 0
 	}
-	return s.weight(open)
+	return b.weight(open)
 }
 
 func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
@@ -36,8 +36,8 @@ func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
 // eachAwake yields the pod's backends that do not rest.
 func (p *pod) eachAwake(yield func(*backend) bool) {
 	for _, g := range p.awake {
-		for _, s := range g.awake {
-			if !yield(s) {
+		for _, b := range g.awake {
+			if !yield(b) {
 				return
 			}
 		}
@@ -45,23 +45,23 @@ func (p *pod) eachAwake(yield func(*backend) bool) {
 }
 
 // isQuiet reports whether the backend has no work, and no state that needs frequent ticks.
-func (s *backend) isQuiet(now time.Time) bool {
-	st, h := &s.stall, &s.model.health
-	hasWork := !s.idle() || s.reportedByPeers(now) > 0 || now.Sub(s.wanted) < wantedFor
-	hasOutput := st.fresh || st.progress.marked.Load() || s.delivering
-	isWatched := st.isSilent() || h.silent || h.breaker.open || s.outlier.Pod() == regions.PodEjected
-	return s.listed && !hasWork && !hasOutput && !isWatched
+func (b *backend) isQuiet(now time.Time) bool {
+	st, h := &b.stall, &b.model.health
+	hasWork := !b.idle() || b.reportedByPeers(now) > 0 || now.Sub(b.wanted) < wantedFor
+	hasOutput := st.fresh || st.progress.marked.Load() || b.delivering
+	isWatched := st.isSilent() || h.silent || h.breaker.open || b.outlier.Pod() == regions.PodEjected
+	return b.listed && !hasWork && !hasOutput && !isWatched
 }
 
 // settle lets the pod's quiet backends rest.
 func (p *pod) settle(now time.Time) {
 	for _, g := range p.awake {
-		g.awake = slices.DeleteFunc(g.awake, func(s *backend) bool {
-			s.resting = s.isQuiet(now)
-			if s.resting && s.stall.delivered.After(p.restingDelivered) {
-				p.restingDelivered = s.stall.delivered
+		g.awake = slices.DeleteFunc(g.awake, func(b *backend) bool {
+			b.resting = b.isQuiet(now)
+			if b.resting && b.stall.delivered.After(p.restingDelivered) {
+				p.restingDelivered = b.stall.delivered
 			}
-			return s.resting
+			return b.resting
 		})
 	}
 	p.restIdleGroups(now)
@@ -83,20 +83,20 @@ func (p *pod) restIdleGroups(now time.Time) {
 }
 
 // wakeLocked ends the rest of a backend. Call it before giving the backend work, or changing its state.
-func (p *Pool) wakeLocked(s *backend) {
-	if s.resting {
-		s.wake()
-		p.wakeModelLocked(s.model)
+func (p *Pool) wakeLocked(b *backend) {
+	if b.resting {
+		b.wake()
+		p.wakeModelLocked(b.model)
 	}
 }
 
-func (s *backend) wake() {
-	g, p := s.group, s.pod
+func (b *backend) wake() {
+	g, p := b.group, b.pod
 	if !g.isAwake {
 		p.awake, p.restingRoom = append(p.awake, g), p.restingRoom-g.room
 		g.isAwake, g.room = true, 0
 	}
-	s.resting, g.awake = false, append(g.awake, s)
+	b.resting, g.awake = false, append(g.awake, b)
 }
 
 // wakeModelLocked has the next tick visit a model.
@@ -109,19 +109,19 @@ func (p *Pool) wakeModelLocked(m *model) {
 
 // wakeModelsLocked has the next tick visit the models of a pod's awake backends.
 func (p *Pool) wakeModelsLocked(of *pod) {
-	for s := range of.eachAwake {
-		p.wakeModelLocked(s.model)
+	for b := range of.eachAwake {
+		p.wakeModelLocked(b.model)
 	}
 }
 
 // wakeAll ends the rest of the pod's backends, but not that of their models.
 func (p *pod) wakeAll() {
 	p.awake, p.restingRoom = p.awake[:0], 0
-	for _, s := range p.backends {
-		s.group.isAwake, s.group.awake, s.group.room = false, s.group.awake[:0], 0
+	for _, b := range p.backends {
+		b.group.isAwake, b.group.awake, b.group.room = false, b.group.awake[:0], 0
 	}
-	for _, s := range p.backends {
-		s.wake()
+	for _, b := range p.backends {
+		b.wake()
 	}
 }
 
@@ -149,19 +149,19 @@ func (p *Pool) dueLocked(all bool) []*model {
 func (p *Pool) listAwakeLocked(visited []*model) {
 	p.awake = p.awake[:0] // it may be visited itself, which is never written ahead of where it is read
 	for _, m := range visited {
-		hasAwakeBackend := slices.ContainsFunc(m.backends, func(s *backend) bool { return !s.resting })
+		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.resting })
 		if m.awake = hasAwakeBackend || len(m.backends) == 0; m.awake {
 			p.awake = append(p.awake, m)
 		}
 	}
 }
 
-// waitingNames appends the names of the pod's other models that may be waiting for a slot, and then that of s. They begin
-// after s, so that models on one engine take turns.
-func (s *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
+// waitingNames appends the names of the pod's other models that may be waiting for a slot, and then that of b. They begin
+// after b, so that models on one engine take turns.
+func (b *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
 	first, before := len(names), 0
-	for other := range s.pod.eachAwake {
-		if other == s {
+	for other := range b.pod.eachAwake {
+		if other == b {
 			before = len(names) - first
 		} else if !other.wanted.IsZero() {
 			names = append(names, other.model.name)
@@ -171,5 +171,5 @@ func (s *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
 	slices.Reverse(others[:before]) // three reversals make a rotation
 	slices.Reverse(others[before:])
 	slices.Reverse(others)
-	return append(names, s.model.name)
+	return append(names, b.model.name)
 }

@@ -45,9 +45,9 @@ func (p *Pool) listProofs() (all []savedProof) {
 		if m.shownSize > 0 {
 			all = append(all, savedProof{Model: m.name, Running: int(m.shownSize / regions.Slots(1)), Full: true})
 		}
-		for _, s := range m.backends {
-			if proof := s.estimator.Shown(); proof.Running > 1 || proof.Full {
-				all = append(all, savedProof{m.name, s.pod.id, s.provenFor.Version, s.provenFor.ConfigHash, proof.Running, proof.Full})
+		for _, b := range m.backends {
+			if proof := b.estimator.Shown(); proof.Running > 1 || proof.Full {
+				all = append(all, savedProof{m.name, b.pod.id, b.provenFor.Version, b.provenFor.ConfigHash, proof.Running, proof.Full})
 			}
 		}
 	}
@@ -83,25 +83,25 @@ func (p *Pool) applySavedLocked(now time.Time) {
 			m.podSlots = m.shownSize
 			return true
 		}
-		s := p.backendLocked(saved.Pod, saved.Model)
-		if s != nil {
-			s.provenFor = regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
-			s.estimator.Restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full})
-			s.updateSlots(now, &p.options)
+		b := p.backendLocked(saved.Pod, saved.Model)
+		if b != nil {
+			b.provenFor = regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
+			b.estimator.Restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full})
+			b.updateSlots(now, &p.options)
 		}
-		return s != nil
+		return b != nil
 	})
 }
 
 // checkProof drops what the pod has shown if it now has another version or configuration of the model.
-func (s *backend) checkProof(current regions.Fingerprint) {
+func (b *backend) checkProof(current regions.Fingerprint) {
 	var unknown regions.Fingerprint
 	if current == unknown {
 		return
 	}
-	if s.provenFor != unknown && s.provenFor != current {
-		s.forgetSize()
-		s.model.shownSize, s.model.guess = 0, 0
+	if b.provenFor != unknown && b.provenFor != current {
+		b.forgetSize()
+		b.model.shownSize, b.model.guess = 0, 0
 	}
-	s.provenFor = current
+	b.provenFor = current
 }

@@ -55,16 +55,16 @@ const anyPod = 1 << 63
 
 // unseenBytes records the request's prompt, and returns how much of it the pod has not cached. It returns 0 if that
 // is in doubt: the prompt began like one that went to another pod, and another agent may have sent it here too.
-func (s *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
+func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
 	if len(req.Blocks) == 0 {
 		return max(1, req.PromptBytes)
 	}
-	m := s.model
+	m := b.model
 	if m.seen.table == nil {
 		m.seen = tables.next()
 	}
 	// A pod that has left rotation has probably lost its cache.
-	here := max(1, req.PromptBytes-m.seen.record(uint64(s.outages)<<32|uint64(s.pod.draw), req.Blocks))
+	here := max(1, req.PromptBytes-m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks))
 	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
 	if 2*here > 3*anywhere {
 		return 0

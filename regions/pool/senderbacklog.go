@@ -20,40 +20,40 @@ type senderBacklog struct {
 }
 
 // limitBackloggedSenders applies a report of the pod's engine.
-func (s *backend) limitBackloggedSenders(now time.Time, f *regions.Facts, o *Options) {
-	b := &s.senderBacklog
-	streams := s.streamLoadOf(now, func(*Lease) bool { return true })
+func (b *backend) limitBackloggedSenders(now time.Time, f *regions.Facts, o *Options) {
+	backlog := &b.senderBacklog
+	streams := b.streamLoadOf(now, func(*Lease) bool { return true })
 	// Requests that an engine is still preparing, as while it downloads an image, are in none of its gauges.
 	countAsRunning := f.Active > streams.Running+streams.Waiting/2
-	if !countAsRunning || s.compareQueue(now, streams, f.Waiting, o) != queueHidden {
-		if now.Sub(b.limited) > hiddenFor { // the short queue of a limited sender is not overdue at every report
-			*b = senderBacklog{}
+	if !countAsRunning || b.compareQueue(now, streams, f.Waiting, o) != queueHidden {
+		if now.Sub(backlog.limited) > hiddenFor { // the short queue of a limited sender is not overdue at every report
+			*backlog = senderBacklog{}
 		}
 		return
 	}
-	if b.since.IsZero() {
-		b.since = now
+	if backlog.since.IsZero() {
+		backlog.since = now
 	}
-	b.running = max(b.running, streams.Running)
-	if now.Sub(b.since) < hiddenFor {
+	backlog.running = max(backlog.running, streams.Running)
+	if now.Sub(backlog.since) < hiddenFor {
 		return
 	}
-	if isAlone := s.model.senders.Since(now.Add(-evidenceFor)) <= 1; isAlone {
-		s.doubt.hiddenSince = b.since // what the sender has met now counts for the pod
+	if isAlone := b.model.senders.Since(now.Add(-evidenceFor)) <= 1; isAlone {
+		b.doubt.hiddenSince = backlog.since // what the sender has met now counts for the pod
 		return
 	}
-	keepsQueueVisible := b.running + max(minOverdue, b.running/2)
-	if atypical := s.model.speed.atypical; len(atypical) > 0 {
-		b.senders = atypical
+	keepsQueueVisible := backlog.running + max(minOverdue, backlog.running/2)
+	if atypical := b.model.speed.atypical; len(atypical) > 0 {
+		backlog.senders = atypical
 	}
-	for _, by := range b.senders {
-		if s.overdueOf(now, by) >= minOverdue {
-			s.recordRefusal(now, by, keepsQueueVisible, o)
-			b.limited = now
+	for _, by := range backlog.senders {
+		if b.overdueOf(now, by) >= minOverdue {
+			b.recordRefusal(now, by, keepsQueueVisible, o)
+			backlog.limited = now
 		}
 	}
 }
 
-func (s *backend) overdueOf(now time.Time, by sender.ID) int {
-	return s.streamLoadOf(now, func(l *Lease) bool { return l.by == by }).Waiting
+func (b *backend) overdueOf(now time.Time, by sender.ID) int {
+	return b.streamLoadOf(now, func(l *Lease) bool { return l.by == by }).Waiting
 }

@@ -27,7 +27,7 @@ func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backe
 			slices.Values(m.backends)(yield)
 		}
 		for _, id := range pods {
-			if s := p.backendLocked(id, m.name); s != nil && !yield(s) {
+			if b := p.backendLocked(id, m.name); b != nil && !yield(b) {
 				return
 			}
 		}
@@ -63,29 +63,29 @@ func (m *model) maySample(req *regions.Request) bool {
 func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 	p.shortlist = p.shortlist[:0]
 	for _, holder := range p.hints.Holders {
-		if s := p.holders[holder].backend(m.name); s.allowed(req) {
-			p.shortlist = append(p.shortlist, s)
+		if b := p.holders[holder].backend(m.name); b.allowed(req) {
+			p.shortlist = append(p.shortlist, b)
 		}
 	}
 	return p.shortlist
 }
 
-// allowed reports whether s is not nil, and among the request's pods.
-func (s *backend) allowed(req *regions.Request) bool {
-	return s != nil && (req.Pods == nil || slices.Contains(req.Pods, s.pod.id))
+// allowed reports whether b is not nil, and among the request's pods.
+func (b *backend) allowed(req *regions.Request) bool {
+	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
 }
 
 // sampleLocked returns random backends that the request is allowed to use, plus those that have its prompt
 // cached or a connection for it. The result is valid like that of allowedLocked.
 func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
 	p.shortlist = p.hintedLocked(m, req)
-	add := func(s *backend) {
-		if s != nil && !slices.Contains(p.shortlist, s) {
-			p.shortlist = append(p.shortlist, s)
+	add := func(b *backend) {
+		if b != nil && !slices.Contains(p.shortlist, b) {
+			p.shortlist = append(p.shortlist, b)
 		}
 	}
-	if s := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && s.allowed(req) {
-		add(s)
+	if b := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && b.allowed(req) {
+		add(b)
 	}
 	for range sampleSize {
 		if req.Pods == nil {
@@ -109,18 +109,18 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
 
 // matchLocked returns what a pod was sent of the request's prompt since its cache was last empty.
-func (p *Pool) matchLocked(now time.Time, s *backend, req *regions.Request) kvcache.Match {
-	maxAge := now.Sub(s.cache.emptied)
-	if len(s.model.backends) <= scanLimit {
-		return kvcache.Within(maxAge, p.options.Prefixes.Find(now, string(s.pod.id), req))
+func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvcache.Match {
+	maxAge := now.Sub(b.cache.emptied)
+	if len(b.model.backends) <= scanLimit {
+		return kvcache.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
 	}
-	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(s.pod.id), req, &p.hints))
+	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
 }
 
 // recordHintsLocked records where a prompt went. It begins well before the pool needs the hints, so that
 // conversations keep their pods while it grows.
-func (p *Pool) recordHintsLocked(now time.Time, s *backend, req *regions.Request) {
-	if len(s.model.backends) > scanLimit/2 {
-		p.options.Prefixes.AddHints(now, kvcache.HolderOf(string(s.pod.id)), req)
+func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
+	if len(b.model.backends) > scanLimit/2 {
+		p.options.Prefixes.AddHints(now, kvcache.HolderOf(string(b.pod.id)), req)
 	}
 }

@@ -100,9 +100,9 @@ func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
 
 // sampleLateStreams takes the wait of streams whose first token is late as a sample.
 func (m *model) sampleLateStreams(now time.Time) {
-	for _, s := range m.backends {
-		for _, l := range s.starting {
-			if waited := now.Sub(l.claimedAt); !s.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.work)) {
+	for _, b := range m.backends {
+		for _, l := range b.starting {
+			if waited := now.Sub(l.claimedAt); !b.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.work)) {
 				l.sampleSpeed(now, regions.MicrosOf(waited))
 			}
 		}

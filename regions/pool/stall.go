@@ -87,95 +87,95 @@ func (p *Progress) Mark() {
 }
 
 // recordStart records that the pod began a response.
-func (s *backend) recordStart(now time.Time) {
-	s.stall.progress.Mark()
-	s.model.health.newStalls = 0
-	s.model.health.lastStart = now
+func (b *backend) recordStart(now time.Time) {
+	b.stall.progress.Mark()
+	b.model.health.newStalls = 0
+	b.model.health.lastStart = now
 }
 
 // expectPrompt extends the silence that is normal for the pod by the time that it needs for more prompt bytes.
-func (s *backend) expectPrompt(now time.Time, bytes int) {
-	if s.stall.silent >= suspectSilence {
+func (b *backend) expectPrompt(now time.Time, bytes int) {
+	if b.stall.silent >= suspectSilence {
 		return
 	}
-	s.stall.largestPrompt = max(s.stall.largestPrompt, bytes)
-	needs := s.model.firstTokenDue(bytes)
+	b.stall.largestPrompt = max(b.stall.largestPrompt, bytes)
+	needs := b.model.firstTokenDue(bytes)
 	if needs == 0 {
 		needs = time.Duration(bytes) * (time.Second / assumedPrefill)
 	}
-	if until := now.Add(needs); until.After(s.stall.readingUntil) {
-		s.stall.readingUntil = until
+	if until := now.Add(needs); until.After(b.stall.readingUntil) {
+		b.stall.readingUntil = until
 	}
 }
 
 // sampleOutput notes whether the pod has sent output since the last call.
-func (s *backend) sampleOutput(now time.Time) {
-	st := &s.stall
+func (b *backend) sampleOutput(now time.Time) {
+	st := &b.stall
 	if st.progress.marked.Load() && st.progress.marked.Swap(false) {
 		st.delivered, st.fresh = now, true
 	}
-	s.delivering = !s.probed.Pass() && s.probed.Delivering(st.delivered, now)
+	b.delivering = !b.probed.Pass() && b.probed.Delivering(st.delivered, now)
 }
 
 // watchProgress updates the pod's silence after some time has passed.
-func (s *backend) watchProgress(now time.Time, passed time.Duration) {
-	s.sampleOutput(now)
-	st := &s.stall
-	if st.fresh && s.inFlight == s.streaming {
+func (b *backend) watchProgress(now time.Time, passed time.Duration) {
+	b.sampleOutput(now)
+	st := &b.stall
+	if st.fresh && b.inFlight == b.streaming {
 		st.largestPrompt = 0
 	}
 	switch {
-	case st.fresh, !s.responsive():
-		s.endSilence()
+	case st.fresh, !b.responsive():
+		b.endSilence()
 		st.lastOutput, st.fresh = now, false
-	case s.inFlight > 0:
+	case b.inFlight > 0:
 		st.silent += passed
 	}
 	if st.silent <= passed { // a stall itself lowers the estimate of the slots
-		st.slots = s.slots
+		st.slots = b.slots
 		if !st.stalled {
-			st.limit, st.proof = s.estimator.Queue, s.estimator.Shown()
+			st.limit, st.proof = b.estimator.Queue, b.estimator.Shown()
 		}
-		st.halted = s.streaming > 0
+		st.halted = b.streaming > 0
 	}
 	st.hung = st.hung && st.stalled
-	st.frozen = st.stalled && s.counterStandsStill(now)
+	st.frozen = st.stalled && b.counterStandsStill(now)
 	st.failing = st.stalled && (st.failing || st.frozen || now.Sub(st.stalledAt) >= hopelessAfter)
 	if st.silent < suspectSilence {
-		st.wasFull = s.inFlight >= st.slots || s.inFlight > 0 && s.mayBeFull()
+		st.wasFull = b.inFlight >= st.slots || b.inFlight > 0 && b.mayBeFull()
 	}
 }
 
 // endSilence clears the suspicion of a stall. The queue that a stall has caused says nothing about the pod's size.
-func (s *backend) endSilence() {
-	if s.stall.stalled {
-		s.estimator.Queue = s.stall.limit
-		s.estimator.Restore(s.stall.stalledAt, s.stall.proof)
+func (b *backend) endSilence() {
+	if b.stall.stalled {
+		b.estimator.Queue = b.stall.limit
+		b.estimator.Restore(b.stall.stalledAt, b.stall.proof)
 	}
-	s.stall.silent, s.stall.stalled = 0, false
+	b.stall.silent, b.stall.stalled = 0, false
 }
 
 // counterStandsStill reports whether the engine's progress counter has long stood still, although it has no prompt to
 // read: all that it is known to hold are streams that have had output.
-func (s *backend) counterStandsStill(now time.Time) bool {
-	return s.countsTokens(now) && s.stall.silent >= evict.LongSilence && s.streaming > 0 && s.streaming >= max(s.load(now), s.facts.Open)
+func (b *backend) counterStandsStill(now time.Time) bool {
+	return b.countsTokens(now) && b.stall.silent >= evict.LongSilence && b.streaming > 0 && b.streaming >= max(b.load(now), b.facts.Open)
 }
 
 // countsTokens reports whether the engine has a progress counter, and the reading of it is current.
-func (s *backend) countsTokens(now time.Time) bool {
-	return s.facts.Generated > 0 && now.Sub(s.facts.At) < counterLasts
+func (b *backend) countsTokens(now time.Time) bool {
+	return b.facts.Generated > 0 && now.Sub(b.facts.At) < counterLasts
 }
 
 // seemsHung reports whether a pod that has just missed a canary has no work that could explain its long stall.
-func (s *backend) seemsHung(now time.Time, c Canary) bool {
-	stalledFor := now.Sub(s.stall.stalledAt)
+func (b *backend) seemsHung(now time.Time, c Canary) bool {
+	stalledFor := now.Sub(b.stall.stalledAt)
 	switch {
-	case !s.stall.stalled, stalledFor < hungAfter:
+	case !b.stall.stalled, stalledFor < hungAfter:
 		return false
-	case s.countsTokens(now):
-		return c.held == 0 || stalledFor >= s.model.longestReading(s.stall.largestPrompt)
+	case b.countsTokens(now):
+		return c.held == 0 || stalledFor >= b.model.longestReading(b.stall.largestPrompt)
 	default:
-		return c.held == 0 && s.load(now) == 0
+		return c.held == 0 && b.load(now) == 0
 	}
 }
 
@@ -191,37 +191,37 @@ func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 		return nil
 	}
 	var silent []regions.PodID
-	for _, s := range m.backends {
+	for _, b := range m.backends {
 		// The response that frees a slot is output too, although no tick has seen it yet.
-		if st := &s.stall; st.isSilent() && !st.fresh && !st.progress.marked.Load() {
-			silent = append(silent, s.pod.id)
+		if st := &b.stall; st.isSilent() && !st.fresh && !st.progress.marked.Load() {
+			silent = append(silent, b.pod.id)
 		}
 	}
 	return silent
 }
 
 // mayBeBusy reports whether the pod gets no requests only because it sends nothing.
-func (s *backend) mayBeBusy() bool {
-	isSilent := s.stall.stalled && !s.stall.failing || s.probed.Finding == verdict.Unanswered
-	return isSilent && s.listed && !s.terminating && s.outlier.Pod().Takes()
+func (b *backend) mayBeBusy() bool {
+	isSilent := b.stall.stalled && !b.stall.failing || b.probed.Finding == verdict.Unanswered
+	return isSilent && b.listed && !b.terminating && b.outlier.Pod().Takes()
 }
 
 // Condition describes the lease's pod, for deciding whether the request should stay.
 func (l *Lease) Condition(now time.Time) evict.Destination {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	s := l.backend
-	passes := s.probed.Pass() && !s.suspect
-	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(s.stall.delivered) >= time.Second}
-	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(s.stall.delivered)) >= suspectSilence
-	at.Silence, at.Hung = s.stall.silent, s.stall.hung
-	switch isSilent := s.stall.isSilent(); {
-	case s.stall.frozen:
+	b := l.backend
+	passes := b.probed.Pass() && !b.suspect
+	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(b.stall.delivered) >= time.Second}
+	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(b.stall.delivered)) >= suspectSilence
+	at.Silence, at.Hung = b.stall.silent, b.stall.hung
+	switch isSilent := b.stall.isSilent(); {
+	case b.stall.frozen:
 		at.Health = evict.Frozen
-	case s.probed.Fail() && !s.delivering:
-		at.Health, at.Widespread = evict.Unanswering, slices.ContainsFunc(s.model.backends, s.pausedWith)
-		at.Redundant = s.model.hasTwoInRotation()
-	case isSilent && s.stall.halted:
+	case b.probed.Fail() && !b.delivering:
+		at.Health, at.Widespread = evict.Unanswering, slices.ContainsFunc(b.model.backends, b.pausedWith)
+		at.Redundant = b.model.hasTwoInRotation()
+	case isSilent && b.stall.halted:
 		at.Health = evict.Halted
 	case isSilent:
 		at.Health = evict.Silent
@@ -238,58 +238,58 @@ func (l *Lease) mayBeRead(now time.Time) bool {
 }
 
 // pausedWith reports whether another pod has stopped answering at about the same time, and no prompt explains that.
-func (s *backend) pausedWith(other *backend) bool {
-	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(s.probed.Since).Abs() < suspectSilence
-	return other != s && together && other.inFlight == other.streaming
+func (b *backend) pausedWith(other *backend) bool {
+	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(b.probed.Since).Abs() < suspectSilence
+	return other != b && together && other.inFlight == other.streaming
 }
 
 func (m *model) hasTwoInRotation() bool {
-	inRotation := func(s *backend) bool { return s.open() > 0 }
+	inRotation := func(b *backend) bool { return b.open() > 0 }
 	first := slices.IndexFunc(m.backends, inRotation)
 	return slices.ContainsFunc(m.backends[first+1:], inRotation)
 }
 
 // mayBeFull reports whether the pod's requests may take all its real slots. Its own are only an estimate, no pod has been
 // seen to run more, and no token counter would show that it works.
-func (s *backend) mayBeFull() bool {
-	return s.source == regions.SlotsLearned && s.facts.Generated <= 0 && s.inFlight >= s.model.parallel
+func (b *backend) mayBeFull() bool {
+	return b.source == regions.SlotsLearned && b.facts.Generated <= 0 && b.inFlight >= b.model.parallel
 }
 
 // recordOvertaking records that the pod has responded to a request that was sent when it held some others, and had ended
 // a given number. Engines start requests in order, so it ran beside those that are left.
-func (s *backend) recordOvertaking(held int, ended uint64) {
-	s.model.parallel = max(s.model.parallel, 1+held-int(s.ended-ended))
+func (b *backend) recordOvertaking(held int, ended uint64) {
+	b.model.parallel = max(b.model.parallel, 1+held-int(b.ended-ended))
 }
 
 // overdue reports whether the pod's silence has outlasted even a response that is not streamed.
-func (s *backend) overdue() bool {
-	usual := s.model.residence.Value().Duration()
-	if usual == 0 || s.inFlight < fewRequests && !s.awaitsTokens() {
-		return s.stall.silent >= max(longSilence, longFactor*usual)
+func (b *backend) overdue() bool {
+	usual := b.model.residence.Value().Duration()
+	if usual == 0 || b.inFlight < fewRequests && !b.awaitsTokens() {
+		return b.stall.silent >= max(longSilence, longFactor*usual)
 	}
 	// The more requests are running, the sooner one of them should end.
-	return s.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, s.inFlight)))
+	return b.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, b.inFlight)))
 }
 
 // awaitsTokens reports whether the pod's silence concerns streams, which a healthy pod does not leave silent.
-func (s *backend) awaitsTokens() bool { return s.streaming > 0 || len(s.starting) == s.inFlight }
+func (b *backend) awaitsTokens() bool { return b.streaming > 0 || len(b.starting) == b.inFlight }
 
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
 // prompts, or all slots taken by responses that are not streamed.
-func (s *backend) explainsSilence(now time.Time) bool {
-	fullOfUnstreamed := s.stall.wasFull && !s.stall.halted && !s.awaitsTokens() && !s.overdue()
-	return fullOfUnstreamed || now.Before(s.stall.readingUntil)
+func (b *backend) explainsSilence(now time.Time) bool {
+	fullOfUnstreamed := b.stall.wasFull && !b.stall.halted && !b.awaitsTokens() && !b.overdue()
+	return fullOfUnstreamed || now.Before(b.stall.readingUntil)
 }
 
 // markStalled records that the pod has probably stalled.
-func (p *Pool) markStalled(now time.Time, s *backend) {
-	if s.stall.stalled {
+func (p *Pool) markStalled(now time.Time, b *backend) {
+	if b.stall.stalled {
 		return
 	}
-	s.stall.stalled, s.stall.stalledAt = true, now
-	s.model.health.stalledPods++
-	s.model.health.newStalls++
-	s.model.health.stallSeen = now
+	b.stall.stalled, b.stall.stalledAt = true, now
+	b.model.health.stalledPods++
+	b.model.health.newStalls++
+	b.model.health.stallSeen = now
 	p.notify()
 }
 
@@ -308,10 +308,10 @@ func (p *Pool) Stalls() []Stall {
 	defer p.mu.Unlock()
 	var out []Stall
 	for _, m := range p.sortedModelsLocked() {
-		for _, s := range m.backends {
-			if s.stall.stalled && s.inFlight > 0 {
+		for _, b := range m.backends {
+			if b.stall.stalled && b.inFlight > 0 {
 				others := slices.ContainsFunc(m.backends, func(o *backend) bool { return o.open() > 0 && !o.stall.stalled })
-				out = append(out, Stall{regions.Seat{Pod: s.pod.id, Model: m.name}, others, s.stall.silent})
+				out = append(out, Stall{regions.Seat{Pod: b.pod.id, Model: m.name}, others, b.stall.silent})
 			}
 		}
 	}

@@ -40,27 +40,27 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
 		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.service.value, Arrivals: m.arrivals, Completions: m.completions,
 	}
-	for _, s := range m.backends {
-		switch v := s.judge(false); {
+	for _, b := range m.backends {
+		switch v := b.judge(false); {
 		case v.Fenced && v.Kind == verdict.Failing:
 			out.Pods.Ejected++
 		case v.Fenced:
 			count(&out.Pods, v.State, 1)
 		default:
-			count(&out.Pods, v.State, uint16(s.workers.scale(1)))
-			out.Slots += regions.Slots(max(min(1, s.open()), s.open()-s.sharedLoad(now)))
-			if s.open() > 0 {
-				proof := s.proof(now, o)
+			count(&out.Pods, v.State, uint16(b.workers.scale(1)))
+			out.Slots += regions.Slots(max(min(1, b.open()), b.open()-b.sharedLoad(now)))
+			if b.open() > 0 {
+				proof := b.proof(now, o)
 				out.Proven += regions.Slots(proof.Running)
 				out.Unproven = out.Unproven || !proof.Full
 			}
 		}
-		out.InFlight += uint32(s.inFlight)
-		if s.sharedLoad(now) > 0 {
+		out.InFlight += uint32(b.inFlight)
+		if b.sharedLoad(now) > 0 {
 			out.SlotsSource = regions.SlotsLearned // they move with the load of the engine's other models
 		}
-		if s.listed {
-			out.SlotsSource = max(out.SlotsSource, s.source)
+		if b.listed {
+			out.SlotsSource = max(out.SlotsSource, b.source)
 		}
 	}
 	out.Proven = min(out.Proven, out.Slots)
@@ -84,12 +84,12 @@ func expectedWait(m *regions.ModelStatus) regions.Micros {
 func (m *model) fingerprint() regions.Fingerprint {
 	var all regions.Fingerprint
 	first := true
-	for _, s := range m.backends {
+	for _, b := range m.backends {
 		switch {
-		case !s.state().Takes():
+		case !b.state().Takes():
 		case first:
-			all, first = s.facts.Fingerprint, false
-		case s.facts.Fingerprint != all:
+			all, first = b.facts.Fingerprint, false
+		case b.facts.Fingerprint != all:
 			return regions.Fingerprint{}
 		}
 	}
@@ -116,14 +116,14 @@ func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
 // and bytes. It is not cryptographic.
 func (m *model) id() uint64 {
 	h := fnv.New64a()
-	for _, s := range m.backends {
-		if s.listed {
-			id := s.pod.id
+	for _, b := range m.backends {
+		if b.listed {
+			id := b.pod.id
 			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // never fails
 			_, _ = h.Write([]byte(id))
 		}
-		if s.listed && s.workers != nil && len(s.workers.IDs) > 0 { // a router's models may have workers of their own
-			_, _ = h.Write([]byte(s.workers.IDs[0]))
+		if b.listed && b.workers != nil && len(b.workers.IDs) > 0 { // a router's models may have workers of their own
+			_, _ = h.Write([]byte(b.workers.IDs[0]))
 		}
 	}
 	return h.Sum64()
@@ -160,7 +160,7 @@ func (p *Pool) Takes(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m != nil && slices.ContainsFunc(m.backends, func(s *backend) bool { return s.open() > 0 })
+	return m != nil && slices.ContainsFunc(m.backends, func(b *backend) bool { return b.open() > 0 })
 }
 
 // Pods lists every pod and model, including draining ones, sorted by pod and
@@ -170,12 +170,12 @@ func (p *Pool) Pods() []PodInfo {
 	defer p.mu.Unlock()
 	out := slices.Grow([]PodInfo(nil), max(len(p.pods), len(p.models)))
 	for _, m := range p.sortedModelsLocked() {
-		for _, s := range m.backends {
-			out = append(out, s.info(p.ticked, &p.options))
+		for _, b := range m.backends {
+			out = append(out, b.info(p.ticked, &p.options))
 		}
 	}
 	if len(p.models) > 1 && len(p.pods)+len(p.leaving) > 1 { // models are in order, and so are the backends of each
-		slices.SortStableFunc(out, func(a, b PodInfo) int { return compareBackends(a.ID, b.ID, a.Model, b.Model) })
+		slices.SortStableFunc(out, func(x, y PodInfo) int { return compareBackends(x.ID, y.ID, x.Model, y.Model) })
 	}
 	return out
 }
@@ -184,26 +184,26 @@ func (p *Pool) Pods() []PodInfo {
 func (p *Pool) Pod(id regions.PodID, name regions.ModelName) (_ PodInfo, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.backendLocked(id, name)
-	if s == nil {
+	b := p.backendLocked(id, name)
+	if b == nil {
 		return PodInfo{}, false
 	}
-	return s.info(p.ticked, &p.options), true
+	return b.info(p.ticked, &p.options), true
 }
 
-func (s *backend) info(now time.Time, o *Options) PodInfo {
-	v := s.verdict(now)
+func (b *backend) info(now time.Time, o *Options) PodInfo {
+	v := b.verdict(now)
 	info := PodInfo{
-		ID: s.pod.id, Model: s.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
-		InFlight: s.inFlight, Slots: s.slots, Source: s.source, Served: s.served, Failed: s.failed,
+		ID: b.pod.id, Model: b.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
+		InFlight: b.inFlight, Slots: b.slots, Source: b.source, Served: b.served, Failed: b.failed,
 	}
-	proof := s.proof(now, o)
+	proof := b.proof(now, o)
 	info.Proven, info.Unproven = proof.Running, !proof.Full
-	if s.workers != nil {
-		info.Workers = s.workers.Count
+	if b.workers != nil {
+		info.Workers = b.workers.Count
 	}
 	if v.State == regions.PodEjected {
-		info.Until = s.outlier.Until()
+		info.Until = b.outlier.Until()
 	}
 	if v.Kind == verdict.Failing && v.State.Takes() {
 		info.State = regions.PodEjected // a stalled pod is only a last resort

@@ -52,12 +52,12 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 
 // measuredWait estimates the wait for output from the requests that the model has served.
 func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
-	s, m := l.backend, l.backend.model
-	missedCanary := s.stall.timedOut.After(s.stall.lastOutput)
+	b, m := l.backend, l.backend.model
+	missedCanary := b.stall.timedOut.After(b.stall.lastOutput)
 	reading := m.baseline.usualTTFT(prompt)
 	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
 	switch {
-	case s.countsTokens(now): // only a prompt stops the counter, however long the response is
+	case b.countsTokens(now): // only a prompt stops the counter, however long the response is
 		return cmp.Or(reading, min(whole, slowReading(prompt)))
 	case m.completions == 0, m.completions < fewRequests && !missedCanary:
 		return 0

@@ -9,47 +9,47 @@ import (
 )
 
 // evidence gathers what is known about the backend, except for its load.
-func (s *backend) evidence() verdict.Evidence {
+func (b *backend) evidence() verdict.Evidence {
 	return verdict.Evidence{
-		Removed: !s.listed, Terminating: s.terminating,
-		Finding: s.probed.Finding, Delivering: s.delivering,
-		Requests: s.outlier.Pod(), Ejection: s.why,
-		RefusesIdle: s.refusesIdle,
-		Stalled:     s.stall.stalled, StallProven: s.stall.failing || s.stall.hung,
-		AllStalled: s.stall.stalled && s.model.health.stalledPods >= s.model.health.takingPods,
+		Removed: !b.listed, Terminating: b.terminating,
+		Finding: b.probed.Finding, Delivering: b.delivering,
+		Requests: b.outlier.Pod(), Ejection: b.why,
+		RefusesIdle: b.refusesIdle,
+		Stalled:     b.stall.stalled, StallProven: b.stall.failing || b.stall.hung,
+		AllStalled: b.stall.stalled && b.model.health.stalledPods >= b.model.health.takingPods,
 	}
 }
 
 // judge returns the backend's verdict. noRoom only tells full from serving.
-func (s *backend) judge(noRoom bool) verdict.Verdict {
-	e := s.evidence()
+func (b *backend) judge(noRoom bool) verdict.Verdict {
+	e := b.evidence()
 	e.NoRoom = noRoom
 	return verdict.Of(&e)
 }
 
 // responsive reports whether the pod passes its health checks or is only too busy for them.
-func (s *backend) responsive() bool {
-	if s.probed.Pass() {
+func (b *backend) responsive() bool {
+	if b.probed.Pass() {
 		return true
 	}
-	e := s.evidence()
+	e := b.evidence()
 	return e.Responsive()
 }
 
 // state returns the backend's state according to its verdict.
-func (s *backend) state() regions.PodState {
-	if s.listed && verdict.Untroubled(s.terminating, s.probed.Finding) {
-		return s.outlier.Pod()
+func (b *backend) state() regions.PodState {
+	if b.listed && verdict.Untroubled(b.terminating, b.probed.Finding) {
+		return b.outlier.Pod()
 	}
-	return s.judge(false).State
+	return b.judge(false).State
 }
 
 // fenced reports whether the pod is in rotation only for requests that no other pod can serve.
-func (s *backend) fenced() bool { return s.stall.stalled && s.judge(false).Fenced }
+func (b *backend) fenced() bool { return b.stall.stalled && b.judge(false).Fenced }
 
 // verdict returns the backend's verdict, taking its load into account.
-func (s *backend) verdict(now time.Time) verdict.Verdict {
-	return s.judge(s.load(now) >= s.admits(s.open()) || now.Before(s.fullUntil))
+func (b *backend) verdict(now time.Time) verdict.Verdict {
+	return b.judge(b.load(now) >= b.admits(b.open()) || now.Before(b.fullUntil))
 }
 
 // Verdict returns the current verdict on the lease's pod. It may be called after [Lease.Done].
@@ -68,8 +68,8 @@ func (l *Lease) Lost() bool {
 }
 
 func (l *Lease) lost() bool {
-	s := l.backend
-	return s.probed.Down() || !l.slotless && s.wentDown.After(l.claimedAt)
+	b := l.backend
+	return b.probed.Down() || !l.slotless && b.wentDown.After(l.claimedAt)
 }
 
 // SetState applies a probe result and returns the previous effective state. For
@@ -100,14 +100,14 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 	defer p.notifyFree(name) // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.backendLocked(id, name)
-	if s == nil {
+	b := p.backendLocked(id, name)
+	if b == nil {
 		return regions.PodGone, false
 	}
-	p.wakeLocked(s)
-	before := s.judge(false)
-	restarted = s.applyChecks(now, c, &p.options)
-	if p.readmitExcessLocked(now, s.model) || s.judge(false) != before {
+	p.wakeLocked(b)
+	before := b.judge(false)
+	restarted = b.applyChecks(now, c, &p.options)
+	if p.readmitExcessLocked(now, b.model) || b.judge(false) != before {
 		p.notify()
 	}
 	return before.State, restarted
@@ -117,44 +117,44 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 //
 // Timeouts discard nothing, since the pod may only be busy. If it has delivered output by the time that it answers
 // again, it is the same process and carries on without a slow start.
-func (s *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
-	s.sampleOutput(now)
-	wasUp := s.outlier.Pod() != regions.PodGone
-	wasUnanswered := s.probed.Finding == verdict.Unanswered
-	survived := wasUp && wasUnanswered && s.stall.delivered.After(s.probed.Since)
-	s.probed = c
-	s.sampleOutput(now)
+func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
+	b.sampleOutput(now)
+	wasUp := b.outlier.Pod() != regions.PodGone
+	wasUnanswered := b.probed.Finding == verdict.Unanswered
+	survived := wasUp && wasUnanswered && b.stall.delivered.After(b.probed.Since)
+	b.probed = c
+	b.sampleOutput(now)
 	if c.Down() {
-		s.wentDown = now
+		b.wentDown = now
 	}
 	if c.Finding == verdict.Unanswered || c.Pass() && survived {
 		return false
 	}
 	if restarted = wasUp && (wasUnanswered || !c.Pass()); restarted {
-		s.incarnation = new(incarnation)
-		s.outages++
-		s.cache.emptied = now
-		s.step(now, outlier.Down, o)
+		b.incarnation = new(incarnation)
+		b.outages++
+		b.cache.emptied = now
+		b.step(now, outlier.Down, o)
 	}
 	if c.Pass() {
-		s.admit(now, c.Recovered, o)
+		b.admit(now, c.Recovered, o)
 	}
 	return restarted
 }
 
 // admit puts a pod that passes its checks into rotation, with a slow start if it has recovered.
-func (s *backend) admit(now time.Time, recovered bool, o *Options) {
+func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !recovered {
-		s.step(now, outlier.Known, o)
+		b.step(now, outlier.Known, o)
 		return
 	}
-	wasWarming := s.outlier.Pod() == regions.PodWarming
-	s.step(now, outlier.Up, o)
-	if !wasWarming && s.outlier.Pod() == regions.PodWarming {
+	wasWarming := b.outlier.Pod() == regions.PodWarming
+	b.step(now, outlier.Up, o)
+	if !wasWarming && b.outlier.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
-		s.record.Forget()
-		s.pace, s.cache = 0, cache{}
-		s.forgetLimits()
-		s.updateSlots(now, o)
+		b.record.Forget()
+		b.pace, b.cache = 0, cache{}
+		b.forgetLimits()
+		b.updateSlots(now, o)
 	}
 }

@@ -12,9 +12,9 @@ func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 	p.mu.Lock()
 	for _, m := range p.models {
 		m.versions = map[int64]bool{}
-		for _, s := range m.backends {
-			s.versions = loaded[regions.Seat{Pod: s.pod.id, Model: m.name}]
-			for _, version := range s.versions {
+		for _, b := range m.backends {
+			b.versions = loaded[regions.Seat{Pod: b.pod.id, Model: m.name}]
+			for _, version := range b.versions {
 				m.versions[version] = true
 			}
 		}
@@ -25,6 +25,6 @@ func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 
 // lacksVersion reports whether the request names a version that other pods have and this one does not. If no pod is
 // known to have it, any may be tried: one may just have loaded it, and otherwise its error tells the client.
-func (s *backend) lacksVersion(req *regions.Request) bool {
-	return req.Version != 0 && s.versions != nil && !Pinned(*req) && s.model.versions[req.Version] && !slices.Contains(s.versions, req.Version)
+func (b *backend) lacksVersion(req *regions.Request) bool {
+	return req.Version != 0 && b.versions != nil && !Pinned(*req) && b.model.versions[req.Version] && !slices.Contains(b.versions, req.Version)
 }

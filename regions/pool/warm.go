@@ -27,47 +27,47 @@ func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
 			p.candidates[i].Record = nil // a pod is credited once for each request that passes it over
 		}
 	}
-	for _, s := range p.full {
-		if !s.trusted() || s.open() < s.slots {
+	for _, b := range p.full {
+		if !b.trusted() || b.open() < b.slots {
 			continue
 		}
-		c, _ := s.candidate(now, s.slots)
-		p.describeCache(now, s, req, &c)
-		service := s.model.residence.Value().Duration()
+		c, _ := b.candidate(now, b.slots)
+		p.describeCache(now, b, req, &c)
+		service := b.model.residence.Value().Duration()
 		switch {
 		case c.Cached <= longest:
 			continue
-		case !req.Overtakes && s.mayQueue(now, c.ModelInFlight, &p.options):
+		case !req.Overtakes && b.mayQueue(now, c.ModelInFlight, &p.options):
 		case req.HeldSince.IsZero(), held >= service:
 			continue
 		default:
 			// The longer the request has waited, the more requests seem to be ahead of it.
 			c.ModelInFlight += int(time.Duration(c.Parallel) * held / service)
-			p.awaited = append(p.awaited, s)
+			p.awaited = append(p.awaited, b)
 		}
 		p.candidates = append(p.candidates, c)
-		p.backends = append(p.backends, s)
+		p.backends = append(p.backends, b)
 	}
 }
 
 // mayQueue reports whether a pod with so many requests may be sent another that has to wait inside it. The operator's
 // maximum and the pod's refusals rule that out.
-func (s *backend) mayQueue(now time.Time, inFlight int, o *Options) bool {
-	given, _ := s.given(now, o)
-	limit := s.estimator.Refusals.Slots(cmp.Or(given.Configured, math.MaxInt))
-	return inFlight < limit && !now.Before(s.fullUntil)
+func (b *backend) mayQueue(now time.Time, inFlight int, o *Options) bool {
+	given, _ := b.given(now, o)
+	limit := b.estimator.Refusals.Slots(cmp.Or(given.Configured, math.MaxInt))
+	return inFlight < limit && !now.Before(b.fullUntil)
 }
 
 // parallel returns how many requests the pod can be expected to run at once. An engine that counts its tokens batches
 // requests, and is only briefly below the most that it has run. Any other may run one at a time, unless its size is stated.
-func (s *backend) parallel() int {
-	switch shown := s.estimator.Shown(); {
-	case s.source != regions.SlotsLearned, s.facts.Generated > 0:
-		return max(s.slots, shown.Running)
+func (b *backend) parallel() int {
+	switch shown := b.estimator.Shown(); {
+	case b.source != regions.SlotsLearned, b.facts.Generated > 0:
+		return max(b.slots, shown.Running)
 	case shown.Full:
-		return max(1, min(shown.Running, s.model.parallel))
+		return max(1, min(shown.Running, b.model.parallel))
 	default:
-		return max(1, s.model.parallel)
+		return max(1, b.model.parallel)
 	}
 }
 

@@ -56,26 +56,26 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 	if current == nil {
 		return false
 	}
-	for _, s := range current.backends {
-		next, counted := byModel[s.model.name]
-		last := s.workers
+	for _, b := range current.backends {
+		next, counted := byModel[b.model.name]
+		last := b.workers
 		if last == nil && !counted || last != nil && counted && reflect.DeepEqual(last.Workers, next) {
 			continue
 		}
-		p.wakeLocked(s)
+		p.wakeLocked(b)
 		if last == nil || last.Count != next.Count {
-			s.forgetSize()
+			b.forgetSize()
 		}
 		switch {
 		case !counted:
-			s.workers = nil
+			b.workers = nil
 		case last == nil:
-			s.workers, s.model.hasRouters = &workers{next, 1, 0}, true
+			b.workers, b.model.hasRouters = &workers{next, 1, 0}, true
 		default:
 			last.Workers = next
 		}
-		s.model.divideWorkers(p.ticked, &p.options)
-		s.updateSlots(p.ticked, &p.options)
+		b.model.divideWorkers(p.ticked, &p.options)
+		b.updateSlots(p.ticked, &p.options)
 		changed = true
 	}
 	if changed {
@@ -85,16 +85,16 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 }
 
 // forgetLimits drops the limits that were found for the pod. What it has proven holds until it shows otherwise.
-func (s *backend) forgetLimits() {
-	s.estimator.DropLimits()
-	s.refused, s.refusesIdle = nil, false
-	s.stall.limit, s.stall.proof = s.estimator.Queue, s.estimator.Shown()
+func (b *backend) forgetLimits() {
+	b.estimator.DropLimits()
+	b.refused, b.refusesIdle = nil, false
+	b.stall.limit, b.stall.proof = b.estimator.Queue, b.estimator.Shown()
 }
 
 // forgetSize drops all that was learned about the pod's size.
-func (s *backend) forgetSize() {
-	s.estimator = capacity.Estimator{}
-	s.forgetLimits()
+func (b *backend) forgetSize() {
+	b.estimator = capacity.Estimator{}
+	b.forgetLimits()
 }
 
 // divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
@@ -103,11 +103,11 @@ func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 		return false
 	}
 	for _, group := range m.frontendsByPool() {
-		for i, s := range group {
-			if w := s.workers; w.frontends != len(group) || w.index != i {
+		for i, b := range group {
+			if w := b.workers; w.frontends != len(group) || w.index != i {
 				w.frontends, w.index, changed = len(group), i, true
-				s.forgetSize()
-				s.updateSlots(now, o)
+				b.forgetSize()
+				b.updateSlots(now, o)
 			}
 		}
 	}
@@ -117,12 +117,12 @@ func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 // frontendsByPool groups the frontends in rotation that have a worker in common.
 func (m *model) frontendsByPool() (groups [][]*backend) {
 	groupOf := map[string]int{}
-	for _, s := range m.backends {
-		if s.workers == nil || !s.state().Takes() || s.fenced() {
+	for _, b := range m.backends {
+		if b.workers == nil || !b.state().Takes() || b.fenced() {
 			continue
 		}
 		group := len(groups)
-		for _, id := range s.workers.IDs {
+		for _, id := range b.workers.IDs {
 			if known, ok := groupOf[id]; ok {
 				group = known
 				break
@@ -131,8 +131,8 @@ func (m *model) frontendsByPool() (groups [][]*backend) {
 		if group == len(groups) {
 			groups = append(groups, nil)
 		}
-		groups[group] = append(groups[group], s)
-		for _, id := range s.workers.IDs {
+		groups[group] = append(groups[group], b)
+		for _, id := range b.workers.IDs {
 			groupOf[id] = group
 		}
 	}

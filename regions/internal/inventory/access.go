@@ -29,7 +29,7 @@ type Access struct {
 var errHandshake = errors.New("TLS handshake failed")
 
 // SetAccess replaces the settings for new requests and connections.
-func (v *Inventory) SetAccess(a Access) { v.access.Store(&a) }
+func (inv *Inventory) SetAccess(a Access) { inv.access.Store(&a) }
 
 // encrypts reports whether connections to one of a pod's addresses use TLS.
 func (a *Access) encrypts(pod *regions.Pod, at netip.AddrPort) bool {
@@ -44,25 +44,25 @@ func (a *Access) encrypts(pod *regions.Pod, at netip.AddrPort) bool {
 }
 
 // Dial connects to a pod, using TLS where that is configured.
-func (v *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	return v.dialWith(ctx, network, addr, v.dial)
+func (inv *Inventory) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return inv.dialWith(ctx, network, addr, inv.dial)
 }
 
-func (v *Inventory) dialWith(ctx context.Context, network, addr string, dial DialFunc) (net.Conn, error) {
+func (inv *Inventory) dialWith(ctx context.Context, network, addr string, dial DialFunc) (net.Conn, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
 	}
-	pod := v.podAt(at)
+	pod := inv.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
 		return nil, fmt.Errorf("%s is no longer the address of a pod", podaddr.Plain(at))
 	}
-	return v.dialPod(ctx, network, &pod, at, dial)
+	return inv.dialPod(ctx, network, &pod, at, dial)
 }
 
 // dialPod connects to one of a pod's addresses.
-func (v *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
-	access := v.access.Load()
+func (inv *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
+	access := inv.access.Load()
 	conn, err := dial(ctx, network, podaddr.Plain(at).String())
 	if err != nil || !access.encrypts(pod, at) {
 		return conn, err
@@ -84,12 +84,12 @@ func (v *Inventory) dialPod(ctx context.Context, network string, pod *regions.Po
 }
 
 // Prepare sets the host name, the path prefix and the credential of a request to a pod.
-func (v *Inventory) Prepare(r *http.Request) {
+func (inv *Inventory) Prepare(r *http.Request) {
 	at, _ := netip.ParseAddrPort(r.URL.Host)
-	access, pod := v.access.Load(), v.podAt(at)
+	access, pod := inv.access.Load(), inv.podAt(at)
 	prefix := pod.Path
 	if strings.HasPrefix(r.URL.Path, "/v1/") {
-		prefix += v.apiPrefix(at)
+		prefix += inv.apiPrefix(at)
 	}
 	if hasPrefix := prefix != "" && (at == pod.HTTP || at == pod.OpenAI); hasPrefix {
 		r.URL.Path = prefix + r.URL.Path
@@ -117,8 +117,8 @@ func (v *Inventory) Prepare(r *http.Request) {
 }
 
 // hasCredential reports whether requests to a pod carry a credential of the agent.
-func (v *Inventory) hasCredential(pod *regions.Pod) bool {
-	return pod.BasicAuth != "" || v.access.Load().Credential != ""
+func (inv *Inventory) hasCredential(pod *regions.Pod) bool {
+	return pod.BasicAuth != "" || inv.access.Load().Credential != ""
 }
 
 // authorize adds the credential that all pods share to a request.

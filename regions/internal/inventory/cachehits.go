@@ -8,20 +8,20 @@ import (
 )
 
 // reportCacheUse passes the growth of a pod's cache counters to OnCacheUse. The first scrape is only a baseline.
-func (v *Inventory) reportCacheUse(at netip.AddrPort, models []engine.Model, counters hitrate.Tokens) {
+func (inv *Inventory) reportCacheUse(at netip.AddrPort, models []engine.Model, counters hitrate.Tokens) {
 	var growth hitrate.Tokens
-	v.updateAt(at, func(s *state) {
+	inv.updateAt(at, func(s *state) {
 		if s.cacheCounters != nil {
 			growth = counters.Since(*s.cacheCounters)
 		}
 		s.cacheCounters = &counters
 	})
-	if v.OnCacheUse == nil {
+	if inv.OnCacheUse == nil {
 		return
 	}
 	for _, m := range models {
 		if m.Base == "" {
-			v.OnCacheUse(m.Name, growth)
+			inv.OnCacheUse(m.Name, growth)
 		}
 	}
 }

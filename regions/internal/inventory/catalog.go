@@ -43,13 +43,13 @@ type Adapter struct {
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
 // adapters to their configured base models. If pods list more than [roster.MaxNames] names, those already in last are
 // kept in preference to new ones.
-func (v *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
-	v.mu.RLock()
-	states := make([]state, len(v.entries))
-	for i, e := range v.entries {
+func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
+	inv.mu.RLock()
+	states := make([]state, len(inv.entries))
+	for i, e := range inv.entries {
 		states[i] = e.underServedName()
 	}
-	v.mu.RUnlock()
+	inv.mu.RUnlock()
 	return resolve(states, bases, last.Discovered)
 }
 

@@ -51,10 +51,10 @@ var (
 
 // findPorts gives a pod those default ports that are its server's, and takes away those that no longer are. If
 // the server may have restarted, it verifies all of them.
-func (v *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bool) {
-	v.mu.RLock()
+func (inv *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bool) {
+	inv.mu.RLock()
 	pod, known := e.pod, e.verified
-	v.mu.RUnlock()
+	inv.mu.RUnlock()
 	var all sync.WaitGroup
 	for i, port := range defaultPorts {
 		isDue := known[i].match != identical && !time.Now().Before(known[i].next)
@@ -62,14 +62,14 @@ func (v *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bo
 			continue
 		}
 		all.Go(func() {
-			within, cancel := v.withTimeout(ctx, pod.HTTP, v.timeouts.Answer, 3)
+			within, cancel := inv.withTimeout(ctx, pod.HTTP, inv.timeouts.Answer, 3)
 			defer cancel()
-			found, err := v.verify(within, pod, port)
+			found, err := inv.verify(within, pod, port)
 			if onlySlow := err != nil && within.Err() != nil; onlySlow && known[i].match != unmatched {
 				found, err = alike, nil
 			}
 			if ctx.Err() == nil {
-				v.recordMatch(e, i, found, err)
+				inv.recordMatch(e, i, found, err)
 			}
 		})
 	}
@@ -77,33 +77,33 @@ func (v *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted bo
 }
 
 // verify compares a default port with the pod's own. It returns an error if the port must not be used.
-func (v *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPort) (match, error) {
+func (inv *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPort) (match, error) {
 	if pod.HTTP.Port() != tritonHTTPPort || pod.Path != "" {
 		return unmatched, errOtherHTTPPort
 	}
 	at := netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
-	if other := v.otherPodAt(at, pod.ID); other != "" {
+	if other := inv.otherPodAt(at, pod.ID); other != "" {
 		return unmatched, fmt.Errorf("%s belongs to the pod %s", podaddr.Plain(at), other)
 	}
-	before, err := v.readHTTPCounters(ctx, pod.HTTP)
+	before, err := inv.readHTTPCounters(ctx, pod.HTTP)
 	if err != nil || len(before) == 0 {
 		return unmatched, cmp.Or(err, errNoModels)
 	}
 	*port.field(&pod) = at
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return v.dialPod(ctx, network, &pod, at, v.dial)
+		return inv.dialPod(ctx, network, &pod, at, inv.dial)
 	}
 	got, err := port.read(ctx, dial, at)
 	if err != nil {
 		return unmatched, fmt.Errorf("port %d: %w", port.number, err)
 	}
-	after, err := v.readHTTPCounters(ctx, pod.HTTP)
+	after, err := inv.readHTTPCounters(ctx, pod.HTTP)
 	switch found := matchOf(before, got, after); {
 	case err != nil:
 		return unmatched, err
 	case found == unmatched:
 		return unmatched, fmt.Errorf("port %d: %w", port.number, errOtherServer)
-	case found == alike && v.hasCredential(&pod):
+	case found == alike && inv.hasCredential(&pod):
 		return unmatched, fmt.Errorf("port %d: %w", port.number, errUnproven)
 	default:
 		return found, nil
@@ -111,10 +111,10 @@ func (v *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPor
 }
 
 // otherPodAt returns a pod other than own that has an address, under any host name, or "".
-func (v *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.PodID {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for other, e := range v.byAddr {
+func (inv *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.PodID {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	for other, e := range inv.byAddr {
 		if e.pod.ID != own && podaddr.Plain(other) == podaddr.Plain(at) {
 			return e.pod.ID
 		}
@@ -123,9 +123,9 @@ func (v *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.Pod
 }
 
 // recordMatch applies the result of verifying the default port with the given index.
-func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
+func (inv *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	port := defaultPorts[index]
-	v.mu.Lock()
+	inv.mu.Lock()
 	pod, last := e.pod, e.verified[index]
 	known := verification{match: found, warned: err != nil && !errors.Is(err, errNoModels)}
 	var at netip.AddrPort
@@ -140,23 +140,23 @@ func (v *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	if changed {
 		*port.field(&e.pod) = at
 		e.ports[regions.GRPC] = portUntried
-		v.indexLocked()
-		wakeup.Notify(v.changed)
+		inv.indexLocked()
+		wakeup.Notify(inv.changed)
 	}
-	v.mu.Unlock()
+	inv.mu.Unlock()
 	switch {
 	case err == nil && changed:
-		v.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", podaddr.Plain(at))
+		inv.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", podaddr.Plain(at))
 	case known.warned && !last.warned:
-		v.log.Warn("a port of Triton is not used; to name it, list the pod as "+
+		inv.log.Warn("a port of Triton is not used; to name it, list the pod as "+
 			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT} in a joined machine's pods.yaml, or set "+
 			"agent.discovery to [{type: static, pods: [POD]}] in the --config file", "pod", pod.ID, "port", port.key, "error", err)
 	}
 }
 
 // forgetPorts takes the default ports from a pod that runs another engine now.
-func (v *Inventory) forgetPorts(e *entry) {
+func (inv *Inventory) forgetPorts(e *entry) {
 	for i := range defaultPorts {
-		v.recordMatch(e, i, unmatched, errNoModels)
+		inv.recordMatch(e, i, unmatched, errNoModels)
 	}
 }

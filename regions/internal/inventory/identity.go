@@ -68,8 +68,8 @@ func matchOf(before, port, after counters) match {
 }
 
 // readHTTPCounters reads the counters on a pod's own port.
-func (v *Inventory) readHTTPCounters(ctx context.Context, at netip.AddrPort) (counters, error) {
-	body, err := v.get(ctx, at, modelstats.Path)
+func (inv *Inventory) readHTTPCounters(ctx context.Context, at netip.AddrPort) (counters, error) {
+	body, err := inv.get(ctx, at, modelstats.Path)
 	if err != nil {
 		return nil, err
 	}

@@ -54,23 +54,23 @@ type Server struct {
 func (s *Server) identified() bool { return s.KServe || s.Engine.Name != "" }
 
 // Inspect finds out what a pod runs, if that is due. Call it after each round of [Inventory.Check].
-func (v *Inventory) Inspect(ctx context.Context, id regions.PodID) {
-	e := v.entry(id)
+func (inv *Inventory) Inspect(ctx context.Context, id regions.PodID) {
+	e := inv.entry(id)
 	if e == nil {
 		return
 	}
 	select {
 	case <-ctx.Done():
 		return
-	case v.running <- struct{}{}:
+	case inv.running <- struct{}{}:
 	}
-	defer func() { <-v.running }()
-	v.reopen(ctx, e)
-	v.mu.RLock()
-	due := time.Since(e.inspected) >= inspectionGap(len(v.entries), e.early)
-	v.mu.RUnlock()
+	defer func() { <-inv.running }()
+	inv.reopen(ctx, e)
+	inv.mu.RLock()
+	due := time.Since(e.inspected) >= inspectionGap(len(inv.entries), e.early)
+	inv.mu.RUnlock()
 	if due {
-		v.update(ctx, e)
+		inv.update(ctx, e)
 	}
 }
 
@@ -83,75 +83,75 @@ func inspectionGap(pods int, early float64) time.Duration {
 
 // update inspects a pod and returns its new state. If the pod cannot be identified, earlier findings are kept and an
 // inspection stays due.
-func (v *Inventory) update(ctx context.Context, e *entry) state {
-	v.mu.Lock()
+func (inv *Inventory) update(ctx context.Context, e *entry) state {
+	inv.mu.Lock()
 	s, settled := e.state, !e.inspected.IsZero()
 	e.inspected, e.early = time.Now(), rand.Float64()
-	v.mu.Unlock()
-	found, err := v.inspect(ctx, &s, settled)
+	inv.mu.Unlock()
+	found, err := inv.inspect(ctx, &s, settled)
 	if !found.identified() {
-		v.mu.Lock()
+		inv.mu.Lock()
 		e.inspected = time.Time{}
 		e.recordUnready(time.Now(), statusOf(err) == http.StatusServiceUnavailable)
-		v.mu.Unlock()
+		inv.mu.Unlock()
 	}
 	if ctx.Err() != nil {
 		return s
 	}
-	v.report(e, inspection, err)
-	v.report(e, "serve_as", checkServeAs(&s.pod, &found))
+	inv.report(e, inspection, err)
+	inv.report(e, "serve_as", checkServeAs(&s.pod, &found))
 	switch {
 	case !s.pod.FindPorts:
 	case found.KServe:
-		v.findPorts(ctx, e, !settled)
+		inv.findPorts(ctx, e, !settled)
 	case found.identified() && s.server.KServe:
-		v.forgetPorts(e)
+		inv.forgetPorts(e)
 	}
 	if !found.identified() || reflect.DeepEqual(found, s.server) {
 		return s
 	}
 	if was := s.server.Engine; (found.Engine.Name != was.Name || found.Engine.HealthPath != was.HealthPath) && found.Engine.Name != "" {
-		v.log.Info("detected engine", "pod", s.pod.ID, "engine", found.Engine.Name, "health_path", found.Engine.HealthPath, "kserve", found.KServe)
+		inv.log.Info("detected engine", "pod", s.pod.ID, "engine", found.Engine.Name, "health_path", found.Engine.HealthPath, "kserve", found.KServe)
 	}
 	for _, name := range found.Unsupported {
 		if !slices.Contains(s.server.Unsupported, name) {
-			v.log.Warn("pod lists a model that cannot be served", "pod", s.pod.ID, "error", engine.UnsupportedName(name))
+			inv.log.Warn("pod lists a model that cannot be served", "pod", s.pod.ID, "error", engine.UnsupportedName(name))
 		}
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	if found.Engine.Router != e.server.Engine.Router {
 		e.survey = survey{}
 	}
 	e.server, e.served = found, engine.Index(found.Models)
 	if found.Engine.Router != nil {
-		v.anyRouter.Store(true)
+		inv.anyRouter.Store(true)
 	}
-	wakeup.Notify(v.changed)
+	wakeup.Notify(inv.changed)
 	return e.state
 }
 
 // inspect identifies a pod. It may return a partial result along with an error. settled means that nothing suggests
 // another server than before, in which case the rounds have told most of what there is to know about a one-port pod.
-func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Server, error) {
+func (inv *Inventory) inspect(ctx context.Context, last *state, settled bool) (Server, error) {
 	pod := last.pod
-	first, cancel := v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerCheck)
+	first, cancel := inv.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerCheck)
 	defer cancel()
 	servesOnlyOpenAI := last.server.identified() && !last.server.KServe && !last.server.lacksAPI
 	if settled && last.listIsFresh && servesOnlyOpenAI && pod.Addr() == cmp.Or(pod.OpenAI, pod.HTTP) {
-		return v.addInfo(first, pod.Addr(), last.server)
+		return inv.addInfo(first, pod.Addr(), last.server)
 	}
 	var liveness bytes.Buffer
-	kserve, kserveErr := v.hasKServe(first, pod, last.server.KServe, &liveness)
+	kserve, kserveErr := inv.hasKServe(first, pod, last.server.KServe, &liveness)
 	if kserve && kserveErr != nil {
 		return Server{}, kserveErr
 	}
-	ctx, cancel = v.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerInspection) // the first step has shown the distance
+	ctx, cancel = inv.withTimeout(ctx, pod.Addr(), inspectTimeout, requestsPerInspection) // the first step has shown the distance
 	defer cancel()
 	isKServesOwn := kserve && bytes.Contains(liveness.Bytes(), []byte(`"live"`)) // Triton's response is empty
 	isKnownToInfer := settled && last.server.KServe
 	if mayGenerate := isKServesOwn && !isKnownToInfer; mayGenerate || pod.Engine == engine.KServe {
-		if s, err := v.inspectGenerative(ctx, &pod); s.identified() || err != nil {
+		if s, err := inv.inspectGenerative(ctx, &pod); s.identified() || err != nil {
 			return s, err
 		}
 	}
@@ -165,28 +165,28 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 	if !kserve && last.listIsFresh && !last.server.unlisted {
 		list = last.list
 	} else if pod.OpenAI.IsValid() {
-		list, err = v.readListAgain(ctx, last, pod.OpenAI)
+		list, err = inv.readListAgain(ctx, last, pod.OpenAI)
 	}
 	if !kserve && lacksList(err) {
-		return v.inspectUnlisted(ctx, &pod, errors.Join(withAddressRemedy(&pod, err), kserveErr))
+		return inv.inspectUnlisted(ctx, &pod, errors.Join(withAddressRemedy(&pod, err), kserveErr))
 	}
 	if err != nil && (!kserve || last.server.Engine.Name != "") {
 		return Server{}, errors.Join(err, kserveErr)
 	}
 	s := Server{KServe: kserve, Engine: list.Engine, Models: list.Models, Unsupported: list.Unsupported, Unread: list.Unread}
 	if kserve {
-		if err := v.addRepository(ctx, last, &s); err != nil {
+		if err := inv.addRepository(ctx, last, &s); err != nil {
 			return Server{}, err
 		}
 		if s.Engine.Name != "" {
-			v.markAdapters(ctx, last, &s)
+			inv.markAdapters(ctx, last, &s)
 		}
-		s.versions = v.readVersions(ctx, last, &s)
+		s.versions = inv.readVersions(ctx, last, &s)
 		return s, err
 	}
 	s.Slots = last.server.Slots
-	v.markAdapters(ctx, last, &s)
-	router, err := v.findRouter(ctx, &pod, &list, &last.server.Engine)
+	inv.markAdapters(ctx, last, &s)
+	router, err := inv.findRouter(ctx, &pod, &list, &last.server.Engine)
 	if err != nil {
 		return Server{}, err
 	}
@@ -194,21 +194,21 @@ func (v *Inventory) inspect(ctx context.Context, last *state, settled bool) (Ser
 		s.Engine, s.Slots = router, 0
 		return s, nil
 	}
-	if s.Engine, err = v.findHealth(ctx, &pod, s.Engine); err != nil {
+	if s.Engine, err = inv.findHealth(ctx, &pod, s.Engine); err != nil {
 		return Server{}, err
 	}
 	if s.Engine.Name == engine.NIM {
-		return v.inspectNIM(ctx, pod.OpenAI, s, &list)
+		return inv.inspectNIM(ctx, pod.OpenAI, s, &list)
 	}
-	return v.addInfo(ctx, pod.OpenAI, s)
+	return inv.addInfo(ctx, pod.OpenAI, s)
 }
 
 // addInfo completes s with the engine's description of itself.
-func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
-	info, err := v.info(ctx, at, s.Engine.InfoPath)
+func (inv *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
+	info, err := inv.info(ctx, at, s.Engine.InfoPath)
 	if statusOf(err) == http.StatusNotFound && s.Engine.OldInfoPath != "" {
 		s.Engine.InfoPath, s.Engine.OldInfoPath = s.Engine.OldInfoPath, ""
-		info, err = v.info(ctx, at, s.Engine.InfoPath)
+		info, err = inv.info(ctx, at, s.Engine.InfoPath)
 	}
 	if err = unlessAbsent(err); err == nil {
 		s.Slots, s.sleeping = info.Slots, info.Sleeping
@@ -216,7 +216,7 @@ func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (S
 	// A 401 means that the pod rejects the agent's key only if the agent sent one. If the agent has
 	// no credential, clients may be sending the pod's key themselves, so the pod can still serve
 	// them.
-	s.rejectsKey = statusOf(err) == http.StatusUnauthorized && v.hasCredential(new(v.podAt(at)))
+	s.rejectsKey = statusOf(err) == http.StatusUnauthorized && inv.hasCredential(new(inv.podAt(at)))
 	return s, err
 }
 
@@ -225,7 +225,7 @@ func (v *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) (S
 // its liveness path returns a 4xx status, or it is an OpenAI server that gives every path that status.
 // If the pod has an HTTP port separate from its OpenAI port, that port is assumed to serve KServe
 // unless it refuses the connection and hadKServe is false. liveness receives the body of the response, if any.
-func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bool, liveness *bytes.Buffer) (bool, error) {
+func (inv *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bool, liveness *bytes.Buffer) (bool, error) {
 	if pod.Engine != "" && pod.Engine != engine.Triton {
 		return false, nil
 	}
@@ -233,12 +233,12 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bo
 	if !pod.HTTP.IsValid() || separate && hadKServe {
 		return pod.HTTP.IsValid(), nil
 	}
-	err := v.getInto(ctx, v.client, pod.HTTP, livePath, liveness)
+	err := inv.getInto(ctx, inv.client, pod.HTTP, livePath, liveness)
 	switch {
 	case !separate && statusOf(err)/100 == 4:
 		return false, err
 	case !separate:
-		return !v.isOpenAICatchAll(ctx, pod.HTTP, responseStatus(err)), err
+		return !inv.isOpenAICatchAll(ctx, pod.HTTP, responseStatus(err)), err
 	case statusOf(err) != 0:
 		return true, nil
 	default:
@@ -247,23 +247,23 @@ func (v *Inventory) hasKServe(ctx context.Context, pod regions.Pod, hadKServe bo
 }
 
 // isOpenAICatchAll reports whether a server lists models, and responds to unknown paths with the given status.
-func (v *Inventory) isOpenAICatchAll(ctx context.Context, at netip.AddrPort, status int) bool {
+func (inv *Inventory) isOpenAICatchAll(ctx context.Context, at netip.AddrPort, status int) bool {
 	if status == 0 {
 		return false
 	}
-	if _, err := v.get(ctx, at, engine.AbsentPath); responseStatus(err) != status {
+	if _, err := inv.get(ctx, at, engine.AbsentPath); responseStatus(err) != status {
 		return false
 	}
-	_, err := v.readList(ctx, v.client, at)
+	_, err := inv.readList(ctx, inv.client, at)
 	return err == nil
 }
 
 // findHealth returns e if the server implements its health path, and otherwise the first of e's candidates that
 // identifies itself at its own. If none does, or e is stated, findHealth returns e with an empty HealthPath.
-func (v *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.Engine) (engine.Engine, error) {
+func (inv *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.Engine) (engine.Engine, error) {
 	at := pod.OpenAI
 	if e.HealthPath != "" {
-		_, err := v.get(ctx, at, e.HealthPath)
+		_, err := inv.get(ctx, at, e.HealthPath)
 		switch status := responseStatus(err); {
 		case status == 0:
 			return e, err
@@ -275,13 +275,13 @@ func (v *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.E
 		e.HealthPath = ""
 		return e, nil
 	}
-	_, err := v.get(ctx, at, engine.AbsentPath)
+	_, err := inv.get(ctx, at, engine.AbsentPath)
 	absent := responseStatus(err)
 	if absent == 0 {
 		return e, err
 	}
 	for _, candidate := range e.Candidates() {
-		body, err := v.get(ctx, at, candidate.HealthPath)
+		body, err := inv.get(ctx, at, candidate.HealthPath)
 		switch status := responseStatus(err); {
 		case status == 0:
 			return e, err
@@ -295,7 +295,7 @@ func (v *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.E
 }
 
 // markAdapters sets the base of models that are named like Triton's adapters.
-func (v *Inventory) markAdapters(ctx context.Context, last *state, s *Server) {
+func (inv *Inventory) markAdapters(ctx context.Context, last *state, s *Server) {
 	infix := s.Engine.AdapterInfix
 	if s.KServe {
 		infix = engine.Named(engine.Triton).AdapterInfix
@@ -308,14 +308,14 @@ func (v *Inventory) markAdapters(ctx context.Context, last *state, s *Server) {
 	for i, m := range s.Models {
 		base, _, ok := strings.Cut(string(m.Name), infix)
 		mayBeAdapter := ok && listed[regions.ModelName(base)] != nil && m.Base == ""
-		if mayBeAdapter && !v.isSeparateModel(ctx, last, s, m.Name) {
+		if mayBeAdapter && !inv.isSeparateModel(ctx, last, s, m.Name) {
 			s.Models[i].Base = regions.ModelName(base)
 		}
 	}
 }
 
 // isSeparateModel reports whether a name like an adapter's is that of a model on the pod's KServe port.
-func (v *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server, name regions.ModelName) bool {
+func (inv *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server, name regions.ModelName) bool {
 	switch known := last.served[name]; {
 	case !s.KServe:
 		return false
@@ -324,41 +324,41 @@ func (v *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server,
 	case known != nil && len(s.Models) > modelsPerRound:
 		return known.Base == ""
 	default:
-		sight, _, _ := v.client.ModelReady(ctx, last.pod.HTTP, name)
+		sight, _, _ := inv.client.ModelReady(ctx, last.pod.HTTP, name)
 		return sight == regions.SawReady
 	}
 }
 
 // readListAgain reads the model list at a pod's OpenAI address, on a kept connection if there is one.
-func (v *Inventory) readListAgain(ctx context.Context, s *state, at netip.AddrPort) (engine.List, error) {
+func (inv *Inventory) readListAgain(ctx context.Context, s *state, at netip.AddrPort) (engine.List, error) {
 	if at == s.pod.OpenAI {
-		if status, body := v.getKept(ctx, s, engine.ModelsPath); status == http.StatusOK {
-			return v.parseList(at, body)
+		if status, body := inv.getKept(ctx, s, engine.ModelsPath); status == http.StatusOK {
+			return inv.parseList(at, body)
 		}
 	}
-	return v.readList(ctx, v.client, at)
+	return inv.readList(ctx, inv.client, at)
 }
 
 // listBuffers holds the buffers for model lists, which are read in every round and can take megabytes.
 var listBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-func (v *Inventory) readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
+func (inv *Inventory) readList(ctx context.Context, c *triton.Client, at netip.AddrPort) (engine.List, error) {
 	body := listBuffers.Get().(*bytes.Buffer)
 	defer listBuffers.Put(body)
-	if err := v.getInto(ctx, c, at, v.apiPrefix(at)+engine.ModelsPath, body); err != nil {
+	if err := inv.getInto(ctx, c, at, inv.apiPrefix(at)+engine.ModelsPath, body); err != nil {
 		return engine.List{}, err
 	}
-	return v.parseList(at, body.Bytes())
+	return inv.parseList(at, body.Bytes())
 }
 
 // parseList returns the model list in a response from the pod at an address. The result must not be modified.
-func (v *Inventory) parseList(at netip.AddrPort, body []byte) (engine.List, error) {
-	s := v.at(at)
+func (inv *Inventory) parseList(at netip.AddrPort, body []byte) (engine.List, error) {
+	s := inv.at(at)
 	lists, err := s.lists.Update(body)
 	if err != nil {
 		return engine.List{}, err
 	}
-	v.updateAt(at, func(s *state) { s.lists = lists })
+	inv.updateAt(at, func(s *state) { s.lists = lists })
 	list := lists.List()
 	if s.pod.Engine != "" {
 		list = list.As(engine.Named(s.pod.Engine))
@@ -367,11 +367,11 @@ func (v *Inventory) parseList(at netip.AddrPort, body []byte) (engine.List, erro
 }
 
 // info reads the engine's description of itself at path, which may be empty.
-func (v *Inventory) info(ctx context.Context, at netip.AddrPort, path string) (info engine.Info, err error) {
+func (inv *Inventory) info(ctx context.Context, at netip.AddrPort, path string) (info engine.Info, err error) {
 	if path == "" {
 		return info, nil
 	}
-	body, err := v.get(ctx, at, path)
+	body, err := inv.get(ctx, at, path)
 	if err == nil {
 		err = json.Unmarshal(body, &info)
 	}
@@ -396,18 +396,18 @@ type requestError struct {
 func (e *requestError) Error() string { return e.err.Error() }
 func (e *requestError) Unwrap() error { return e.err }
 
-func (v *Inventory) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
+func (inv *Inventory) get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
 	var body bytes.Buffer
-	if err := v.getInto(ctx, v.client, at, path, &body); err != nil {
+	if err := inv.getInto(ctx, inv.client, at, path, &body); err != nil {
 		return nil, err
 	}
 	return body.Bytes(), nil
 }
 
-func (v *Inventory) getInto(ctx context.Context, c *triton.Client, at netip.AddrPort, path string, body *bytes.Buffer) error {
+func (inv *Inventory) getInto(ctx context.Context, c *triton.Client, at netip.AddrPort, path string, body *bytes.Buffer) error {
 	began := time.Now()
 	sight, err := c.FetchInto(ctx, at, path, "", body)
-	v.recordResponse(at, began, err)
+	inv.recordResponse(at, began, err)
 	if err != nil {
 		return &requestError{sight, err}
 	}

@@ -110,26 +110,26 @@ type state struct {
 // New returns an empty inventory that connects to pods with dial. requests returns the number of requests that the
 // region's agents have on a pod.
 func New(dial DialFunc, requests func(regions.PodID) int, access Access, timeouts Timeouts, log *slog.Logger) *Inventory {
-	v := &Inventory{
+	inv := &Inventory{
 		dial: dial, requests: requests, timeouts: timeouts, log: log, changed: make(chan struct{}, 1),
 		running: make(chan struct{}, maxInspections), checking: make(chan struct{}, maxChecks),
 	}
-	v.client = triton.New(triton.Options{Dial: v.Dial, Prepare: v.Prepare})
-	v.reacher = triton.New(triton.Options{Dial: v.reach, Prepare: v.Prepare})
-	v.access.Store(&access)
-	return v
+	inv.client = triton.New(triton.Options{Dial: inv.Dial, Prepare: inv.Prepare})
+	inv.reacher = triton.New(triton.Options{Dial: inv.reach, Prepare: inv.Prepare})
+	inv.access.Store(&access)
+	return inv
 }
 
 // Changed receives a value when [Inventory.Catalog] may have a new result.
-func (v *Inventory) Changed() <-chan struct{} { return v.changed }
+func (inv *Inventory) Changed() <-chan struct{} { return inv.changed }
 
 // SetPods replaces the set of pods. Findings are kept while a pod's ID and addresses stay the same. If its host name
 // has moved, its models are kept until it has been inspected again.
-func (v *Inventory) SetPods(pods []regions.Pod) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	old := v.byID
-	v.entries, v.byID = nil, map[regions.PodID]*entry{}
+func (inv *Inventory) SetPods(pods []regions.Pod) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	old := inv.byID
+	inv.entries, inv.byID = nil, map[regions.PodID]*entry{}
 	for _, p := range pods {
 		p = podaddr.Label(p)
 		e := old[p.ID]
@@ -140,9 +140,9 @@ func (v *Inventory) SetPods(pods []regions.Pod) {
 			e = newEntry(&p, e)
 		}
 		e.pod = p
-		v.entries, v.byID[p.ID] = append(v.entries, e), e
+		inv.entries, inv.byID[p.ID] = append(inv.entries, e), e
 	}
-	v.indexLocked()
+	inv.indexLocked()
 }
 
 // isInspectedAlike reports whether the findings on one pod hold for the other.
@@ -167,112 +167,112 @@ func hasSameURL(p, q *regions.Pod) bool {
 }
 
 // indexLocked rebuilds byAddr.
-func (v *Inventory) indexLocked() {
-	v.byAddr = map[netip.AddrPort]*entry{}
-	for _, e := range v.entries {
+func (inv *Inventory) indexLocked() {
+	inv.byAddr = map[netip.AddrPort]*entry{}
+	for _, e := range inv.entries {
 		p := &e.pod
 		for _, at := range [...]netip.AddrPort{p.HTTP, p.GRPC, p.OpenAI, p.Metrics} {
 			if at.IsValid() {
-				v.byAddr[at] = e
+				inv.byAddr[at] = e
 			}
 		}
 	}
 }
 
 // Refresh makes an inspection due, for a pod that may have restarted.
-func (v *Inventory) Refresh(id regions.PodID) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if e := v.byID[id]; e != nil {
+func (inv *Inventory) Refresh(id regions.PodID) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if e := inv.byID[id]; e != nil {
 		e.checked, e.inspected = time.Time{}, time.Time{}
 	}
 }
 
 // Server returns the result of a pod's last successful inspection, or the zero Server.
-func (v *Inventory) Server(id regions.PodID) Server {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if e := v.byID[id]; e != nil {
+func (inv *Inventory) Server(id regions.PodID) Server {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if e := inv.byID[id]; e != nil {
 		return e.server
 	}
 	return Server{}
 }
 
 // Pod returns a pod as it was discovered, with labeled addresses, or the zero Pod.
-func (v *Inventory) Pod(id regions.PodID) regions.Pod { return v.find(id).pod }
+func (inv *Inventory) Pod(id regions.PodID) regions.Pod { return inv.find(id).pod }
 
 // find returns a copy of a pod's state, or the zero state.
-func (v *Inventory) find(id regions.PodID) state {
-	if e := v.entry(id); e != nil {
-		return v.snapshot(e)
+func (inv *Inventory) find(id regions.PodID) state {
+	if e := inv.entry(id); e != nil {
+		return inv.snapshot(e)
 	}
 	return state{}
 }
 
 // entry returns a pod's entry, or nil.
-func (v *Inventory) entry(id regions.PodID) *entry {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	return v.byID[id]
+func (inv *Inventory) entry(id regions.PodID) *entry {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	return inv.byID[id]
 }
 
 // podAt returns the pod at addr, or the zero Pod.
-func (v *Inventory) podAt(addr netip.AddrPort) regions.Pod {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if e := v.byAddr[addr]; e != nil {
+func (inv *Inventory) podAt(addr netip.AddrPort) regions.Pod {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if e := inv.byAddr[addr]; e != nil {
 		return e.pod
 	}
 	return regions.Pod{}
 }
 
-func (v *Inventory) snapshot(e *entry) state {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
+func (inv *Inventory) snapshot(e *entry) state {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
 	return e.state
 }
 
 // at returns the state of the pod at addr, or the zero state.
-func (v *Inventory) at(addr netip.AddrPort) state {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if e := v.byAddr[addr]; e != nil {
+func (inv *Inventory) at(addr netip.AddrPort) state {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if e := inv.byAddr[addr]; e != nil {
 		return e.state
 	}
 	return state{}
 }
 
 // updateAt calls change with the state of the pod at addr, if there is one.
-func (v *Inventory) updateAt(addr netip.AddrPort, change func(*state)) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if e := v.byAddr[addr]; e != nil {
+func (inv *Inventory) updateAt(addr netip.AddrPort, change func(*state)) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if e := inv.byAddr[addr]; e != nil {
 		change(&e.state)
 	}
 }
 
 // report logs err unless the same problem was the last one logged for this pod and check. A nil err
 // marks the problem as solved.
-func (v *Inventory) report(e *entry, check string, err error) {
-	v.mu.Lock()
+func (inv *Inventory) report(e *entry, check string, err error) {
+	inv.mu.Lock()
 	if err == nil {
 		delete(e.problems, check)
-		v.mu.Unlock()
+		inv.mu.Unlock()
 		return
 	}
 	id, last := e.pod.ID, e.problems[check]
 	e.problems[check] = err
-	v.mu.Unlock()
+	inv.mu.Unlock()
 	if last == nil || kindOf(err) != kindOf(last) {
-		v.log.Warn("pod check failed", "pod", id, "check", check, "error", err)
+		inv.log.Warn("pod check failed", "pod", id, "check", check, "error", err)
 	}
 }
 
 // Problem returns the error that best explains why a pod does not serve, or nil.
-func (v *Inventory) Problem(id regions.PodID) error {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	e := v.byID[id]
+func (inv *Inventory) Problem(id regions.PodID) error {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	e := inv.byID[id]
 	if e == nil || len(e.problems) == 0 {
 		return nil
 	}

@@ -80,9 +80,9 @@ var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // onKept runs an exchange on the kept connection to a secondary port, and reports whether it succeeded. A port with
 // TLS has none, since only a handshake shows that its certificate is still good.
-func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, exchange exchangeFunc) bool {
+func (inv *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, exchange exchangeFunc) bool {
 	at := s.pod.At(f)
-	if at == s.pod.Addr() || s.ports[f] == portUnused || v.access.Load().encrypts(&s.pod, at) {
+	if at == s.pod.Addr() || s.ports[f] == portUnused || inv.access.Load().encrypts(&s.pod, at) {
 		return false
 	}
 	conn, open := s.kept.take(f)
@@ -92,7 +92,7 @@ func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, ex
 	isNew := conn == nil
 	if isNew {
 		var err error
-		if conn, err = v.Dial(ctx, "tcp", at.String()); err != nil {
+		if conn, err = inv.Dial(ctx, "tcp", at.String()); err != nil {
 			return false
 		}
 	}
@@ -111,9 +111,9 @@ func (v *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, ex
 }
 
 // getKept sends a GET request on the kept connection to a pod's OpenAI port. The status is 0 if that fails.
-func (v *Inventory) getKept(ctx context.Context, s *state, path string) (status int, body []byte) {
-	ok := v.onKept(ctx, s, regions.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
-		res, text, err := v.getOn(bufio.NewWriter(w), r, &url.URL{Host: s.pod.OpenAI.String(), Path: path})
+func (inv *Inventory) getKept(ctx context.Context, s *state, path string) (status int, body []byte) {
+	ok := inv.onKept(ctx, s, regions.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
+		res, text, err := inv.getOn(bufio.NewWriter(w), r, &url.URL{Host: s.pod.OpenAI.String(), Path: path})
 		if err != nil {
 			return false, err
 		}
@@ -133,9 +133,9 @@ type responseHead struct {
 }
 
 // getOn sends a GET request on an open connection, and reads the whole response.
-func (v *Inventory) getOn(w *bufio.Writer, r *bufio.Reader, target *url.URL) (_ responseHead, body []byte, err error) {
+func (inv *Inventory) getOn(w *bufio.Writer, r *bufio.Reader, target *url.URL) (_ responseHead, body []byte, err error) {
 	req := &http.Request{Method: http.MethodGet, URL: target, Header: http.Header{"User-Agent": {"rhumb"}}}
-	v.Prepare(req)
+	inv.Prepare(req)
 	if err := cmp.Or(req.Write(w), w.Flush()); err != nil {
 		return responseHead{}, nil, err
 	}

@@ -12,13 +12,13 @@ import (
 )
 
 // inspectGenerative identifies KServe's own server with a generative model. It returns the zero Server for any other.
-func (v *Inventory) inspectGenerative(ctx context.Context, pod *regions.Pod) (Server, error) {
+func (inv *Inventory) inspectGenerative(ctx context.Context, pod *regions.Pod) (Server, error) {
 	row := engine.Named(engine.KServe)
 	at, isStated := cmp.Or(pod.OpenAI, pod.HTTP), pod.Engine == engine.KServe
 	if mayBeDetected := pod.Engine == "" && at == pod.HTTP; !mayBeDetected && !isStated {
 		return Server{}, nil
 	}
-	body, err := v.get(ctx, at, row.APIPrefix+engine.ModelsPath)
+	body, err := inv.get(ctx, at, row.APIPrefix+engine.ModelsPath)
 	if responseStatus(err) == 0 {
 		return Server{}, err
 	}
@@ -31,13 +31,13 @@ func (v *Inventory) inspectGenerative(ctx context.Context, pod *regions.Pod) (Se
 		return Server{}, nil
 	default:
 		// An encoder is listed there too, but it also has tensors, and may have clients of /v2.
-		_, err := v.get(ctx, at, "/v2/models/"+url.PathEscape(string(list.Models[0].Name)))
+		_, err := inv.get(ctx, at, "/v2/models/"+url.PathEscape(string(list.Models[0].Name)))
 		if status := responseStatus(err); status == 0 || status == http.StatusOK {
 			return Server{}, err
 		}
 	}
 	vllm := engine.Named(engine.VLLM).Metrics // one of its backends
-	page, err := v.get(ctx, at, vllm.Path)
+	page, err := inv.get(ctx, at, vllm.Path)
 	if responseStatus(err) == 0 {
 		return Server{}, err
 	}
@@ -48,10 +48,10 @@ func (v *Inventory) inspectGenerative(ctx context.Context, pod *regions.Pod) (Se
 }
 
 // apiPrefix returns [engine.Engine.APIPrefix] for the pod at an address.
-func (v *Inventory) apiPrefix(at netip.AddrPort) string {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if e := v.byAddr[at]; e != nil {
+func (inv *Inventory) apiPrefix(at netip.AddrPort) string {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	if e := inv.byAddr[at]; e != nil {
 		return e.server.Engine.APIPrefix
 	}
 	return ""

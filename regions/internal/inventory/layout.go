@@ -10,15 +10,15 @@ import (
 )
 
 // Layout reads how the Triton server at an address schedules a model. Other servers have the zero layout.
-func (v *Inventory) Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error) {
-	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerInspection)
+func (inv *Inventory) Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error) {
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerInspection)
 	defer cancel()
-	s := v.at(at)
+	s := inv.at(at)
 	if !s.addresses().HTTP.IsValid() {
 		return modelconfig.Layout{}, nil
 	}
 	layout, err := modelconfig.Resolve(s.kserveName(model), func(name regions.ModelName) ([]byte, error) {
-		return v.get(ctx, at, "/v2/models/"+url.PathEscape(string(name))+"/config")
+		return inv.get(ctx, at, "/v2/models/"+url.PathEscape(string(name))+"/config")
 	})
 	return layout, unlessAbsent(err)
 }

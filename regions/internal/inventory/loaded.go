@@ -11,15 +11,15 @@ import (
 
 // Loaded returns the models that a pod has in memory, under each name that a pool may have for them. known is false if
 // the pod does not say.
-func (v *Inventory) Loaded(ctx context.Context, pod regions.PodID) (models []regions.ModelName, known bool) {
-	s := v.find(pod)
+func (inv *Inventory) Loaded(ctx context.Context, pod regions.PodID) (models []regions.ModelName, known bool) {
+	s := inv.find(pod)
 	e, at := &s.server.Engine, s.addresses().OpenAI
 	if e.LoadedPath == "" {
 		return nil, false
 	}
-	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
-	page, err := v.get(ctx, at, e.LoadedPath)
+	page, err := inv.get(ctx, at, e.LoadedPath)
 	var list ollama.List
 	if err != nil || json.Unmarshal(page, &list) != nil {
 		return nil, false

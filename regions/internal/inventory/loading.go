@@ -17,10 +17,10 @@ func (e *entry) recordUnready(now time.Time, unready bool) {
 // Loading reports whether a model that is unknown now may be that of a pod that is still starting. That is so while
 // nothing is known of any model, and while a pod that has yet to list its models says that it is not ready. A pod that
 // cannot be reached does not count beside others, since it may be down for good.
-func (v *Inventory) Loading(now time.Time, knowsModels bool) bool {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, e := range v.entries {
+func (inv *Inventory) Loading(now time.Time, knowsModels bool) bool {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
+	for _, e := range inv.entries {
 		if e.server.identified() {
 			knowsModels = knowsModels || !e.server.unlisted
 		} else if _, listsModels := wildcard(e.pod); listsModels && now.Sub(e.unready) < maxLoading {

@@ -9,8 +9,8 @@ import (
 )
 
 // inspectNIM completes s with the engine inside a NIM, or with the further names of an embedding NIM.
-func (v *Inventory) inspectNIM(ctx context.Context, at netip.AddrPort, s Server, list *engine.List) (Server, error) {
-	page, err := v.get(ctx, at, s.Engine.Metrics.Path)
+func (inv *Inventory) inspectNIM(ctx context.Context, at netip.AddrPort, s Server, list *engine.List) (Server, error) {
+	page, err := inv.get(ctx, at, s.Engine.Metrics.Path)
 	if responseStatus(err) == 0 {
 		return Server{}, err
 	}
@@ -21,7 +21,7 @@ func (v *Inventory) inspectNIM(ctx context.Context, at netip.AddrPort, s Server,
 		return s, nil
 	}
 	for _, ofOtherKind := range [...]string{"/v1/chat/completions", "/v1/ranking"} {
-		_, err := v.get(ctx, at, ofOtherKind)
+		_, err := inv.get(ctx, at, ofOtherKind)
 		if status := responseStatus(err); status == 0 {
 			return Server{}, err
 		} else if status != http.StatusNotFound {

@@ -37,41 +37,41 @@ const (
 const portsEvery = 2 * time.Second
 
 // portsAreDue reports whether to check a pod's secondary ports.
-func (v *Inventory) portsAreDue(e *entry) bool {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
+func (inv *Inventory) portsAreDue(e *entry) bool {
+	inv.mu.RLock()
+	defer inv.mu.RUnlock()
 	return time.Since(e.checked) >= portsEvery
 }
 
 // checkPorts checks a pod's secondary ports.
-func (v *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
-	s := v.snapshot(e)
+func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+	s := inv.snapshot(e)
 	for _, f := range [...]regions.Frontend{regions.GRPC, regions.OpenAI} {
 		if !pod.At(f).IsValid() || pod.At(f) == pod.Addr() || s.ports[f] == portUnused {
 			continue
 		}
-		err := v.ping(ctx, &s, f)
+		err := inv.ping(ctx, &s, f)
 		if link.Scarce(err) || errors.Is(context.Cause(ctx), context.Canceled) {
 			return 0
 		}
-		if v.recordPort(e, f, err) == portWorked && err != nil {
+		if inv.recordPort(e, f, err) == portWorked && err != nil {
 			return sightOf(err)
 		}
 		if ctx.Err() != nil {
 			return regions.SawReady // a port that never worked timed out; the next probe skips it
 		}
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	e.checked = time.Now()
 	return regions.SawReady
 }
 
 // recordPort records the result of a ping and returns the port's new state.
-func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
-	v.report(e, f.String()+" port", err)
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (inv *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
+	inv.report(e, f.String()+" port", err)
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	old := e.ports[f]
 	if err == nil {
 		e.ports[f] = portWorked
@@ -82,25 +82,25 @@ func (v *Inventory) recordPort(e *entry, f regions.Frontend, err error) portStat
 		e.inspected = time.Time{}
 	}
 	if (old == portUnused) != (e.ports[f] == portUnused) {
-		wakeup.Notify(v.changed)
+		wakeup.Notify(inv.changed)
 		e.inspected = time.Time{}
 	}
 	return e.ports[f]
 }
 
 // reopen pings a pod's unused ports and puts those that respond into use.
-func (v *Inventory) reopen(ctx context.Context, e *entry) {
-	v.mu.RLock()
+func (inv *Inventory) reopen(ctx context.Context, e *entry) {
+	inv.mu.RLock()
 	ports := e.ports
-	v.mu.RUnlock()
+	inv.mu.RUnlock()
 	for f, port := range ports {
 		if port != portUnused {
 			continue
 		}
-		s := v.snapshot(e)
-		ctx, cancel := v.withTimeout(ctx, s.pod.Addr(), inspectTimeout, 1)
-		if v.ping(ctx, &s, regions.Frontend(f)) == nil {
-			v.recordPort(e, regions.Frontend(f), nil)
+		s := inv.snapshot(e)
+		ctx, cancel := inv.withTimeout(ctx, s.pod.Addr(), inspectTimeout, 1)
+		if inv.ping(ctx, &s, regions.Frontend(f)) == nil {
+			inv.recordPort(e, regions.Frontend(f), nil)
 		}
 		cancel()
 	}
@@ -108,21 +108,21 @@ func (v *Inventory) reopen(ctx context.Context, e *entry) {
 
 // ping checks that a secondary port responds. A 4xx status counts as a response: Triton's OpenAI
 // frontend returns one while any model on the pod is loading.
-func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
+func (inv *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
 	if f == regions.GRPC {
 		settings := func(w io.Writer, r *bufio.Reader, isNew bool) (bool, error) {
 			return true, unary.ExchangeSettings(w, r, isNew)
 		}
-		if v.onKept(ctx, s, f, settings) {
+		if inv.onKept(ctx, s, f, settings) {
 			return nil
 		}
-		return v.pingGRPC(ctx, s.pod.GRPC)
+		return inv.pingGRPC(ctx, s.pod.GRPC)
 	}
 	path := cmp.Or(s.server.Engine.HealthPath, engine.ModelsPath)
-	if status, _ := v.getKept(ctx, s, path); status == http.StatusOK || status/100 == 4 {
+	if status, _ := inv.getKept(ctx, s, path); status == http.StatusOK || status/100 == 4 {
 		return nil
 	}
-	_, err := v.get(ctx, s.pod.OpenAI, path)
+	_, err := inv.get(ctx, s.pod.OpenAI, path)
 	if statusOf(err)/100 == 4 {
 		return nil
 	}
@@ -131,9 +131,9 @@ func (v *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) erro
 
 // pingGRPC checks that the server starts an HTTP/2 connection (RFC 9113, section 3.4). Unlike an
 // RPC, this works even if Triton restricts access to its APIs.
-func (v *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
+func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	const frameType = 3 // offset in a frame header
-	conn, err := v.Dial(ctx, "tcp", at.String())
+	conn, err := inv.Dial(ctx, "tcp", at.String())
 	if err != nil {
 		return &requestError{transportSight(ctx, err, regions.SawRefused), err}
 	}

@@ -11,18 +11,18 @@ import (
 
 // Probe sends an operator's test request to a pod, and returns the response's body. A pod without OpenAI's API gets a
 // canary instead.
-func (v *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, reply backends.Reply) {
-	s := v.find(regions.PodID(p.Pod))
+func (inv *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, reply backends.Reply) {
+	s := inv.find(regions.PodID(p.Pod))
 	pod := s.addresses()
-	err := s.canaryHarm(v.requests(pod.ID))
+	err := s.canaryHarm(inv.requests(pod.ID))
 	switch {
 	case errors.Is(err, errCanaryInterrupts):
 	case pod.OpenAI.IsValid():
 		p.Model = string(s.ownName(regions.ModelName(p.Model)))
-		body, _, err = v.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+p.Path, p.Body())
+		body, _, err = inv.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+p.Path, p.Body())
 	case pod.HTTP.IsValid():
 		var sight regions.Sight
-		if sight, err = v.Canary(ctx, pod, regions.ModelName(p.Model), backends.Prompt); sight == 0 {
+		if sight, err = inv.Canary(ctx, pod, regions.ModelName(p.Model), backends.Prompt); sight == 0 {
 			err = nil // the model takes no text
 		}
 	default:
@@ -32,7 +32,7 @@ func (v *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, r
 		return nil, backends.Reply{Status: statusOf(err), Error: err.Error()}
 	}
 	if metrics := s.server.Engine.Metrics; metrics.Generated != "" {
-		page, _ := v.get(ctx, cmp.Or(pod.Metrics, pod.OpenAI), metrics.Path) // any failure leaves the counter at 0
+		page, _ := inv.get(ctx, cmp.Or(pod.Metrics, pod.OpenAI), metrics.Path) // any failure leaves the counter at 0
 		gauges, _ := metrics.Parse(page)
 		reply.Progress = gauges.Generated > 0
 	}

@@ -21,39 +21,39 @@ import (
 // Metrics reads the metrics page at an address. The gauges of engines other than Triton are
 // converted to the fields that Triton's TensorRT-LLM backend fills, so that callers can treat all
 // engines alike. It also notes for the next round whether the engine is asleep.
-func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error) {
-	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error) {
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
-	s := v.at(at)
+	s := inv.at(at)
 	e := s.server.Engine
 	if s.addresses().HTTP.IsValid() || e.Metrics.Running == "" {
-		page, err := v.client.Metrics(ctx, at)
+		page, err := inv.client.Metrics(ctx, at)
 		page.Models = withServedKey(&s, page.Models)
 		return page, err
 	}
-	if s.scrapeMayWake(v.requests(s.pod.ID)) {
+	if s.scrapeMayWake(inv.requests(s.pod.ID)) {
 		return triton.Metrics{}, nil
 	}
-	page, err := v.get(ctx, at, e.Metrics.Path)
+	page, err := inv.get(ctx, at, e.Metrics.Path)
 	if err != nil && statusOf(err) == 0 {
 		return triton.Metrics{}, err
 	}
 	gauges, parseErr := e.Metrics.Parse(page)
-	v.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
+	inv.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
 	models := gauges.Models
 	if parseErr != nil {
 		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", podaddr.Plain(at), parseErr)
 	}
 	if len(models) == 0 && (err != nil || e.Metrics.ModelLabel == "" || e.Router == nil) { // a router's series begin with a model's first request
-		v.noticeRouter(&s, at, page)
+		inv.noticeRouter(&s, at, page)
 		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", podaddr.Plain(at), e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
 	if e.Metrics.Lagging {
-		models = v.withoutAbandoned(at, &s, models)
+		models = inv.withoutAbandoned(at, &s, models)
 	}
 	if len(models) == 1 && e.Metrics.ModelLabel == "" { // a server may list one model under several names
-		v.reportCacheUse(at, s.underServedName().server.Models, gauges.Cache)
+		inv.reportCacheUse(at, s.underServedName().server.Models, gauges.Cache)
 		only := slices.Collect(maps.Values(models))[0]
 		clear(models)
 		for _, m := range s.server.Models {
@@ -79,12 +79,12 @@ func (v *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metr
 }
 
 // withoutAbandoned limits gauges that have not moved since the last scrape to the requests that agents have on the pod.
-func (v *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[regions.ModelName]engine.Gauges) map[regions.ModelName]engine.Gauges {
-	v.updateAt(at, func(s *state) { s.gauges = gauges })
+func (inv *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[regions.ModelName]engine.Gauges) map[regions.ModelName]engine.Gauges {
+	inv.updateAt(at, func(s *state) { s.gauges = gauges })
 	current := maps.Clone(gauges)
 	for name, g := range gauges {
 		if g == last.gauges[name] {
-			current[name] = g.AtMost(float64(v.requests(last.pod.ID)))
+			current[name] = g.AtMost(float64(inv.requests(last.pod.ID)))
 		}
 	}
 	return current
@@ -92,12 +92,12 @@ func (v *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[
 
 // Fingerprint identifies a model on the pod at the given address. It uses nothing older than the pod's last model
 // list, because the pod may just have restarted.
-func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
-	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
-	s := v.at(at)
+	s := inv.at(at)
 	if s.addresses().HTTP.IsValid() {
-		return v.client.Fingerprint(ctx, at, s.kserveName(model))
+		return inv.client.Fingerprint(ctx, at, s.kserveName(model))
 	}
 	m, listed := s.server.Engine.Find(s.listed, s.ownName(model))
 	if !listed {
@@ -106,14 +106,14 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 	e := s.list.Engine
 	if !s.infoIsFresh {
 		var err error
-		s.info, err = v.info(ctx, at, e.InfoPath)
+		s.info, err = inv.info(ctx, at, e.InfoPath)
 		if statusOf(err) == http.StatusNotFound {
-			s.info, err = v.info(ctx, at, e.OldInfoPath)
+			s.info, err = inv.info(ctx, at, e.OldInfoPath)
 		}
 		if unlessAbsent(err) != nil {
 			return regions.Fingerprint{}, err
 		}
-		v.updateAt(at, func(known *state) { known.info, known.infoIsFresh = s.info, true })
+		inv.updateAt(at, func(known *state) { known.info, known.infoIsFresh = s.info, true })
 	}
 	return e.Fingerprint(m, s.info), nil
 }
@@ -121,14 +121,14 @@ func (v *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model re
 // CheckWeights returns an error if a Triton model's fingerprint does not identify its weights. The
 // vLLM backend reads the name of the weights from model.json, which no API exposes, so the model
 // configuration must also name them in a "model" parameter.
-func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
-	ctx, cancel := v.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+func (inv *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
-	s := v.at(at)
+	s := inv.at(at)
 	if !s.addresses().HTTP.IsValid() {
 		return nil
 	}
-	body, err := v.get(ctx, at, "/v2/models/"+url.PathEscape(string(s.kserveName(model)))+"/config")
+	body, err := inv.get(ctx, at, "/v2/models/"+url.PathEscape(string(s.kserveName(model)))+"/config")
 	if err != nil {
 		return err
 	}
@@ -147,20 +147,20 @@ func (v *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model r
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary]. A canary that could
 // harm the pod is not sent, and is inconclusive.
-func (v *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
-	s := v.find(pod.ID)
+func (inv *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
+	s := inv.find(pod.ID)
 	if pod.HTTP.IsValid() {
-		sight, _, err := v.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
+		sight, _, err := inv.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
 		return sight, err
 	}
-	if err := s.canaryHarm(v.requests(pod.ID)); err != nil {
+	if err := s.canaryHarm(inv.requests(pod.ID)); err != nil {
 		return 0, err
 	}
 	request, err := json.Marshal(map[string]any{"model": s.ownName(model), "prompt": text, "max_tokens": 1})
 	if err != nil {
 		return 0, err
 	}
-	body, sight, err := v.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+"/v1/completions", string(request))
+	body, sight, err := inv.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+"/v1/completions", string(request))
 	switch status := statusOf(err); {
 	case status != 0 && status < 500, status == http.StatusNotImplemented:
 		return 0, err // the model does not generate text, or the server limits its rate

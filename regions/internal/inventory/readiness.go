@@ -40,7 +40,7 @@ const (
 
 // readiness is one round of checks on a KServe port.
 type readiness struct {
-	v      *Inventory
+	inv    *Inventory
 	e      *entry
 	at     netip.AddrPort
 	report func(regions.ModelName, regions.Sight)
@@ -54,12 +54,12 @@ type readiness struct {
 
 // checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
 // but if one of them fails, all are.
-func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
-	v.mu.RLock()
+func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+	inv.mu.RLock()
 	last, index := e.turns, e.server.index
-	v.mu.RUnlock()
+	inv.mu.RUnlock()
 	p := last.next(pod.Models, index)
-	r := &readiness{v: v, e: e, at: pod.HTTP, report: report, isCrowded: len(pod.Models) > modelsPerRound}
+	r := &readiness{inv: inv, e: e, at: pod.HTTP, report: report, isCrowded: len(pod.Models) > modelsPerRound}
 	postponed := r.ask(ctx, p.due)
 	if p.doubtsReady(r.failed) {
 		p.ready = r.ask(ctx, p.ready)
@@ -68,8 +68,8 @@ func (v *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, 
 		report(name, regions.SawNotReady)
 	}
 	next := turns{ready: slices.Concat(p.ready, r.passed), failed: slices.Concat(postponed, p.unloaded, r.failed)}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	e.turns = next
 	return next.ready
 }
@@ -119,8 +119,8 @@ func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postpon
 func (r *readiness) askWithLiveness(ctx context.Context, names []regions.ModelName) (down regions.Sight) {
 	var live sync.WaitGroup
 	live.Go(func() {
-		down = r.v.within(ctx, r.at, r.v.timeouts.Reach, func(ctx context.Context) regions.Sight {
-			_, sight, _ := r.v.client.Fetch(ctx, r.at, livePath, "")
+		down = r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) regions.Sight {
+			_, sight, _ := r.inv.client.Fetch(ctx, r.at, livePath, "")
 			return sight
 		})
 	})
@@ -149,10 +149,10 @@ func (r *readiness) askSeparately(ctx context.Context, names []regions.ModelName
 // askAbout asks whether a model is ready, on a new connection.
 func (r *readiness) askAbout(ctx context.Context, name regions.ModelName) regions.Sight {
 	name = r.kserveName(name)
-	return r.v.within(ctx, r.at, r.v.timeouts.Reach, func(ctx context.Context) regions.Sight {
-		sight, _, err := r.v.client.ModelReady(ctx, r.at, name)
+	return r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) regions.Sight {
+		sight, _, err := r.inv.client.ModelReady(ctx, r.at, name)
 		if err == nil || deniesAccess(statusOf(err)) || errors.Is(err, errHandshake) {
-			r.v.report(r.e, "access", err)
+			r.inv.report(r.e, "access", err)
 		}
 		return sight
 	})
@@ -163,8 +163,8 @@ func deniesAccess(status int) bool {
 }
 
 func (r *readiness) kserveName(name regions.ModelName) regions.ModelName {
-	r.v.mu.RLock()
-	defer r.v.mu.RUnlock()
+	r.inv.mu.RLock()
+	defer r.inv.mu.RUnlock()
 	return r.e.kserveName(name)
 }
 
@@ -176,7 +176,7 @@ func (r *readiness) askOnOneConnection(ctx context.Context, names []regions.Mode
 	deadline := time.Now().Add(sharedWait)
 	timer := time.AfterFunc(sharedWait, cancel)
 	defer timer.Stop()
-	conn, err := r.v.Dial(ctx, "tcp", r.at.String())
+	conn, err := r.inv.Dial(ctx, "tcp", r.at.String())
 	if err != nil {
 		return 0
 	}
@@ -188,12 +188,12 @@ func (r *readiness) askOnOneConnection(ctx context.Context, names []regions.Mode
 		limited.N = maxReadyBytes
 		model := string(r.kserveName(name))
 		target := &url.URL{Host: r.at.String(), Path: "/v2/models/" + model + "/ready", RawPath: "/v2/models/" + url.PathEscape(model) + "/ready"}
-		res, _, err := r.v.getOn(w, reader, target)
+		res, _, err := r.inv.getOn(w, reader, target)
 		switch {
 		case err != nil, res.StatusCode < http.StatusOK, i == 0 && deniesAccess(res.StatusCode):
 			return i
 		case res.StatusCode == http.StatusOK:
-			r.v.report(r.e, "access", nil)
+			r.inv.report(r.e, "access", nil)
 			r.record(name, regions.SawReady)
 		default:
 			r.record(name, regions.SawNotReady)

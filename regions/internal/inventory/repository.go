@@ -25,8 +25,8 @@ func (r repository) lacks(name regions.ModelName) bool {
 }
 
 // readRepository reads a pod's index, and also returns its ready models in order.
-func (v *Inventory) readRepository(ctx context.Context, pod regions.Pod) (repository, []engine.Model, error) {
-	index, err := v.client.Index(ctx, pod.HTTP)
+func (inv *Inventory) readRepository(ctx context.Context, pod regions.Pod) (repository, []engine.Model, error) {
+	index, err := inv.client.Index(ctx, pod.HTTP)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -51,14 +51,14 @@ func (v *Inventory) readRepository(ctx context.Context, pod regions.Pod) (reposi
 // addRepository reads the index of a KServe pod into s. The index is the list of models of a pod that is configured
 // with [regions.AnyModel], or whose model to rename must be found, and has no OpenAI model list.
 // Other pods need none, and are asked only if they have many models.
-func (v *Inventory) addRepository(ctx context.Context, last *state, s *Server) (err error) {
+func (inv *Inventory) addRepository(ctx context.Context, last *state, s *Server) (err error) {
 	pod := last.pod
 	_, needsList := wildcard(pod)
 	if pod.ServeAs != "" && pod.OwnName == "" {
 		needsList = true
 	}
 	if needsList && s.Engine.Name == "" {
-		s.index, s.Models, err = v.readRepository(ctx, pod)
+		s.index, s.Models, err = inv.readRepository(ctx, pod)
 		s.Unread = max(0, len(s.Models)-engine.MaxListed)
 		s.Models = s.Models[:len(s.Models)-s.Unread]
 		return err
@@ -71,10 +71,10 @@ func (v *Inventory) addRepository(ctx context.Context, last *state, s *Server) (
 		s.index = last.server.index
 		return nil
 	}
-	ctx, cancel := v.withTimeout(ctx, pod.HTTP, inspectTimeout/2, 1) // leaves time for the rest of the inspection
+	ctx, cancel := inv.withTimeout(ctx, pod.HTTP, inspectTimeout/2, 1) // leaves time for the rest of the inspection
 	defer cancel()
-	s.index, _, _ = v.readRepository(ctx, pod) // without it, the models are asked about one by one
+	s.index, _, _ = inv.readRepository(ctx, pod) // without it, the models are asked about one by one
 	due := began.Add(indexRest * time.Since(began))
-	v.updateAt(pod.HTTP, func(known *state) { known.indexDue = due })
+	inv.updateAt(pod.HTTP, func(known *state) { known.indexDue = due })
 	return nil
 }

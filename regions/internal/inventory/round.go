@@ -32,17 +32,17 @@ type Timeouts struct {
 // known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
 //
 // Every round opens new connections to the pod's main port, because a draining server keeps answering on old ones.
-func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
-	e := v.entry(pod.ID)
+func (inv *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+	e := inv.entry(pod.ID)
 	if e == nil {
 		return
 	}
 	pod, report = underOwnName(pod, report)
 	var passed []regions.ModelName
 	if pod.HTTP.IsValid() {
-		passed = v.checkKServe(ctx, e, pod, report)
+		passed = inv.checkKServe(ctx, e, pod, report)
 	} else {
-		passed = v.checkOpenAI(ctx, e, pod, report)
+		passed = inv.checkOpenAI(ctx, e, pod, report)
 	}
 	if len(passed) == 0 {
 		e.kept.close()
@@ -52,8 +52,8 @@ func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regi
 		e.kept.open(ctx)
 	}
 	sight := regions.SawReady
-	if v.portsAreDue(e) {
-		sight = v.within(ctx, pod.Addr(), v.timeouts.Answer, func(ctx context.Context) regions.Sight { return v.checkPorts(ctx, e, pod) })
+	if inv.portsAreDue(e) {
+		sight = inv.within(ctx, pod.Addr(), inv.timeouts.Answer, func(ctx context.Context) regions.Sight { return inv.checkPorts(ctx, e, pod) })
 	}
 	for _, name := range passed {
 		report(name, sight)
@@ -61,8 +61,8 @@ func (v *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regi
 }
 
 // Presume reports the results that a pod's last findings suggest, and sends it nothing.
-func (v *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
-	s := v.find(pod.ID)
+func (inv *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+	s := inv.find(pod.ID)
 	if !s.server.identified() {
 		return
 	}
@@ -77,14 +77,14 @@ func (v *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regi
 }
 
 // within runs a check of the pod at an address under a timeout, once fewer than maxChecks others are running.
-func (v *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
+func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
 	select {
 	case <-ctx.Done():
 		return 0
-	case v.checking <- struct{}{}:
+	case inv.checking <- struct{}{}:
 	}
-	defer func() { <-v.checking }()
-	ctx, cancel := adaptive.WithTimeout(ctx, v.stretch(at, timeout, requestsPerCheck))
+	defer func() { <-inv.checking }()
+	ctx, cancel := adaptive.WithTimeout(ctx, inv.stretch(at, timeout, requestsPerCheck))
 	defer cancel()
 	sight := check(ctx)
 	if sight == 0 && adaptive.Expired(ctx) {
@@ -102,36 +102,36 @@ func (s *state) kserveName(name regions.ModelName) regions.ModelName {
 // checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
 // returns the others. It reads the list in every round in which that is harmless, because some engines answer a request
 // for any model name, so a request sent to the wrong model would not fail.
-func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) (passed []regions.ModelName) {
-	health := v.within(ctx, pod.OpenAI, v.timeouts.Answer, func(ctx context.Context) regions.Sight {
-		if s := v.snapshot(e); !s.listIsDue(time.Now(), v.requests(pod.ID)) {
-			if sight, conclusive := v.checkResponds(ctx, e, pod.OpenAI); conclusive {
+func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) (passed []regions.ModelName) {
+	health := inv.within(ctx, pod.OpenAI, inv.timeouts.Answer, func(ctx context.Context) regions.Sight {
+		if s := inv.snapshot(e); !s.listIsDue(time.Now(), inv.requests(pod.ID)) {
+			if sight, conclusive := inv.checkResponds(ctx, e, pod.OpenAI); conclusive {
 				return sight
 			}
 		}
-		list, err := v.readList(ctx, v.reacher, pod.OpenAI)
-		if lacksList(err) && v.identify(ctx, e).server.unlisted {
+		list, err := inv.readList(ctx, inv.reacher, pod.OpenAI)
+		if lacksList(err) && inv.identify(ctx, e).server.unlisted {
 			list, err = configuredList(&pod), nil
 		}
-		v.recordList(e, list, err)
-		s := v.snapshot(e)
+		inv.recordList(e, list, err)
+		s := inv.snapshot(e)
 		// A router may pass this request to one of its workers, whose failure says nothing about the others.
 		workerFailed := statusOf(err) >= 500 && s.survey.ok
 		if err != nil && !workerFailed && !s.isTooFullToList(err) {
 			return healthOf(err)
 		}
-		return v.checkEngine(ctx, e, pod)
+		return inv.checkEngine(ctx, e, pod)
 	})
-	s := v.snapshot(e)
+	s := inv.snapshot(e)
 	runs := &s.server.Engine
 	for _, m := range pod.Models {
 		_, has := runs.Find(s.listed, m.Name)
 		if has {
-			v.report(e, "model "+string(m.Name), nil)
+			inv.report(e, "model "+string(m.Name), nil)
 		}
 		switch {
 		case s.listIsFresh && !has:
-			v.report(e, "model "+string(m.Name), missingModel(m.Name, s.list.Models))
+			inv.report(e, "model "+string(m.Name), missingModel(m.Name, s.list.Models))
 			report(m.Name, regions.SawNotReady)
 		case health != regions.SawReady:
 			report(m.Name, health)
@@ -146,13 +146,13 @@ func (v *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, 
 
 // checkResponds checks that a server responds, without involving its engine. A 5xx status is not conclusive: it comes
 // from a proxy whose server is down, or is how the server treats unknown paths.
-func (v *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ regions.Sight, conclusive bool) {
-	_, sight, err := v.reacher.Fetch(ctx, at, engine.AbsentPath, "")
+func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ regions.Sight, conclusive bool) {
+	_, sight, err := inv.reacher.Fetch(ctx, at, engine.AbsentPath, "")
 	if status := responseStatus(err); status != 0 {
 		return regions.SawReady, status < 500
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	e.listIsFresh = e.listIsFresh && mayOnlyBeBusy(sight)
 	return sight, true
 }
@@ -167,8 +167,8 @@ func (s *state) isTooFullToList(err error) bool {
 }
 
 // recordList keeps the result of reading a pod's model list, and has the pod inspected if the list has changed.
-func (v *Inventory) recordList(e *entry, list engine.List, err error) {
-	s := v.snapshot(e)
+func (inv *Inventory) recordList(e *entry, list engine.List, err error) {
+	s := inv.snapshot(e)
 	if r := s.server.Engine.Router; err == nil && r != nil && r.ListsOneWorker {
 		list, s.misses = s.list.Merge(list, s.misses, s.survey.mostWorkers())
 	}
@@ -177,8 +177,8 @@ func (v *Inventory) recordList(e *entry, list engine.List, err error) {
 	isSlow := s.server.Engine.MayBeInterrupted() && mayOnlyBeBusy(healthOf(err))
 	isBusy := isSlow || s.isTooFullToList(err)
 	keepsList := s.listIsFresh && isBusy
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	e.listIsFresh, e.infoIsFresh = err == nil || keepsList, false
 	e.listAsked, e.misses = time.Now(), s.misses
 	if err == nil {
@@ -199,16 +199,16 @@ func missingModel(name regions.ModelName, listed []engine.Model) error {
 }
 
 // identify returns a pod's state, after an inspection if none has succeeded yet.
-func (v *Inventory) identify(ctx context.Context, e *entry) state {
-	if s := v.snapshot(e); s.server.identified() {
+func (inv *Inventory) identify(ctx context.Context, e *entry) state {
+	if s := inv.snapshot(e); s.server.identified() {
 		return s
 	}
-	return v.update(ctx, e)
+	return inv.update(ctx, e)
 }
 
 // checkEngine checks whether a pod's engine can serve, in the way that its row in the engine table describes.
-func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
-	s := v.identify(ctx, e)
+func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+	s := inv.identify(ctx, e)
 	if !s.server.identified() {
 		return 0
 	}
@@ -216,12 +216,12 @@ func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) 
 		return regions.SawNotReady
 	}
 	if path := s.server.Engine.HealthPath; path != "" {
-		_, err := v.get(ctx, pod.OpenAI, path)
+		_, err := inv.get(ctx, pod.OpenAI, path)
 		if statusOf(err) == http.StatusServiceUnavailable && s.server.Engine.UnreadyMeansPaused {
 			return regions.SawPaused
 		}
 		if s.server.unlisted {
-			return v.recordSignOfLife(e, err)
+			return inv.recordSignOfLife(e, err)
 		}
 		if err != nil {
 			return healthOf(err)
@@ -231,9 +231,9 @@ func (v *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) 
 		return regions.SawReady
 	}
 	// An idle pod is scraped too rarely to notice promptly that it has woken.
-	_, err := v.Metrics(ctx, pod.Metrics)
-	v.report(e, "sleep gauge", err)
-	if v.snapshot(e).asleep {
+	_, err := inv.Metrics(ctx, pod.Metrics)
+	inv.report(e, "sleep gauge", err)
+	if inv.snapshot(e).asleep {
 		return regions.SawPaused
 	}
 	return regions.SawReady
@@ -249,12 +249,12 @@ func healthOf(err error) regions.Sight {
 
 // reach is [Inventory.Dial] with the timeout for the first connection of a round, so that a lost host is detected
 // sooner than a slow server.
-func (v *Inventory) reach(ctx context.Context, network, addr string) (net.Conn, error) {
+func (inv *Inventory) reach(ctx context.Context, network, addr string) (net.Conn, error) {
 	at, _ := netip.ParseAddrPort(addr) // dialWith reports the error
-	return v.dialWith(ctx, network, addr, func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := adaptive.WithTimeout(ctx, v.stretch(at, v.timeouts.Reach, 1))
+	return inv.dialWith(ctx, network, addr, func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := adaptive.WithTimeout(ctx, inv.stretch(at, inv.timeouts.Reach, 1))
 		defer cancel()
-		conn, err := v.dial(ctx, network, addr)
+		conn, err := inv.dial(ctx, network, addr)
 		if err != nil && adaptive.Expired(ctx) {
 			return nil, os.ErrDeadlineExceeded
 		}

@@ -40,13 +40,13 @@ func (s *survey) mostWorkers() (most int) {
 }
 
 // frontend gives a router's row access to a pod's pages.
-func (v *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.Engine) engine.Frontend {
+func (inv *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.Engine) engine.Frontend {
 	at := cmp.Or(pod.OpenAI, pod.HTTP)
 	if len(row.Router.Fronts) == 0 {
 		at = pod.Metrics
 	}
 	return engine.Frontend{Addr: at.Addr(), Metrics: row.Metrics, Get: func(path string) (int, []byte, error) {
-		body, err := v.get(ctx, at, path)
+		body, err := inv.get(ctx, at, path)
 		if e, ok := errors.AsType[*triton.StatusError](err); ok {
 			return e.Status, []byte(e.Message), nil
 		} else if err != nil {
@@ -58,12 +58,12 @@ func (v *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.
 
 // findRouter returns the router that a pod is, or the zero Engine. last is the one found before, which stays while
 // it cannot be asked.
-func (v *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engine.List, last *engine.Engine) (engine.Engine, error) {
+func (inv *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engine.List, last *engine.Engine) (engine.Engine, error) {
 	if pod.Engine != "" {
 		return engine.Engine{}, nil
 	}
 	for _, row := range list.Routers(hasMetricsAddress(pod)) {
-		is, err := v.detect(ctx, pod, &row)
+		is, err := inv.detect(ctx, pod, &row)
 		switch {
 		case is:
 			return row, nil
@@ -78,13 +78,13 @@ func (v *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engi
 }
 
 // detect asks a pod whether it is a router. A metrics address that hangs must leave time for the rest of the inspection.
-func (v *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.Engine) (bool, error) {
+func (inv *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.Engine) (bool, error) {
 	if len(row.Router.Fronts) == 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = v.withTimeout(ctx, pod.Addr(), v.timeouts.Answer/4, 1)
+		ctx, cancel = inv.withTimeout(ctx, pod.Addr(), inv.timeouts.Answer/4, 1)
 		defer cancel()
 	}
-	return row.Router.Detect(v.frontend(ctx, pod, row))
+	return row.Router.Detect(inv.frontend(ctx, pod, row))
 }
 
 func hasMetricsAddress(pod *regions.Pod) bool {
@@ -92,7 +92,7 @@ func hasMetricsAddress(pod *regions.Pod) bool {
 }
 
 // noticeRouter has a pod inspected again if a router answers at its metrics address, having been down before.
-func (v *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
+func (inv *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
 	if s.server.Engine.Router != nil || s.pod.Engine != "" || !hasMetricsAddress(&s.pod) {
 		return
 	}
@@ -102,24 +102,24 @@ func (v *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
 			continue
 		}
 		if is, _ := row.Router.Detect(engine.Frontend{Addr: at.Addr(), Metrics: row.Metrics, Get: get}); is {
-			v.Refresh(s.pod.ID)
+			inv.Refresh(s.pod.ID)
 		}
 	}
 }
 
 // Survey asks a router for its workers, if that is due, and returns them by model. Call it after each round of
 // [Inventory.Check]. known is false if no pod has ever been a router.
-func (v *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions.ModelName]engine.Workers, known bool) {
-	e := v.entry(id)
-	if e == nil || !v.anyRouter.Load() {
+func (inv *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions.ModelName]engine.Workers, known bool) {
+	e := inv.entry(id)
+	if e == nil || !inv.anyRouter.Load() {
 		return nil, false
 	}
-	s := v.snapshot(e)
+	s := inv.snapshot(e)
 	if s.server.Engine.Router == nil {
 		return nil, true
 	}
 	if time.Since(s.survey.at) >= surveyEvery {
-		s.survey = v.askWorkers(ctx, e, &s)
+		s.survey = inv.askWorkers(ctx, e, &s)
 	}
 	all := map[regions.ModelName]engine.Workers{}
 	for name, w := range s.survey.workers {
@@ -132,7 +132,7 @@ func (v *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions
 }
 
 // askWorkers runs a survey. If it fails, the previous workers stay.
-func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
+func (inv *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
 	var models []regions.ModelName
 	for _, m := range s.server.Models {
 		if m.Base == "" && len(models) < roster.MaxNames {
@@ -140,14 +140,14 @@ func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
 		}
 	}
 	began := time.Now()
-	within, cancel := v.withTimeout(ctx, s.pod.Addr(), inspectTimeout, requestsPerInspection)
+	within, cancel := inv.withTimeout(ctx, s.pod.Addr(), inspectTimeout, requestsPerInspection)
 	defer cancel()
-	workers, err := s.server.Engine.Router.Workers(v.frontend(within, &s.pod, &s.server.Engine), models)
+	workers, err := s.server.Engine.Router.Workers(inv.frontend(within, &s.pod, &s.server.Engine), models)
 	if ctx.Err() == nil {
-		v.report(e, "workers", err)
+		inv.report(e, "workers", err)
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	if e.survey.at, e.survey.ok = began, err == nil; err == nil {
 		e.survey.workers = workers
 	}
@@ -155,11 +155,11 @@ func (v *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
 }
 
 // Prioritize sets the headers with which a router learns a request's class.
-func (v *Inventory) Prioritize(id regions.PodID, class regions.Class, h http.Header) {
-	if !v.anyRouter.Load() {
+func (inv *Inventory) Prioritize(id regions.PodID, class regions.Class, h http.Header) {
+	if !inv.anyRouter.Load() {
 		return
 	}
-	if r := v.Server(id).Engine.Router; r != nil && r.Prioritize != nil {
+	if r := inv.Server(id).Engine.Router; r != nil && r.Prioritize != nil {
 		r.Prioritize(h, class)
 	}
 }

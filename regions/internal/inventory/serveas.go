@@ -120,9 +120,9 @@ func withServedKey[T any](s *state, byName map[regions.ModelName]T) map[regions.
 }
 
 // Statistics returns the page [modelstats.Path] of the Triton server at an address.
-func (v *Inventory) Statistics(ctx context.Context, at netip.AddrPort) ([]byte, error) {
-	s := v.at(at)
-	body, _, err := v.client.Fetch(ctx, at, modelstats.Path, "")
+func (inv *Inventory) Statistics(ctx context.Context, at netip.AddrPort) ([]byte, error) {
+	s := inv.at(at)
+	body, _, err := inv.client.Fetch(ctx, at, modelstats.Path, "")
 	if err != nil || s.pod.ServeAs == "" {
 		return body, err
 	}

@@ -37,15 +37,15 @@ func showsLife(status int) bool {
 }
 
 // inspectUnlisted identifies a server whose model list has failed with listErr.
-func (v *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listErr error) (Server, error) {
+func (inv *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listErr error) (Server, error) {
 	at := pod.OpenAI
-	_, err := v.get(ctx, at, engine.AbsentPath)
+	_, err := inv.get(ctx, at, engine.AbsentPath)
 	absent := responseStatus(err)
 	if absent == 0 {
 		return Server{}, err
 	}
 	for _, path := range signsOfLife {
-		_, err := v.get(ctx, at, path)
+		_, err := inv.get(ctx, at, path)
 		switch status := responseStatus(err); {
 		case status == 0, status >= http.StatusInternalServerError:
 			return Server{}, err
@@ -55,7 +55,7 @@ func (v *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listE
 			if slices.Contains(inferencePaths, path) {
 				return s, nil
 			}
-			return v.findAPI(ctx, at, s)
+			return inv.findAPI(ctx, at, s)
 		}
 	}
 	return Server{}, listErr
@@ -71,13 +71,13 @@ var errNoAPI = errors.New("it has /health, but responds with 404 to every reques
 	"if it is a worker of a multi-node server, select only the leaders, and otherwise check its port and path")
 
 // findAPI sets s.lacksAPI. Some servers give 404 for a wrong method or model, so it sends a POST that is no request.
-func (v *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
+func (inv *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
 	paths := inferencePaths
-	if v.ExtraPaths != nil {
-		paths = slices.Concat(paths, v.ExtraPaths())
+	if inv.ExtraPaths != nil {
+		paths = slices.Concat(paths, inv.ExtraPaths())
 	}
 	for _, path := range paths {
-		_, sight, err := v.client.Fetch(ctx, at, path, "[]")
+		_, sight, err := inv.client.Fetch(ctx, at, path, "[]")
 		if mayOnlyBeBusy(sight) {
 			return Server{}, err
 		}
@@ -91,12 +91,12 @@ func (v *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) (S
 
 // recordSignOfLife returns the health that a request for a pod's sign of life has shown. After a failure, every round
 // asks again, as it would for a model list.
-func (v *Inventory) recordSignOfLife(e *entry, err error) regions.Sight {
+func (inv *Inventory) recordSignOfLife(e *entry, err error) regions.Sight {
 	if showsLife(responseStatus(err)) {
 		return regions.SawReady
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	e.listIsFresh = false
 	return healthOf(err)
 }

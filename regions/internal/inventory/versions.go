@@ -12,7 +12,7 @@ import (
 
 // readVersions returns the versions that a KServe pod has loaded of each of its models. They come from the index or, if
 // that lacks them, from the metadata of a few models in turn. Any other model keeps its last entry.
-func (v *Inventory) readVersions(ctx context.Context, last *state, found *Server) map[regions.ModelName][]int64 {
+func (inv *Inventory) readVersions(ctx context.Context, last *state, found *Server) map[regions.ModelName][]int64 {
 	out := map[regions.ModelName][]int64{}
 	var unknown []regions.ModelName
 	for _, name := range kserveModels(last.pod, found.Models) {
@@ -28,7 +28,7 @@ func (v *Inventory) readVersions(ctx context.Context, last *state, found *Server
 	for range min(len(unknown), modelsPerRound) {
 		name := unknown[turn%len(unknown)]
 		turn++
-		body, err := v.get(ctx, last.pod.HTTP, "/v2/models/"+url.PathEscape(string(name)))
+		body, err := inv.get(ctx, last.pod.HTTP, "/v2/models/"+url.PathEscape(string(name)))
 		if err != nil {
 			continue
 		}
@@ -36,7 +36,7 @@ func (v *Inventory) readVersions(ctx context.Context, last *state, found *Server
 			delete(out, name)
 		}
 	}
-	v.updateAt(last.pod.HTTP, func(s *state) { s.versionsRead = turn })
+	inv.updateAt(last.pod.HTTP, func(s *state) { s.versionsRead = turn })
 	return out
 }
 
