@@ -25,7 +25,7 @@ func (g *Gateway) omitsAdapter(inbound *requestState, r *http.Request) bool {
 	}
 	body := g.storedBody(r)
 	if boundary := inbound.formBoundary(r.Header); boundary != "" {
-		form, _ := peek.ReadForm(body.Content(), boundary) // read has checked it
+		form, _ := peek.ReadForm(body.Content(), boundary) // read has checked the form
 		return form.Model == ""
 	}
 	var o peek.Object
@@ -46,7 +46,8 @@ func (g *Gateway) checkAdapters(key *keyring.Key, table *names.Table, to route, 
 		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
 	}
 	for _, name := range f.Adapters {
-		adapter, rights := regions.ModelName(name), rightsOf(key, table)
+		adapter := regions.ModelName(name)
+		rights := rightsOf(key, table)
 		if !rights.Model(adapter) && !rights.Model(engine.SGLangAdapterName(adapter, to.model)) {
 			return &refusal{
 				status: http.StatusForbidden, param: "lora_path",

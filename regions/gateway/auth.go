@@ -41,7 +41,9 @@ func takeTicket(r *http.Request) string {
 	uri, sealed := ticket.Cut(r.RequestURI)
 	if uri != r.RequestURI {
 		_, query, hasQuery := strings.Cut(uri, "?")
-		r.RequestURI, r.URL.RawQuery, r.URL.ForceQuery = uri, query, hasQuery && query == ""
+		r.RequestURI = uri
+		r.URL.RawQuery = query
+		r.URL.ForceQuery = hasQuery && query == ""
 	}
 	return sealed
 }
@@ -119,7 +121,8 @@ func (g *Gateway) findKey(policy *accessPolicy, inbound *requestState, r *http.R
 	}
 	if err != nil && g.opts.DefaultKey != "" {
 		if standIn := policy.keys.Named(g.opts.DefaultKey); standIn != nil {
-			inbound.key, err = standIn, nil
+			inbound.key = standIn
+			err = nil
 			clear(inbound.tokens[:])
 		}
 	}
@@ -165,11 +168,13 @@ func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.
 		return errKeysPending
 	}
 	if policy.keys != nil {
-		if inbound.key = policy.named(guest.Key, inbound.begun); inbound.key == nil {
+		inbound.key = policy.named(guest.Key, inbound.begun)
+		if inbound.key == nil {
 			return notStarted("the spillover request's API key is not configured in this region")
 		}
 		if isSubject(guest.Key) { // only the source region knows its grant
-			inbound.key.Team, inbound.key.Limits = guest.Team, policy.tokens.HighestLimits(guest.Key)
+			inbound.key.Team = guest.Team
+			inbound.key.Limits = policy.tokens.HighestLimits(guest.Key)
 		}
 	}
 	inbound.spilled = guest

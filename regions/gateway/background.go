@@ -50,7 +50,8 @@ func (b *backgroundSet) add(key string, n int) bool {
 	if b.byKey[key]+n > maxBackground {
 		return false
 	}
-	if b.byKey[key] += n; b.byKey[key] == 0 {
+	b.byKey[key] += n
+	if b.byKey[key] == 0 {
 		delete(b.byKey, key)
 	}
 	return true
@@ -115,7 +116,9 @@ func (g *Gateway) detach(inbound *requestState) func() {
 		g.background.add(keyLabel(inbound.key), -1)
 		return nil
 	}
-	policy, engineID, estimate := g.policy.Load(), string(id[1]), inbound.rec.Tokens
+	policy := g.policy.Load()
+	engineID := string(id[1])
+	estimate := inbound.rec.Tokens
 	if opened, _, ok := policy.responses.Open(policy.owner(inbound), engineID); ok {
 		engineID = opened
 	}

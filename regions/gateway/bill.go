@@ -40,14 +40,18 @@ func (g *Gateway) mayWaive(inbound *requestState) bool {
 
 // billUnlessMoved bills a mover's record in the background. Its amounts stay reserved until then.
 func (g *Gateway) billUnlessMoved(inbound *requestState, payer accounts.Payer, rec usage.Record) {
-	key, model := inbound.key.Label(), g.modelLabel(inbound)
-	handedBack, begun := inbound.rec.HandedBack, cmp.Or(inbound.mover.billed, inbound.begun)
+	key := inbound.key.Label()
+	model := g.modelLabel(inbound)
+	handedBack := inbound.rec.HandedBack
+	begun := cmp.Or(inbound.mover.billed, inbound.begun)
 	held := g.accounts.Hold(g.opts.Now(), payer, &rec)
 	inbound.mover.billed = rec.Time // one outage must not waive the rest of a stream that lasts for hours
 	written := rec.Outcome == usage.Served || rec.Outcome == usage.Open
 	g.background.start(func() {
 		if handedBack || g.opts.Lost(g.background.ctx, inbound.mover.socket, begun, written) {
-			rec.Tokens, rec.Cost, rec.Reason = usage.Tokens{}, 0, movedReason
+			rec.Tokens = usage.Tokens{}
+			rec.Cost = 0
+			rec.Reason = movedReason
 		}
 		g.bill(payer, key, model, &rec)
 		held.End(g.opts.Now())

@@ -64,7 +64,8 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 	case errors.Is(err, client.ErrOverdue) && limits.Until.Equal(deadline):
 		no.reason = "deadline"
 	case errors.Is(err, peek.ErrEncoding) && inbound.route.frontend == regions.GRPC:
-		no.status, no.accept = http.StatusNotImplemented, peek.Encodings
+		no.status = http.StatusNotImplemented
+		no.accept = peek.Encodings
 	}
 	return no
 }
@@ -83,7 +84,8 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 	if err != nil {
 		return err
 	}
-	inbound.release, inbound.promptBytes = body.Release, int(body.Length())
+	inbound.release = body.Release
+	inbound.promptBytes = int(body.Length())
 	switch {
 	case inbound.route.frontend == regions.GRPC:
 		return inbound.scanMessage(body)
@@ -96,7 +98,8 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 			r.Header.Set("Content-Type", mime.FormatMediaType("multipart/form-data", map[string]string{"boundary": boundary}))
 			inbound.isForm = true
 			form, err := peek.ScanForm(body.Content(), boundary, inbound.fields.FormField())
-			inbound.route.model, inbound.streams = regions.ModelName(form.Model), form.Stream
+			inbound.route.model = regions.ModelName(form.Model)
+			inbound.streams = form.Stream
 			return err
 		}
 	}
@@ -106,7 +109,8 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 // readJSON scans a JSON body, and leaves r with what the engine may get. Few bodies need normalizing, so that is tried
 // only after a refusal.
 func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits client.Limits) error {
-	noFields, noState := inbound.fields, inbound.state
+	noFields := inbound.fields
+	noState := inbound.state
 	if inbound.scanJSON(body) == nil {
 		return inbound.dropControls(r, body, limits)
 	}
@@ -114,7 +118,8 @@ func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits
 	if err != nil {
 		return err
 	}
-	inbound.fields, inbound.state = noFields, noState
+	inbound.fields = noFields
+	inbound.state = noState
 	if err := inbound.scanJSON(normal); err != nil {
 		return err
 	}
@@ -172,7 +177,8 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
-	inbound.route.model, inbound.streams = regions.ModelName(o.Model), o.Stream
+	inbound.route.model = regions.ModelName(o.Model)
+	inbound.streams = o.Stream
 	if inbound.route.isOllama() {
 		inbound.applyOllama(native)
 	}

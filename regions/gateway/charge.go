@@ -13,8 +13,10 @@ func (g *Gateway) charge(inbound *requestState, rec *usage.Record, unbilled int6
 		g.opts.Record(rec)
 		return
 	}
-	now, t := g.opts.Now(), g.tariffOf(inbound)
-	payer, tokens := t.payer(inbound.user), rec.Total()+unbilled
+	now := g.opts.Now()
+	t := g.tariffOf(inbound)
+	payer := t.payer(inbound.user)
+	tokens := rec.Total() + unbilled
 	g.setCost(inbound, t, rec)
 	if g.mayWaive(inbound) {
 		g.billUnlessMoved(inbound, payer, *rec)
@@ -22,7 +24,7 @@ func (g *Gateway) charge(inbound *requestState, rec *usage.Record, unbilled int6
 		g.bill(payer, inbound.key.Label(), g.modelLabel(inbound), rec)
 	}
 	switch {
-	case inbound.stream.enforces(): // it divides the tokens among its own grants
+	case inbound.stream.enforces(): // the stream divides the tokens among its own grants
 	case inbound.grant != nil:
 		inbound.grant.Use(now, tokens)
 	default: // as when the source region holds the grant
@@ -39,7 +41,8 @@ func (g *Gateway) setCost(inbound *requestState, t tariff, rec *usage.Record) {
 	if latest := &g.policy.Load().book; len(budget.CorrectionsOf(latest)) > len(budget.CorrectionsOf(t.book)) {
 		// A price that was corrected while the request ran must not use up a budget.
 		if newPrice, newBasis := g.priceOf(inbound, tariff{t.key, latest}, rec.Provider); newBasis.Correction > basis.Correction {
-			price, basis = newPrice, newBasis
+			price = newPrice
+			basis = newBasis
 		}
 	}
 	if !basis.Found {

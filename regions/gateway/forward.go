@@ -61,7 +61,7 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
 	inbound.resort = g.providersFor(inbound, req, fallback)
 	if fallback && inbound.resort == nil && g.isOutOfReach(inbound, inbound.routing.route.Fallback) {
-		fallback = false // its refusal would be final, although the chosen model may only be busy
+		fallback = false // the fallback's refusal would be final, although the chosen model may only be busy
 	}
 	engineResolves := inbound.routing.route == nil && inbound.route.isOllamaSpelling(inbound.asked, inbound.route.model)
 	keepsName := inbound.asked == "" || engineResolves
@@ -86,10 +86,11 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 // run sends the request on one leg after another, until the client has a response. A request that a provider fails
 // returns to the fleet's queue, so that having a provider never costs a request.
 func (it *itinerary) run() {
-	inbound, now := it.inbound, it.g.opts.Now
+	inbound := it.inbound
+	now := it.g.opts.Now
 	var (
 		began       time.Time // of the latest leg in the fleet
-		fleetStatus int       // of that leg's response
+		fleetStatus int       // of the latest response from the fleet
 	)
 	for {
 		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: it.judge, passed: it.releaseBody}
@@ -172,7 +173,9 @@ func (it *itinerary) sendToFleet(w *missFilter) {
 
 // fallBack changes the request's model to its route's fallback.
 func (it *itinerary) fallBack(waited time.Duration) {
-	g, inbound, route := it.g, it.inbound, it.inbound.routing.route
+	g := it.g
+	inbound := it.inbound
+	route := it.inbound.routing.route
 	g.metrics.fallbacks.WithLabelValues(string(route.Name)).Inc()
 	inbound.maxWait = remainingWait(inbound.maxWait, waited)
 	g.serveBy(inbound, modelroute.Target{Model: route.Fallback})
@@ -198,7 +201,8 @@ func (it *itinerary) releaseBody() {
 // mayFallBack reports whether a request may go to its route's fallback. The key must list that model
 // itself, and the request must not depend on state that the chosen model holds.
 func mayFallBack(inbound *requestState, req regions.Request) bool {
-	route, state := inbound.routing.route, req.State
+	route := inbound.routing.route
+	state := req.State
 	if route == nil || route.Fallback == "" || !inbound.rights().Model(route.Fallback) || inbound.routing.version != "" {
 		return false
 	}
@@ -214,7 +218,9 @@ func unavailable(reason string) bool {
 // forwardRewritten forwards a copy of the request that names the serving model and the engine's response ID. It
 // calls copied when the original body is no longer needed.
 func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request, copied func()) {
-	g, inbound, original := it.g, it.inbound, it.original
+	g := it.g
+	inbound := it.inbound
+	original := it.original
 	r := it.r.WithContext(it.r.Context())
 	u := *r.URL
 	u.Path = inbound.route.path()
@@ -229,8 +235,10 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request
 		body, err := client.Replace(r, g.bodyLimits(inbound), func(to io.Writer) error { return inbound.rewriteBody(to, original, r.Header, addModel) })
 		if err != nil {
 			no := &refusal{retry: 1}
-			if no.status, no.reason, no.text = client.Describe(err); no.status == 0 {
-				no.status, no.text = http.StatusBadRequest, "the model name in the body cannot be replaced: "+err.Error()
+			no.status, no.reason, no.text = client.Describe(err)
+			if no.status == 0 {
+				no.status = http.StatusBadRequest
+				no.text = "the model name in the body cannot be replaced: " + err.Error()
 			}
 			writeError(inbound, r, no)
 			return
@@ -250,7 +258,8 @@ func (g *Gateway) addsModel(inbound *requestState, r *http.Request) bool {
 // rewriteBody copies a request's body with the serving model and the engine's response ID. addModel adds the
 // model to a JSON body that names none.
 func (inbound *requestState) rewriteBody(to io.Writer, from *client.Body, h http.Header, addModel bool) (err error) {
-	model, boundary := string(inbound.route.model), inbound.formBoundary(h)
+	model := string(inbound.route.model)
+	boundary := inbound.formBoundary(h)
 	switch {
 	case inbound.route.frontend == regions.GRPC:
 		_, err = io.Copy(to, inbound.renameMessages(from.Content()))

@@ -19,7 +19,7 @@ func (g *Gateway) isFree(inbound *requestState, t tariff) bool {
 	return g.isFreeAt(inbound, t.book, "", model)
 }
 
-// isFreeAt reports whether a model has the price 0 at a provider, or in the fleet if that is "". That the fleet's own pods are
+// isFreeAt reports whether a model has the price 0 at a provider, or in the fleet if the provider is "". That the fleet's own pods are
 // free says nothing about a provider.
 func (g *Gateway) isFreeAt(inbound *requestState, book *budget.Book, provider string, model regions.ModelName) bool {
 	item, found := budget.Find(book, inbound.names.Sought(nil, provider, model, inbound.asked))
@@ -27,7 +27,7 @@ func (g *Gateway) isFreeAt(inbound *requestState, book *budget.Book, provider st
 	return found && budget.IsFree(book.Prices[item]) && !isFleetsPrice
 }
 
-// affords reports whether a request's budgets let it use a model at a provider, or in the fleet if that is "".
+// affords reports whether a request's budgets let it use a model at a provider, or in the fleet if the provider is "".
 func (g *Gateway) affords(inbound *requestState, provider string, model regions.ModelName) bool {
 	return inbound.allowance == nil || !inbound.allowance.OnlyFree || g.isFreeAt(inbound, inbound.book, provider, model)
 }

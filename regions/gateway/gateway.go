@@ -291,9 +291,13 @@ func New(o Options) *Gateway {
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
 	policy := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
-	policy.controls, policy.book = p.Controls, p.Book
-	policy.tokens, policy.origins, policy.routes = p.Tokens, p.Origins, slices.Clone(p.Routes)
-	policy.responses, policy.shareResponses = responseid.New(p.Keys.Secret("response IDs")), p.ShareResponses
+	policy.controls = p.Controls
+	policy.book = p.Book
+	policy.tokens = p.Tokens
+	policy.origins = p.Origins
+	policy.routes = slices.Clone(p.Routes)
+	policy.responses = responseid.New(p.Keys.Secret("response IDs"))
+	policy.shareResponses = p.ShareResponses
 	if p.Keys != nil {
 		var before *keyring.Limiter
 		if old := g.policy.Load(); old != nil {
@@ -341,7 +345,8 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Str
 // handle runs the steps listed in the package comment, but leaves forwarding to its caller, so that a stream does not
 // hold its frame. If it returns an error, it has not responded.
 func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Request) error {
-	inbound.book, inbound.names = &policy.book, g.namesUnder(policy)
+	inbound.book = &policy.book
+	inbound.names = g.namesUnder(policy)
 	originAllowed := policy.allowOrigin(inbound, r)
 	path, err := validate(r)
 	if err != nil {
@@ -384,7 +389,8 @@ func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Re
 		return nil
 	}
 	inbound.url = *r.URL
-	inbound.url.Path, inbound.url.RawPath = inbound.route.path(), ""
+	inbound.url.Path = inbound.route.path()
+	inbound.url.RawPath = ""
 	r.URL = &inbound.url
 	if inbound.route.model == "" {
 		return g.findResponse(policy, inbound, r)

@@ -28,7 +28,7 @@ const maxMeasuredFields, maxMeasuredCall, maxMeasuredField = 4096, 1 << 20, 64 <
 
 // smallFields returns a message in which the large fields are empty. They keep their place, since tensors and their
 // contents are matched by position. A field with the number inner keeps its own small fields, such as a tensor's name.
-// ok is false if that is not possible.
+// ok is false if the message cannot be reduced in this way.
 func smallFields(message *io.SectionReader, inner protowire.Number) (small []byte, ok bool) {
 	var at int64
 	buf := make([]byte, 2*binary.MaxVarintLen64)
@@ -43,13 +43,15 @@ func smallFields(message *io.SectionReader, inner protowire.Number) (small []byt
 		}
 		if kind != protowire.BytesType { // not a field of a request
 			size := protowire.ConsumeFieldValue(number, kind, buf[tagSize:n])
-			if at += int64(tagSize + size); size < 0 {
+			at += int64(tagSize + size)
+			if size < 0 {
 				return nil, false
 			}
 			continue
 		}
 		length, lengthSize := protowire.ConsumeVarint(buf[tagSize:n])
-		if at += int64(tagSize + lengthSize); lengthSize < 0 || length > uint64(message.Size()-at) {
+		at += int64(tagSize + lengthSize)
+		if lengthSize < 0 || length > uint64(message.Size()-at) {
 			return nil, false
 		}
 		var content []byte
@@ -59,7 +61,8 @@ func smallFields(message *io.SectionReader, inner protowire.Number) (small []byt
 				return nil, false
 			}
 		} else if number == inner {
-			if content, ok = smallFields(io.NewSectionReader(message, at, int64(length)), 0); !ok {
+			content, ok = smallFields(io.NewSectionReader(message, at, int64(length)), 0)
+			if !ok {
 				return nil, false
 			}
 		}

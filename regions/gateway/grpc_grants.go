@@ -45,7 +45,8 @@ func (s *streamGrants) add(number int, grant *accounts.Grant, size quota.Size) {
 	if grant == nil && len(s.open) >= maxCancellations {
 		return
 	}
-	if s.open = append(s.open, streamGrant{number, grant, size}); s.closed {
+	s.open = append(s.open, streamGrant{number, grant, size})
+	if s.closed {
 		s.endLocked(0, func(g streamGrant) bool { return g.number == number })
 	}
 }
@@ -57,7 +58,8 @@ const maxCancellations = 1024
 func (s *streamGrants) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed = true; s.quiet != nil {
+	s.closed = true
+	if s.quiet != nil {
 		s.quiet.Stop()
 	}
 }
@@ -70,7 +72,9 @@ func (s *streamGrants) settle(p meter.Progress) (uncounted int64) {
 	if !p.Untracked || len(s.open) == 0 {
 		return tokens
 	}
-	s.untracked, s.answered, s.marked = p.Received, s.open[len(s.open)-1].number, s.marked || p.Ended > 0
+	s.untracked = p.Received
+	s.answered = s.open[len(s.open)-1].number
+	s.marked = s.marked || p.Ended > 0
 	// It is not known which requests have ended. If the smallest are taken, the rest cover those that still run.
 	for range p.Ended {
 		if candidates := slices.DeleteFunc(slices.Clone(s.open), func(g streamGrant) bool { return !s.isUntracked(g) }); len(candidates) > 0 {

@@ -58,9 +58,12 @@ type limitedStream struct {
 
 // enforce makes the stream check its requests, the first of which has been admitted with inbound.grant.
 func (s *limitedStream) enforce(ctx context.Context, g *Gateway, inbound *requestState) {
-	s.gateway, s.keyID, s.tracked = g, inbound.key.ID, g.opts.Generates(inbound.route.model)
+	s.gateway = g
+	s.keyID = inbound.key.ID
+	s.tracked = g.opts.Generates(inbound.route.model)
 	s.route = inbound.route
-	s.grants.now, s.grants.closed = g.opts.Now, !s.tracked
+	s.grants.now = g.opts.Now
+	s.grants.closed = !s.tracked
 	ctx, s.stop = context.WithCancel(ctx)
 	s.done = ctx.Done()
 	inbound.ResponseWriter = &readStopper{inbound.ResponseWriter, s.stop}
@@ -99,7 +102,8 @@ func (s *limitedStream) Read(p []byte) (int, error) {
 		}
 	}
 	n, err := s.message.Read(p[:min(int64(len(p)), s.left)])
-	if s.left -= int64(n); s.left == 0 {
+	s.left -= int64(n)
+	if s.left == 0 {
 		s.endMessage()
 	}
 	return n, err
@@ -107,7 +111,8 @@ func (s *limitedStream) Read(p []byte) (int, error) {
 
 // endMessage frees the storage of the current message, since streams are long-lived.
 func (s *limitedStream) endMessage() {
-	s.message, s.left = nil, 0
+	s.message = nil
+	s.left = 0
 	s.store(nil)
 }
 
@@ -130,9 +135,11 @@ func (s *limitedStream) nextMessage() error {
 	if _, err := io.ReadFull(s.ReadCloser, prefix[:]); err != nil {
 		return err
 	}
-	size, number := int64(binary.BigEndian.Uint32(prefix[1:])), s.messages
+	size := int64(binary.BigEndian.Uint32(prefix[1:]))
+	number := s.messages
 	s.message = io.MultiReader(bytes.NewReader(prefix[:]), s.ReadCloser)
-	s.left, s.messages = messagePrefix+size, number+1
+	s.left = messagePrefix + size
+	s.messages = number + 1
 	if err := s.rights.check(); err != nil {
 		return err
 	}
@@ -266,7 +273,8 @@ func (s *limitedStream) end(inbound *requestState) {
 		h.Del(name)
 		h[http.TrailerPrefix+name] = value
 	}
-	inbound.rec.Outcome, inbound.rec.Reason = usage.Interrupted, statusName(s.refused.status)
+	inbound.rec.Outcome = usage.Interrupted
+	inbound.rec.Reason = statusName(s.refused.status)
 	if s.refused.reason != "" {
 		inbound.rec.Reason = s.refused.reason
 		s.gateway.metrics.limited.WithLabelValues(s.refused.reason).Inc()

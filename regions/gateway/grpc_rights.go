@@ -36,8 +36,10 @@ func (s *authorizedStream) Read(p []byte) (int, error) {
 }
 
 func (s *authorizedStream) check() (err error) {
-	inbound, now := s.request, s.gateway.opts.Now()
-	policy, key := s.gateway.policy.Load(), s.key.Load()
+	inbound := s.request
+	now := s.gateway.opts.Now()
+	policy := s.gateway.policy.Load()
+	key := s.key.Load()
 	switch {
 	case policy.keys == nil:
 		return nil

@@ -96,8 +96,10 @@ func (t *timedReader) Read(p []byte) (int, error) {
 	_ = t.ctl.SetReadDeadline(earliest(began.Add(t.wait), t.limits.Until))
 	n, err := t.ReadCloser.Read(p)
 	t.wait -= time.Since(began)
-	if t.due -= n; t.due <= 0 {
-		t.due, t.wait = 1<<10, t.limits.Stall
+	t.due -= n
+	if t.due <= 0 {
+		t.due = 1 << 10
+		t.wait = t.limits.Stall
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):

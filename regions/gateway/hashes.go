@@ -9,7 +9,7 @@ import (
 func (g *Gateway) needsHashes(inbound *requestState) bool {
 	switch inbound.route.name {
 	case routeInfer, routeEmbeddings, routeRerank, routeAudio, routeTokenize:
-		return false // they have no prompt from which to generate text
+		return false // such requests have no prompt from which to generate text
 	}
 	if inbound.route.frontend == regions.GRPC {
 		return false

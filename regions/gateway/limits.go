@@ -102,7 +102,8 @@ func (g *Gateway) awaitBudget(ctx context.Context, inbound *requestState, a acco
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(inbound.maxWait, maxBudgetWait))
 	defer cancel()
 	began := g.opts.Now()
-	_, _ = inbound.deadlines.SetReadDeadline(time.Time{}), inbound.deadlines.SetWriteDeadline(time.Time{})
+	_ = inbound.deadlines.SetReadDeadline(time.Time{})
+	_ = inbound.deadlines.SetWriteDeadline(time.Time{})
 	g.budgetQueues.Wait(ctx, a, decide)
 	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	waited := g.opts.Now().Sub(began)
@@ -177,7 +178,9 @@ func setAllowance(h http.Header, d *quota.Decision) {
 	set := func(a quota.Allowance, limit, remaining, reset string) {
 		if a.Limit > 0 {
 			values = append(values[len(values):], strconv.FormatInt(a.Limit, 10), strconv.FormatInt(a.Remaining, 10), a.Reset.String())
-			h[limit], h[remaining], h[reset] = values[0:1:1], values[1:2:2], values[2:3:3]
+			h[limit] = values[0:1:1]
+			h[remaining] = values[1:2:2]
+			h[reset] = values[2:3:3]
 		}
 	}
 	set(d.Requests, "X-Ratelimit-Limit-Requests", "X-Ratelimit-Remaining-Requests", "X-Ratelimit-Reset-Requests")

@@ -19,8 +19,10 @@ func (g *Gateway) Limits(f usage.Filter, ids []string) []usage.KeyLimits {
 
 // keyLimits is like [Gateway.Limits] for the limits that used returns, in any order. only, if set, selects one key.
 func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, accounts.Account) []usage.Limit) []usage.KeyLimits {
-	now, policy := g.opts.Now(), g.policy.Load()
-	out, noted := []usage.KeyLimits{}, g.limitedKeys.Today(now)
+	now := g.opts.Now()
+	policy := g.policy.Load()
+	out := []usage.KeyLimits{}
+	noted := g.limitedKeys.Today(now)
 	if policy.keys == nil {
 		return out
 	}
@@ -57,7 +59,8 @@ func (g *Gateway) spenders(now time.Time, keys *keyring.Ring) (ids []string) {
 
 // TeamLimits returns the fleet's use of the limits of all teams, or of the team of the key that f names.
 func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
-	now, policy := g.opts.Now(), g.policy.Load()
+	now := g.opts.Now()
+	policy := g.policy.Load()
 	var out []usage.KeyLimits
 	var selected tariff
 	if policy.keys != nil {

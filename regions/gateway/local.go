@@ -13,7 +13,8 @@ func writeJSON(w http.ResponseWriter, v any) {
 	status := http.StatusOK
 	body, err := json.Marshal(v)
 	if err != nil {
-		status, body = http.StatusInternalServerError, []byte(`{"error":"internal error"}`)
+		status = http.StatusInternalServerError
+		body = []byte(`{"error":"internal error"}`)
 	}
 	writeBody(w, status, "application/json", body)
 }

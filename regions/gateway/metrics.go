@@ -166,7 +166,8 @@ type budgetMetrics struct{ g *Gateway }
 func (budgetMetrics) Describe(to chan<- *prometheus.Desc) { to <- budgetUsed }
 
 func (m budgetMetrics) Collect(to chan<- prometheus.Metric) {
-	g, ratios := m.g, map[[3]string]float64{}
+	g := m.g
+	ratios := map[[3]string]float64{}
 	add := func(kind, name string, limits []usage.Limit) {
 		for _, l := range limits {
 			labels := [...]string{kind, name, l.Name}

@@ -11,7 +11,7 @@ import (
 type fate uint8
 
 const (
-	deliver fate = iota // the client gets it
+	deliver fate = iota // the client gets the response
 	discard             // the request goes on
 	hold                // the request goes on if it can; otherwise the client gets the response
 )
@@ -80,7 +80,8 @@ func (w *missFilter) Write(p []byte) (int, error) {
 }
 
 func (w *missFilter) FlushError() error {
-	if w.WriteHeader(http.StatusOK); w.fate != deliver {
+	w.WriteHeader(http.StatusOK)
+	if w.fate != deliver {
 		return nil
 	}
 	return http.NewResponseController(w.ResponseWriter).Flush()

@@ -82,6 +82,7 @@ func (f *ollamaFields) set(key, value string) {
 func (inbound *requestState) applyOllama(f ollamaFields) {
 	inbound.streams = ollama.Generates(inbound.route.fixed) && (inbound.streams || !f.hasStream)
 	if inbound.route.name == routeShow && inbound.route.model == "" {
-		inbound.route.model, inbound.usesName = f.name, true
+		inbound.route.model = f.name
+		inbound.usesName = true
 	}
 }

@@ -12,7 +12,8 @@ import (
 // describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because
 // applications use them to recognize Ollama.
 func (g *Gateway) describeOllama(inbound *requestState, r *http.Request) error {
-	path, from := inbound.route.fixed, g.ollamaRegions(inbound)
+	path := inbound.route.fixed
+	from := g.ollamaRegions(inbound)
 	switch {
 	case len(from) > 0:
 	case path == "/":
@@ -62,7 +63,8 @@ func (g *Gateway) usableEntries(inbound *requestState, entries []ollama.Model) [
 // namesByModel returns the names to list for each Ollama model, in one spelling each. A route counts for its heaviest
 // target. Another region gets the models' own names, and applies the routes itself.
 func (g *Gateway) namesByModel(inbound *requestState) map[regions.ModelName][]regions.ModelName {
-	namesOf, rights := map[regions.ModelName][]regions.ModelName{}, inbound.rights()
+	namesOf := map[regions.ModelName][]regions.ModelName{}
+	rights := inbound.rights()
 	add := func(model, name regions.ModelName) {
 		if described, _ := g.lookUp(inbound, model); slices.Contains(described.APIs, engine.Ollama) {
 			namesOf[model] = append(namesOf[model], name)
@@ -77,7 +79,8 @@ func (g *Gateway) namesByModel(inbound *requestState) map[regions.ModelName][]re
 		return namesOf
 	}
 	for _, name := range g.usableNames(inbound) {
-		switch route, model := rights.Route(name), inbound.names.Canonical(name); {
+		model := inbound.names.Canonical(name)
+		switch route := rights.Route(name); {
 		case name != rights.Spelling(name):
 		case route == nil:
 			add(model, name)

@@ -83,7 +83,8 @@ func badHeader(name, want string) error {
 func parseWait(s string) (time.Duration, bool) {
 	d, err := time.ParseDuration(s)
 	if seconds, bad := strconv.ParseFloat(s, 64); bad == nil && seconds <= longestWait.Seconds() {
-		d, err = time.Duration(seconds*float64(time.Second)), nil
+		d = time.Duration(seconds * float64(time.Second))
+		err = nil
 	}
 	if err != nil || d < 0 || d > longestWait {
 		return 0, false

@@ -47,7 +47,9 @@ const (
 // sendToProvider sends the request to the provider that it has claimed. If the client gets the response, the claim lasts
 // until the request's tokens have been counted.
 func (it *itinerary) sendToProvider(w *missFilter) {
-	g, inbound, req := it.g, it.inbound, &it.req
+	g := it.g
+	inbound := it.inbound
+	req := &it.req
 	claim := inbound.resort.Claimed()
 	ours := inbound.names.Canonical(claim.Model())
 	r := it.r.WithContext(it.r.Context())
@@ -62,13 +64,16 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 	defer body.Release()
 	w.passed = func() {
 		it.releaseBody()
-		if inbound.route.model = ours; inbound.routing.route != nil {
+		inbound.route.model = ours
+		if inbound.routing.route != nil {
 			inbound.Header().Set(modelHeader, string(ours))
 		}
 	}
 	defer func() { // also if the response is aborted
-		inbound.rec.Pod, inbound.rec.SpilledTo = "", ""
-		inbound.rec.Provider, inbound.rec.Geography = claim.Name, strings.Join(claim.Geographies, ",")
+		inbound.rec.Pod = ""
+		inbound.rec.SpilledTo = ""
+		inbound.rec.Provider = claim.Name
+		inbound.rec.Geography = strings.Join(claim.Geographies, ",")
 	}()
 	g.forwarder.Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,

@@ -25,7 +25,9 @@ type Tracer interface {
 // begin gives a request its ID and span. It returns a copy of r whose context carries the record.
 func (g *Gateway) begin(inbound *requestState, r *http.Request) *http.Request {
 	inbound.id = usage.RequestID(r.Header[usage.IDHeader])
-	inbound.rec.ID, inbound.rec.Arrived, inbound.mover = inbound.id, inbound.begun, moverOf(r)
+	inbound.rec.ID = inbound.id
+	inbound.rec.Arrived = inbound.begun
+	inbound.mover = moverOf(r)
 	if g.opts.Tracer != nil {
 		inbound.rec.TraceID, inbound.endSpan = g.opts.Tracer.Start(r, inbound.begun)
 	}
@@ -39,13 +41,19 @@ func (g *Gateway) begin(inbound *requestState, r *http.Request) *http.Request {
 func (g *Gateway) describe(inbound *requestState, rec *usage.Record) {
 	rec.Time = g.opts.Now()
 	rec.Took = usage.Duration(rec.Time.Sub(inbound.begun))
-	rec.Key, rec.Client, rec.Route = keyLabel(inbound.key), inbound.client.String(), cmp.Or(inbound.route.name, routeNone)
+	rec.Key = keyLabel(inbound.key)
+	rec.Client = inbound.client.String()
+	rec.Route = cmp.Or(inbound.route.name, routeNone)
 	rec.Team = g.tariffOf(inbound).team()
 	rec.User = inbound.user
-	rec.Model, rec.RequestedModel = clip(string(inbound.route.model)), clip(string(cmp.Or(inbound.asked, inbound.route.model)))
-	rec.Region, rec.SpilledFrom, rec.Status = string(g.opts.Region), string(inbound.spilled.From), inbound.status
+	rec.Model = clip(string(inbound.route.model))
+	rec.RequestedModel = clip(string(cmp.Or(inbound.asked, inbound.route.model)))
+	rec.Region = string(g.opts.Region)
+	rec.SpilledFrom = string(inbound.spilled.From)
+	rec.Status = inbound.status
 	if rec.Pod != "" || rec.SpilledTo != "" { // after any provider
-		rec.Provider, rec.Geography = "", g.servingGeography(rec)
+		rec.Provider = ""
+		rec.Geography = g.servingGeography(rec)
 	}
 	if !inbound.countsTokens() {
 		rec.Tokens = usage.Tokens{}
@@ -67,9 +75,11 @@ func clip(text string) string { return text[:min(len(text), maxLogged)] }
 func (g *Gateway) recordProgress(inbound *requestState, p meter.Progress) {
 	t := p.Tokens
 	rec := usage.Record{ID: inbound.id, TraceID: inbound.rec.TraceID, Outcome: usage.Open, Tokens: t}
-	if g.describe(inbound, &rec); rec.Total() > 0 {
+	g.describe(inbound, &rec)
+	if rec.Total() > 0 {
 		g.charge(inbound, &rec, 0)
-		inbound.reported, inbound.reportedCost = inbound.reported.Plus(t), inbound.reportedCost.Plus(rec.Cost)
+		inbound.reported = inbound.reported.Plus(t)
+		inbound.reportedCost = inbound.reportedCost.Plus(rec.Cost)
 	}
 	if inbound.stream.enforces() {
 		inbound.stream.settle(p)
@@ -89,7 +99,8 @@ func (g *Gateway) modelLabel(inbound *requestState) string {
 // log. Requests for unknown paths, and served requests without a model, such as frequent health
 // checks, are logged only at debug level.
 func (g *Gateway) record(inbound *requestState, r *http.Request) {
-	rec, model := &inbound.rec.Record, g.modelLabel(inbound)
+	rec := &inbound.rec.Record
+	model := g.modelLabel(inbound)
 	g.describe(inbound, rec)
 	if inbound.rec.Declined {
 		g.recordDeclined(inbound, r, model)
@@ -101,7 +112,8 @@ func (g *Gateway) record(inbound *requestState, r *http.Request) {
 		if code, ok := rpc.Answered(inbound.Header()); ok {
 			rec.GRPCStatus = code.String()
 			if code != rpc.OK && rec.Outcome == usage.Served {
-				rec.Outcome, rec.Reason = usage.Failed, "pod-error"
+				rec.Outcome = usage.Failed
+				rec.Reason = "pod-error"
 				if rec.Route != callStreamInfer { // earlier inferences on a stream still count
 					rec.Tokens = usage.Tokens{}
 				}
@@ -114,7 +126,8 @@ func (g *Gateway) record(inbound *requestState, r *http.Request) {
 	keep := inbound.route.model != ""
 	refused := rec.Outcome == usage.Refused && (rec.Route != routeNone || rec.Status != http.StatusNotFound)
 	if refused && rec.Total() == 0 {
-		if rec.Skipped, keep = g.refusals.Keep(rec.Time, rec.Key, rec.Status); !keep {
+		rec.Skipped, keep = g.refusals.Keep(rec.Time, rec.Key, rec.Status)
+		if !keep {
 			g.metrics.skipped.Inc()
 		}
 	}
@@ -181,7 +194,8 @@ func (g *Gateway) logRequest(level slog.Level, inbound *requestState, r *http.Re
 // refused notes in the record that the gateway itself rejected the request with the given status.
 // The reason is the one sent to the client or, if there is none, the name of the status.
 func (inbound *requestState) refused(status int) {
-	inbound.rec.Outcome, inbound.rec.Reason = usage.Refused, inbound.Header().Get(proxy.ReasonHeader)
+	inbound.rec.Outcome = usage.Refused
+	inbound.rec.Reason = inbound.Header().Get(proxy.ReasonHeader)
 	if inbound.rec.Reason == "" {
 		inbound.rec.Reason = statusName(status)
 	}

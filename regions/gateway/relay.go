@@ -68,7 +68,7 @@ func (h relay) describe(inbound *requestState, r *http.Request) (regions.Request
 		return regions.Request{}, err
 	}
 	if inbound.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
-		return regions.Request{}, err // it may be a stream, whose body never ends
+		return regions.Request{}, err // the request may be a stream, whose body never ends
 	}
 	if err != nil || inbound.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions

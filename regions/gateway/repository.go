@@ -29,7 +29,7 @@ const maxIndexRequest = 4 << 10
 // repositoryIndex serves POST /v2/repository/index. It waits for the body, because an earlier response resets an HTTP/2
 // stream, which some clients report as a failure.
 func (g *Gateway) repositoryIndex(inbound *requestState, r *http.Request) error {
-	_, _ = io.CopyN(io.Discard, r.Body, maxIndexRequest) // the response does not depend on it
+	_, _ = io.CopyN(io.Discard, r.Body, maxIndexRequest) // the response does not depend on the body
 	writeJSON(inbound, g.index(inbound))
 	return nil
 }

@@ -60,11 +60,11 @@ type requestState struct {
 	asked        regions.ModelName // the name that the client sent, if routing replaced it
 	rec          meter.Account
 	reported     usage.Tokens        // tokens of a gRPC stream that interim records have covered
-	reportedCost usage.Money         // of those tokens
+	reportedCost usage.Money         // of the reported tokens
 	endSpan      func(*usage.Record) // nil without tracing
 	grant        *accounts.Grant     // nil unless the request counts toward fleet-wide limits
 	book         *budget.Book        // the teams and prices at its admission
-	chosen       regions.ModelName   // its model then, which a fallback may have replaced
+	chosen       regions.ModelName   // the model at admission, which a fallback may have replaced
 	resort       *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream

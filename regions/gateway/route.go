@@ -175,7 +175,9 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	isAllowed := method == allow || slices.Contains(strings.Split(allow, ", "), method)
 	switch isListed := slices.Contains(extraPaths, path); {
 	case isListed && (!ok || r.response != "" || !isAllowed):
-		r, allow, ok = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
+		r = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}
+		allow = http.MethodPost
+		ok = true
 		isAllowed = method == allow
 	case isListed:
 		r.engine = "" // the operator knows that the pods have this path
@@ -218,7 +220,8 @@ func find(path string) (r route, allow string, ok bool) {
 		return route{name: name, frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
 	}
 	if r, ok := grpcRoutes[path]; ok {
-		r.frontend, r.fixed = regions.GRPC, path
+		r.frontend = regions.GRPC
+		r.fixed = path
 		return r, http.MethodPost, true
 	}
 	if r, allow, ok := findOllama(path); ok {
@@ -254,7 +257,8 @@ func findModel(part []string) (route, bool) {
 		if strings.Trim(part[1], "0123456789") != "" || part[1] == "" {
 			return route{}, false
 		}
-		r.version, part = part[1], part[2:]
+		r.version = part[1]
+		part = part[2:]
 	}
 	switch len(part) {
 	case 0:

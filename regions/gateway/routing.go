@@ -42,12 +42,15 @@ func newSplitMemory() *splitMemory {
 // spilled request was resolved by its source region.
 func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 	name := inbound.route.model
-	route, model := inbound.rights().Route(name), inbound.names.Canonical(name)
+	route := inbound.rights().Route(name)
+	model := inbound.names.Canonical(name)
 	isResolved := route == nil && model == name
 	if isResolved || inbound.spilled.From != "" || inbound.route.isLocal() {
 		return nil
 	}
-	inbound.asked, inbound.routing.route, inbound.routing.version = name, route, inbound.route.version
+	inbound.asked = name
+	inbound.routing.route = route
+	inbound.routing.version = inbound.route.version
 	if route == nil {
 		g.serveBy(inbound, modelroute.Target{Model: model})
 		return nil
@@ -91,7 +94,8 @@ func (g *Gateway) reachablePart(inbound *requestState) *modelroute.Route {
 
 // serveBy makes target the model that serves a routed request.
 func (g *Gateway) serveBy(inbound *requestState, target modelroute.Target) {
-	inbound.routing.target, inbound.route.model = target, target.Model
+	inbound.routing.target = target
+	inbound.route.model = target.Model
 	inbound.route.version = cmp.Or(inbound.routing.version, versionOf(target))
 	inbound.Header().Set(modelHeader, string(target.Model))
 	if hash, ok := inbound.stateHash(); ok {
@@ -109,7 +113,8 @@ func versionOf(t modelroute.Target) string {
 
 // stateHash identifies the Triton sequence or the request ID of a routed request, if it has one.
 func (inbound *requestState) stateHash() (hash uint64, ok bool) {
-	state, owner := inbound.state.of(inbound.route), ""
+	state := inbound.state.of(inbound.route)
+	owner := ""
 	if state.Kind != regions.StateSequence && state.Kind != regions.StateRequest {
 		return 0, false
 	}
@@ -121,7 +126,8 @@ func (inbound *requestState) stateHash() (hash uint64, ok bool) {
 
 // holder returns the target that holds the state that a routed request continues, if that is known.
 func (g *Gateway) holder(inbound *requestState) (modelroute.Target, bool) {
-	route, stored := inbound.routing.route, inbound.routing.stored
+	route := inbound.routing.route
+	stored := inbound.routing.stored
 	if began := inbound.continues; began.Model != "" && stored.engine == "" {
 		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool {
 			return t.Model == began.Model && (t.Version == 0 || int64(t.Version) == began.Version)

@@ -57,7 +57,8 @@ const (
 // time. Whole requests have no timeout, because a stream may last hours; handlers set rolling
 // deadlines. Server errors are caused by clients, so they are logged at debug level.
 func NewServer(h http.Handler, head HeadLimits, log *slog.Logger) *http.Server {
-	streams, window := cmp.Or(head.Streams, DefaultHeadLimits().Streams), cmp.Or(head.Window, DefaultHeadLimits().Window)
+	streams := cmp.Or(head.Streams, DefaultHeadLimits().Streams)
+	window := cmp.Or(head.Window, DefaultHeadLimits().Window)
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)

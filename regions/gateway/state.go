@@ -19,7 +19,7 @@ import (
 type stateFields struct {
 	sequence, previousResponse, id string
 	start, noStore, stop           bool
-	flex                           bool // it asks for OpenAI's tier for work that can wait
+	flex                           bool // the request asks for OpenAI's tier for work that can wait
 	// version is the model version in a gRPC message.
 	version string
 	// message collects the small fields of a ModelInferRequest.
@@ -62,7 +62,9 @@ func (f *stateFields) messageField(number int, content []byte) {
 func (f *stateFields) decodeMessage() {
 	var m inferencepb.ModelInferRequest
 	_ = proto.Unmarshal(f.message, &m) // the pod rejects a malformed message
-	f.id, f.version, f.message = m.GetId(), m.GetModelVersion(), nil
+	f.id = m.GetId()
+	f.version = m.GetModelVersion()
+	f.message = nil
 	for i, input := range m.GetInputs() {
 		if raw := m.GetRawInputContents(); input.GetName() == "stop" {
 			f.stop = slices.Contains(input.GetContents().GetBoolContents(), true) || len(raw) == len(m.GetInputs()) && string(raw[i]) == "\x01"
@@ -134,7 +136,8 @@ func (f *stateFields) of(r route) regions.State {
 // findResponse serves a request that names a stored response but no model. It
 // tries each model that the client's key allows.
 func (g *Gateway) findResponse(policy *accessPolicy, inbound *requestState, r *http.Request) error {
-	r.Body, r.ContentLength = http.NoBody, 0 // these routes take no body
+	r.Body = http.NoBody
+	r.ContentLength = 0 // these routes take no body
 	models := g.fleetModels(inbound)
 	if inbound.routing.stored.engine != "" {
 		models = inbound.names.Routes().WithModels(models) // Options.Models lacks those of other regions
@@ -145,7 +148,8 @@ func (g *Gateway) findResponse(policy *accessPolicy, inbound *requestState, r *h
 		}
 		inbound.route.model = model
 		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: discardNotFound}
-		if g.opts.Forward.Forward(policy.sealResponseIDs(w, inbound), r, g.request(inbound, r)); w.fate == deliver {
+		g.opts.Forward.Forward(policy.sealResponseIDs(w, inbound), r, g.request(inbound, r))
+		if w.fate == deliver {
 			return nil
 		}
 	}

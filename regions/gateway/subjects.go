@@ -19,7 +19,8 @@ func (g *Gateway) trackSubjects(sweeper *series.Sweeper) {
 
 // modelExists reports whether a label names a route, or a model of any region or provider, with or without pods.
 func (g *Gateway) modelExists(label string) bool {
-	name, table := regions.ModelName(label), g.namesUnder(g.policy.Load())
+	name := regions.ModelName(label)
+	table := g.namesUnder(g.policy.Load())
 	isHosted := g.opts.Providers != nil && provider.Lists(g.opts.Providers, name)
 	return label == otherModel || isHosted || table.Resolve(name) != nil || table.Routes()[name] != nil
 }

@@ -85,7 +85,9 @@ func (g *Gateway) quoteModel(inbound *requestState, t tariff, model regions.Mode
 	for _, provider := range t.key.Providers {
 		price, ok := inbound.names.PriceOf(t.book, provider, model, inbound.asked)
 		if raises := !priced || highest.Max(price) != highest; ok && raises {
-			highest, at, priced = highest.Max(price), provider, true
+			highest = highest.Max(price)
+			at = provider
+			priced = true
 		}
 	}
 	return highest, at, priced

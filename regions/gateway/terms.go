@@ -85,7 +85,9 @@ func profileName(p resume.Profile) string {
 	if p.Coupled && p.Name == "vllm" { // the caller would ask the model for streams
 		return ""
 	}
-	p.Counted, p.Coupled, p.OmitsPrompt = false, false, false
+	p.Counted = false
+	p.Coupled = false
+	p.OmitsPrompt = false
 	for _, name := range resume.Names() {
 		if named, _ := resume.NewProfile(name); named == p {
 			return name

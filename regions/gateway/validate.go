@@ -32,7 +32,7 @@ const healthPath = "/health"
 // statusPath receives directors' status probes. To other clients it looks like an unknown path.
 const statusPath = "/rhumb/status"
 
-// isHealthCheck reports whether a request is served even under memory pressure. That is true for
+// isHealthCheck reports whether a request is served even under memory pressure. It reports true for
 // health checks and status probes, because failing them would restart the agent or divert the
 // region's traffic.
 func isHealthCheck(uri string) bool {

@@ -33,7 +33,8 @@ func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
 	}
 	for _, b := range current.backends {
 		if b.inFlight > 0 || b.claimed != b.claimedWhenAsked {
-			names, b.claimedWhenAsked = append(names, b.model.name), b.claimed
+			names = append(names, b.model.name)
+			b.claimedWhenAsked = b.claimed
 		}
 	}
 	return names

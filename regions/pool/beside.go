@@ -19,7 +19,8 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 // Time measures one of the requests that share l through [Lease.More], so that each counts toward the pod's capacity
 // as it would with a lease of its own. Call it when the request is sent, and call served before its slot is released.
 func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.timed = true

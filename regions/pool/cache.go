@@ -168,7 +168,7 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 }
 
 // Backlog returns the time that the least busy of the model's pods needs for the prompts that it has yet to read, less
-// the time that so many cached bytes save. It is 0 if that is unknown.
+// the time that so many cached bytes save. The result is 0 if unknown.
 func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -28,7 +28,7 @@ type Canary struct {
 	began    time.Time
 	held     int    // requests on the pod at that time
 	ended    uint64 // and those that it had ended
-	forModel bool   // it checks the model, on any pod, and not this pod's silence
+	forModel bool   // the canary checks the model, on any pod, and not this pod's silence
 }
 
 // AfterErrors reports whether errors have caused the canary, as opposed to a pod's silence.
@@ -144,7 +144,7 @@ func (p *Pool) judgePodLocked(now time.Time, b *backend, sight regions.Sight) {
 func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	h := &m.health
 	h.checking = false
-	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // it may have waited behind real work
+	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // the canary may have waited behind real work
 	h.suspected = failed && !h.breaker.open && h.failedCanaries < sender.PerSender
 	if !h.suspected {
 		h.nextCanary = now.Add(canaryPause)

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// gaugesFor is how long the pool relies on an engine's report of its queue length. After that,
+	// gaugesFor is how long the pool relies on an engine's report of its queue length. After this time,
 	// it infers the queue from late first tokens instead. 15 s spans three scrapes of an idle pod,
 	// which is scraped every 5 s.
 	gaugesFor = 15 * time.Second
@@ -52,7 +52,8 @@ func (b *backend) resize(now time.Time, o *Options) {
 	m := b.model
 	given, source := b.given(now, o)
 	b.size = b.estimator.Size(now, given)
-	b.slots, b.source = b.size.Slots, source
+	b.slots = b.size.Slots
+	b.source = source
 	replacesGuess := o.Infer && source == regions.SlotsConfigured && b.size.Basis == capacity.Stated && b.facts.Batch == 0
 	b.rampsByWeight = b.size.Basis == capacity.Guessed || replacesGuess
 	if b.size.Basis != capacity.Found {
@@ -60,7 +61,8 @@ func (b *backend) resize(now time.Time, o *Options) {
 	}
 	b.source = regions.SlotsLearned
 	if b.state().Takes() {
-		m.found, m.foundAt = b.workers.each(b.slots), now
+		m.found = b.workers.each(b.slots)
+		m.foundAt = now
 	}
 }
 
@@ -79,15 +81,19 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 
 // given returns what is known about the pod's size without watching it, and the source of the lowest maximum.
 func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
-	f, w, m := &b.facts, b.workers, b.model
+	f := &b.facts
+	w := b.workers
+	m := b.model
 	g := capacity.Given{Configured: max(0, b.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
 	// Memory can fill a pod far below a stated maximum, so its gauges matter as much as without one.
 	hasGauges := now.Sub(b.gauged) < gaugesFor
 	g.Gauged = hasGauges && f.Batch == 0
 	g.Silent = b.stall.silent >= silentAfter
-	slots, source := f.Slots, f.Source
+	slots := f.Slots
+	source := f.Source
 	if w != nil && w.Slots > 0 {
-		slots, source = w.scale(w.Slots), w.Source
+		slots = w.scale(w.Slots)
+		source = w.Source
 	}
 	isStated := source == regions.SlotsReported || w != nil
 	isLower := isStated && slots > 0 && slots <= g.Configured
@@ -130,7 +136,8 @@ func (b *backend) recordServed(now time.Time, sample capacity.Sample, o *Options
 
 // applyGauges passes a new load report of the pod's engine to the estimator.
 func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
-	e, known := &b.estimator, b.inFlight+b.reportedByPeers(now)+b.sharedLoad(now)
+	e := &b.estimator
+	known := b.inFlight + b.reportedByPeers(now) + b.sharedLoad(now)
 	if f.Batch > 0 && f.Waiting >= 0 {
 		e.Pending(f.Batch, known, f.Waiting)
 		b.gauged = now
@@ -139,9 +146,12 @@ func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	load := b.streamLoad(now)
 	b.limitBackloggedSenders(now, &f, o)
 	b.judgeGauges(now, b.compareQueue(now, load, f.Waiting, o))
-	load.Running, load.Waiting, load.Plateau = f.Active, f.Waiting, b.model.plateau
+	load.Running = f.Active
+	load.Waiting = f.Waiting
+	load.Plateau = b.model.plateau
 	if b.doubt.holds(now) {
-		load.Running, load.Waiting = -1, -1
+		load.Running = -1
+		load.Waiting = -1
 	}
 	if e.Reported(now, b.size, capacity.Report{Load: load, KV: f.KV, Known: known}) {
 		b.gauged = now
@@ -265,7 +275,8 @@ func (l *Lease) mayBeQueued() bool {
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b := l.backend
 	b.prefill += uncached
-	l.uncached, l.work = uncached, b.backlog(now)
+	l.uncached = uncached
+	l.work = b.backlog(now)
 	b.starting = append(b.starting, l)
 }
 
@@ -284,7 +295,9 @@ func (l *Lease) endPrefill() bool {
 // recordFirstToken adds a stream's time to first token to the model's mean. It also records
 // that the pod can run its current number of streams.
 func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
-	b, m, o := l.backend, l.backend.model, &l.pool.options
+	b := l.backend
+	m := l.backend.model
+	o := &l.pool.options
 	if !l.endPrefill() {
 		return
 	}
@@ -293,7 +306,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	b.streaming++
 	if l.order >= b.lastStarted {
 		b.endedUnstarted = 0
-		b.lastStarted, b.stall.readUpTo = l.order, l.claimedAt
+		b.lastStarted = l.order
+		b.stall.readUpTo = l.claimedAt
 	}
 	own := l.ownShare(regions.MicrosOf(ttft))
 	if due := m.firstTokenDue(l.uncached); due > 0 && ttft > due {

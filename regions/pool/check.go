@@ -18,7 +18,8 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	if m == nil {
 		return Claimed
 	}
-	pinned, refusal := Pinned(req), Claimed
+	pinned := Pinned(req)
+	refusal := Claimed
 	if pinned {
 		refusal = PinnedOut
 	}
@@ -28,7 +29,7 @@ func (p *Pool) Check(req regions.Request) Refusal {
 		case b.hasAPI(&req):
 			return Claimed
 		case b.open() > 0, req.Frontend != regions.OpenAI && !b.terminating:
-			// The pod lacks the port. That is final for a pod in rotation, but not for an OpenAI
+			// The pod lacks the port. The lack is final for a pod in rotation, but not for an OpenAI
 			// request to a pod that is still starting, since inspection may yet show it to be an
 			// OpenAI server.
 			refusal = NoPort
@@ -74,7 +75,8 @@ func (p *Pool) SetEngines(engines map[regions.PodID]string) {
 
 func (p *pod) setEngine(now time.Time, name string, o *Options) {
 	e := engine.Named(name)
-	p.engine, p.small = name, e.Small
+	p.engine = name
+	p.small = e.Small
 	p.memory = podMemory{onDemand: e.Small && e.LoadsOnDemand}
 	for _, b := range p.backends {
 		b.updateSlots(now, o)

@@ -123,7 +123,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 		return nil
 	}
 	p.claims++
-	best.cache.match = kvcache.Match{} // that of an earlier request
+	best.cache.match = kvcache.Match{} // the match was for an earlier request
 	return p.occupyLocked(now, best, &req, 0)
 }
 
@@ -136,7 +136,8 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	b.claim()
 	p.notifyLoaded()
 	l := p.leaseLocked(Lease{backend: b, slots: b.slots, inFlight: inFlight, ahead: b.waiting(now), served: b.served, ended: b.ended, by: sender.Of(req)})
-	l.ticket, l.order = ticket, b.claimed
+	l.ticket = ticket
+	l.order = b.claimed
 	l.onlyOwn = b.pod.load(now) == b.inFlight
 	l.loads = b.expectLoad(now)
 	if req.Class < regions.ClassNormal {
@@ -178,7 +179,9 @@ func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Reques
 // and have a free slot. Only without such pods are those considered that are suspect, or busy but not known to be full.
 func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
-	p.candidates, p.backends, p.full = p.candidates[:0], p.backends[:0], p.full[:0]
+	p.candidates = p.candidates[:0]
+	p.backends = p.backends[:0]
+	p.full = p.full[:0]
 	for _, b := range among {
 		open := b.open()
 		if open == 0 || !b.fits(req) {
@@ -196,7 +199,8 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 		room = room || b.holdsSlotFor(req)
 		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.senders.Latest()); (!room || fenced) && !req.Aside {
 			p.wakeLocked(b)
-			refusal, b.wanted = Full, now
+			refusal = Full
+			b.wanted = now
 			if !fenced {
 				p.full = append(p.full, b)
 			}
@@ -209,7 +213,8 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 		case isFree && !trusted:
 			trusted = true
 			p.full = append(p.full, p.backends...)
-			p.candidates, p.backends = p.candidates[:0], p.backends[:0]
+			p.candidates = p.candidates[:0]
+			p.backends = p.backends[:0]
 		}
 		p.describeCache(now, b, req, &c)
 		p.candidates = append(p.candidates, c)
@@ -230,7 +235,10 @@ const leaseBatch = 32
 
 // leaseLocked completes l and stores it in the current allocation batch.
 func (p *Pool) leaseLocked(l Lease) *Lease {
-	l.pool, l.spec, l.fingerprint, l.incarnation = p, l.backend.pod.spec, l.backend.facts.Fingerprint, l.backend.incarnation
+	l.pool = p
+	l.spec = l.backend.pod.spec
+	l.fingerprint = l.backend.facts.Fingerprint
+	l.incarnation = l.backend.incarnation
 	if len(p.leases) == 0 {
 		p.leases = make([]Lease, leaseBatch)
 	}

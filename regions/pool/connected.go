@@ -78,7 +78,8 @@ func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
 // preferConnectedLocked returns the index of the candidate to use in place of the selector's choice: an equally
 // good one that has a recent connection, or else the choice itself.
 func (p *Pool) preferConnectedLocked(now time.Time, m *model, chosen int) int {
-	c, maxIdle := &m.connected, p.options.ReuseWithin
+	c := &m.connected
+	maxIdle := p.options.ReuseWithin
 	if c.take(now, p.backends[chosen], maxIdle) {
 		return chosen
 	}

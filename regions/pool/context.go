@@ -29,7 +29,8 @@ func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
-	best, anyTooSmall := int64(0), false
+	best := int64(0)
+	anyTooSmall := false
 	for _, b := range p.backends {
 		best = max(best, b.contextRank(tokens))
 		anyTooSmall = anyTooSmall || b.contextRank(tokens) < rankUnlisted
@@ -40,11 +41,13 @@ func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
 	kept := 0
 	for i, b := range p.backends {
 		if b.contextRank(tokens) == best {
-			p.backends[kept], p.candidates[kept] = b, p.candidates[i]
+			p.backends[kept] = b
+			p.candidates[kept] = p.candidates[i]
 			kept++
 		}
 	}
-	p.backends, p.candidates = p.backends[:kept], p.candidates[:kept]
+	p.backends = p.backends[:kept]
+	p.candidates = p.candidates[:kept]
 }
 
 // The highest results of contextRank.
@@ -69,7 +72,8 @@ func (b *backend) contextRank(tokens int64) int64 {
 // same context or, if that pod lists none, those that list none either. It returns nil unless some other pod could
 // serve the request, whether or not that has a free slot.
 func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
-	p, m := l.pool, l.backend.model
+	p := l.pool
+	m := l.backend.model
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !m.contextsDiffer {

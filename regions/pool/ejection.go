@@ -122,7 +122,8 @@ func (m *model) saturated(now time.Time) bool {
 // compareLocked updates the latency weights of a model's pods and ejects
 // outliers.
 func (p *Pool) compareLocked(now time.Time, m *model) {
-	p.paces, p.residences = p.paces[:0], p.residences[:0]
+	p.paces = p.paces[:0]
+	p.residences = p.residences[:0]
 	for _, b := range m.backends {
 		if pace, n := b.record.Pace(now); b.state().Takes() && n >= p.options.Outlier.Samples {
 			p.paces = append(p.paces, pace)
@@ -131,7 +132,8 @@ func (p *Pool) compareLocked(now time.Time, m *model) {
 			p.residences = append(p.residences, b.record.Residence.Value())
 		}
 	}
-	m.median, m.compared = outlier.Median(p.paces), len(p.paces)
+	m.median = outlier.Median(p.paces)
+	m.compared = len(p.paces)
 	residence := outlier.Median(p.residences)
 	for _, b := range m.backends {
 		b.pace = outlier.ResidencePace(b.record.Residence.Value(), b.record.Residence.Samples(now, p.options.HalfLife), residence)
@@ -147,7 +149,8 @@ func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
 	if !b.state().Takes() {
 		return
 	}
-	policy, m := &p.options.Outlier, b.model
+	policy := &p.options.Outlier
+	m := b.model
 	pace, n := b.record.Pace(now)
 	isConfirmed := pace <= b.plausiblePace
 	evidence := n
@@ -157,7 +160,8 @@ func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
 	var reason, why string
 	switch {
 	case policy.Errs(&b.outlier):
-		reason, why = "errors", "consecutive requests failed"
+		reason = "errors"
+		why = "consecutive requests failed"
 	case isConfirmed && !m.saturated(now) && policy.Slow(&b.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, b)):
 		reason = "slow"
 		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
@@ -201,7 +205,9 @@ func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
 	p.wakeLocked(b)
 	b.step(now, outlier.Ejected, &p.options)
 	b.record.Forget()
-	b.why, b.slow, b.pace = why, reason == "slow", 0
+	b.why = why
+	b.slow = reason == "slow"
+	b.pace = 0
 	p.metrics.ejections.WithLabelValues(string(b.model.name), reason).Inc()
 	p.notify()
 	return true
@@ -214,7 +220,8 @@ const contrastsPerRunning = 4
 // So many senders have had so many errors, of which contrasts had a peer's success before them. A few senders cannot
 // eject a pod that others use. Call it before [Lease.Done].
 func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	hasQuorum := senders > sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor)))
@@ -237,7 +244,8 @@ const maxLoadAfterEjection regions.Permille = 850
 // moderately slow pod is better kept: it already gets fewer requests, ejecting it would make every
 // client queue, and in a full pool a pod can look slow by chance.
 func (m *model) canSpare(now time.Time, slow *backend) bool {
-	held, room := 0, 0
+	held := 0
+	room := 0
 	for _, b := range m.backends {
 		held += b.load(now)
 		if b != slow {

@@ -14,8 +14,8 @@ import (
 // engineGroup holds the backends of a pod that use the same slots. Most backends are alone in theirs.
 type engineGroup struct {
 	members []*backend         // sorted by model
-	awake   []*backend         // those that do not rest
-	isAwake bool               // it is in pod.awake
+	awake   []*backend         // the members that do not rest
+	isAwake bool               // the group is in pod.awake
 	room    regions.MilliSlots // what the group has added to pod.restingRoom
 }
 
@@ -39,7 +39,8 @@ func (p *pod) linkEngines() {
 // join adds the backend to the members of its engine's group.
 func (b *backend) join() {
 	name := b.sharedEngine()
-	if b.group = b.pod.engines[name]; b.group == nil {
+	b.group = b.pod.engines[name]
+	if b.group == nil {
 		b.group = new(engineGroup)
 	}
 	if name != "" {
@@ -52,8 +53,10 @@ func (b *backend) join() {
 // relinkLocked moves a backend out of the group of its previous engine, and into that of its present one.
 func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelName) {
 	p.wakeLocked(b)
-	left, isThis := b.group, func(other *backend) bool { return other == b }
-	left.members, left.awake = slices.DeleteFunc(left.members, isThis), slices.DeleteFunc(left.awake, isThis)
+	left := b.group
+	isThis := func(other *backend) bool { return other == b }
+	left.members = slices.DeleteFunc(left.members, isThis)
+	left.awake = slices.DeleteFunc(left.awake, isThis)
 	if len(left.members) == 0 {
 		delete(b.pod.engines, previous)
 	}
@@ -81,7 +84,7 @@ func (b *backend) ownLoad() (load int) {
 	return load
 }
 
-// leader returns the backend that counts for the group in a sum over the pod's models. That is the first by name,
+// leader returns the backend that counts for the group in a sum over the pod's models. The leader is the first by name,
 // preferring those in rotation.
 func (g *engineGroup) leader() *backend {
 	if len(g.members) == 1 {

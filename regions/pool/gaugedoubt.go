@@ -45,7 +45,7 @@ func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, 
 }
 
 // recordTimelyStart notes if a stream whose first token came in time was sent behind overdue ones that still wait. A queue
-// would not allow that, so they are late for reasons of their own.
+// would not let it pass them, so the overdue streams are late for reasons of their own.
 func (l *Lease) recordTimelyStart(now time.Time) {
 	b := l.backend
 	if len(b.starting) < minOverdue {
@@ -61,7 +61,8 @@ func (l *Lease) recordTimelyStart(now time.Time) {
 // had seemed to prove.
 func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	wereBelieved := !b.doubt.holds(now)
-	if b.doubt = b.doubt.after(now, evidence); wereBelieved && b.doubt.holds(now) {
+	b.doubt = b.doubt.after(now, evidence)
+	if wereBelieved && b.doubt.holds(now) {
 		b.gauged = time.Time{} // inferQueue takes over
 		b.estimator.Queue = slots.Limit{}
 		b.estimator.Restore(now, capacity.Proof{})

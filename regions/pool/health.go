@@ -39,7 +39,7 @@ type health struct {
 
 	failedCanaries int       // consecutive
 	suspected      bool      // a canary is wanted
-	checking       bool      // that canary is running
+	checking       bool      // the model's canary is running
 	nextCanary     time.Time // when the next may start
 	canaries       int       // number started, to rotate over the pods
 
@@ -80,7 +80,8 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 		return
 	}
 	by := sender.Of(req)
-	p, m := l.pool, l.backend.model
+	p := l.pool
+	m := l.backend.model
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if result == FailedOnPod {
@@ -104,7 +105,8 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 
 // mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served.
 func (m *model) mostPodsBlamed(now time.Time) bool {
-	blamed, taking := 0, 0
+	blamed := 0
+	taking := 0
 	for _, b := range m.backends {
 		if b.listed && b.responsive() {
 			taking++
@@ -134,7 +136,8 @@ func (p *Pool) tripLocked(now time.Time, m *model, reason string) {
 // tickHealthLocked looks for stalls, and opens or closes the model's breaker.
 func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	h := &m.health
-	h.stalledPods, h.takingPods = 0, 0
+	h.stalledPods = 0
+	h.takingPods = 0
 	failing := false
 	for _, b := range m.backends {
 		wasFailing := b.stall.failing

@@ -45,11 +45,11 @@ type Lease struct {
 	uncached  int  // prompt bytes that the pod must read
 	work      int  // uncached plus the uncached bytes of earlier streams awaiting a first token
 	exclusive int  // cached bytes that other pods lack
-	sampled   bool // its wait for the first token is in the model's speed; guarded by the pool's lock
+	sampled   bool // the stream's wait for the first token is in the model's speed; guarded by the pool's lock
 	streaming bool // counted in backend.streaming; guarded by the pool's lock
 
 	more    int  // extra slots taken by More; guarded by the pool's lock
-	timed   bool // its requests are measured by Time; guarded by the pool's lock
+	timed   bool // the lease's requests are measured by Time; guarded by the pool's lock
 	began   bool // guarded by the pool's lock
 	done    bool // guarded by the pool's lock
 	suspect bool // guarded by the pool's lock
@@ -79,7 +79,8 @@ func (l *Lease) Fingerprint() regions.Fingerprint {
 // Call it at most once, before Done. prompt is the request's size in bytes, as in
 // [regions.Outcome].
 func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	first := !l.began && !l.done && !l.slotless && ttft > 0
 	if first {
@@ -99,7 +100,8 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 // bytes, relative to prompts of that size. Otherwise a pod would look slow because of a cache miss,
 // or because it read other prompts first.
 func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
-	m, o := l.backend.model, &l.pool.options
+	m := l.backend.model
+	o := &l.pool.options
 	if l.ahead == 0 && l.typical() {
 		m.ttft.Add(now, ttft, o.HalfLife)
 	}
@@ -116,10 +118,11 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 // first byte.
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	b.recordStart(now)
 	if l.done {
-		b.recordOvertaking(l.inFlight, l.ended+1) // its own end is not among theirs
+		b.recordOvertaking(l.inFlight, l.ended+1) // the lease's own end does not count
 	} else {
 		b.recordOvertaking(l.inFlight, l.ended)
 	}
@@ -139,7 +142,8 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 // More reserves another slot for a request that runs several generations at
 // once. It reports whether one was free.
 func (l *Lease) More(now time.Time) bool {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.done || l.slotless {
@@ -162,7 +166,8 @@ func (l *Lease) More(now time.Time) bool {
 
 // Less releases a slot reserved by [Lease.More].
 func (l *Lease) Less() {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	held := l.more > 0 && !l.done
 	if held {
@@ -200,7 +205,8 @@ func (l *Lease) notifyFree() {
 // Done releases the lease and records the outcome. Call it exactly once;
 // further calls only increment a metric.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	if !l.release(now, out) {
 		p.metrics.doubles.Inc()
 		return
@@ -251,7 +257,8 @@ func (l *Lease) setSuspectLocked(suspect bool) {
 // Blame records a [regions.EndFailed] as the pod's failure, after another pod
 // has served the same request.
 func (l *Lease) Blame(now time.Time) {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.setSuspectLocked(false)
@@ -262,7 +269,8 @@ func (l *Lease) Blame(now time.Time) {
 
 // release frees the lease's slots. It returns false if they were already freed.
 func (l *Lease) release(now time.Time, out regions.Outcome) bool {
-	p, b := l.pool, l.backend
+	p := l.pool
+	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.done {
@@ -282,7 +290,8 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 		if l.order > b.lastStarted {
 			b.endedUnstarted++
 		}
-		if l.endPrefill(); l.streaming {
+		l.endPrefill()
+		if l.streaming {
 			b.streaming--
 		}
 		p.notifyLoaded()
@@ -311,7 +320,8 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	}
 	switch out.End {
 	case regions.EndServed:
-		b.fullUntil, b.refusesIdle = time.Time{}, false
+		b.fullUntil = time.Time{}
+		b.refusesIdle = false
 		b.served++
 		b.model.completions++
 		b.model.largest.include(l.size)
@@ -353,7 +363,8 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if out.TTFT <= 0 {
 		return
 	}
-	m, o := l.backend.model, &l.pool.options
+	m := l.backend.model
+	o := &l.pool.options
 	if !l.began && out.Parts {
 		l.begin(now, regions.MicrosOf(out.TTFT), out.Prompt)
 	}

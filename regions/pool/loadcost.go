@@ -11,7 +11,8 @@ import (
 
 // examineLoadedLocked is findCandidatesLocked for a model that is loaded on demand.
 func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request) Refusal {
-	all, l := p.allowedLocked(m, req.Pods), &m.loading
+	all := p.allowedLocked(m, req.Pods)
+	l := &m.loading
 	var warm, cold []*backend
 	wait := never
 	for _, b := range all {
@@ -20,7 +21,8 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 		case b.mustLoad():
 			cold = append(cold, b)
 		default:
-			warm, wait = append(warm, b), min(wait, b.expectedDelay(now, &p.options))
+			warm = append(warm, b)
+			wait = min(wait, b.expectedDelay(now, &p.options))
 		}
 	}
 	if len(cold) == 0 {
@@ -32,11 +34,13 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 	}
 	waited := now.Sub(cmp.Or(l.waitingSince, now))
 	if b, cost := p.cheapestLoadLocked(now, cold, len(warm)); b != nil && wait > cost-waited {
-		if p.examineLocked(now, req, []*backend{b}); len(p.backends) > 0 {
+		p.examineLocked(now, req, []*backend{b})
+		if len(p.backends) > 0 {
 			return Claimed
 		}
 	}
-	if p.examineLocked(now, req, warm); len(p.backends) > 0 {
+	p.examineLocked(now, req, warm)
+	if len(p.backends) > 0 {
 		l.forgone = min(l.forgone+wait, l.loadTime())
 		return Claimed
 	}
@@ -50,7 +54,8 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 	for _, b := range among {
 		cost := p.loadCostLocked(now, b, warm)
 		if isIdleLonger := best != nil && cost == least && b.pod.lastClaim < best.pod.lastClaim; cost < least || isIdleLonger {
-			best, least = b, cost
+			best = b
+			least = cost
 		}
 	}
 	return best, least
@@ -79,7 +84,8 @@ const never = time.Duration(math.MaxInt64)
 
 // loadCostLocked returns the wait that justifies loading a model on b, if so many pods have it.
 func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration {
-	l, delay := &b.model.loading, b.expectedDelay(now, &p.options)
+	l := &b.model.loading
+	delay := b.expectedDelay(now, &p.options)
 	cost := l.loadTime() - l.forgone // a load that displaces nothing serves all later requests too
 	for _, other := range b.pod.backends {
 		m := other.model

@@ -27,10 +27,10 @@ const (
 // sent now would find its model there.
 type podMemory struct {
 	onDemand bool
-	lists    bool                // it reports its loaded models
+	lists    bool                // the pod reports its loaded models
 	listed   []regions.ModelName // in its latest report
-	loading  *backend            // the latest model that it was made to load, until it reports that
-	before   []*backend          // those that it had then
+	loading  *backend            // the latest model that the pod was made to load, until the pod lists it
+	before   []*backend          // the models that the pod had before that load
 	changed  time.Time           // when that load was caused, and then when it was reported
 }
 
@@ -50,8 +50,8 @@ type loading struct {
 	load, service balance.Mean[regions.Micros]
 	fate          fate
 	used          time.Time
-	forgone       time.Duration // what its requests have waited because no further pod has it
-	waitingSince  time.Time     // zero unless requests wait in the gateway for the pods that have it
+	forgone       time.Duration // what the model's requests have waited because no further pod has it
+	waitingSince  time.Time     // zero unless requests wait in the gateway for the pods that have the model
 }
 
 func (l *loading) loadTime() time.Duration { return cmp.Or(l.load.Value().Duration(), assumedLoad) }
@@ -92,12 +92,14 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 	if b := memory.loading; b != nil && !isAbsent(b) {
 		memory.changed = at
 		for _, other := range memory.before {
-			if other.model.loading.fate = stays; isAbsent(other) {
+			other.model.loading.fate = stays
+			if isAbsent(other) {
 				other.model.loading.fate = displaced
 			}
 		}
 	}
-	memory.lists, memory.loading = true, nil
+	memory.lists = true
+	memory.loading = nil
 	for _, b := range current.backends {
 		b.loaded = !isAbsent(b) || b.load(at) > 0
 	}
@@ -105,11 +107,14 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 
 // expectLoad records that b is sent a request, and reports whether it must load the model first.
 func (b *backend) expectLoad(now time.Time) bool {
-	if b.model.loading.used = now; !b.mustLoad() {
+	b.model.loading.used = now
+	if !b.mustLoad() {
 		return false
 	}
 	memory := &b.pod.memory
-	memory.loading, memory.before, memory.changed = b, nil, now
+	memory.loading = b
+	memory.before = nil
+	memory.changed = now
 	for _, other := range b.pod.backends {
 		if other.loaded && other.takesMemory() {
 			memory.before = append(memory.before, other)
@@ -117,7 +122,8 @@ func (b *backend) expectLoad(now time.Time) bool {
 		}
 	}
 	b.loaded = true
-	b.model.loading.forgone, b.model.loading.waitingSince = 0, time.Time{}
+	b.model.loading.forgone = 0
+	b.model.loading.waitingSince = time.Time{}
 	return true
 }
 
@@ -131,7 +137,8 @@ func (b *backend) expectPeerLoad(now time.Time) {
 
 // measureLoad records the duration of a completed request, of which running was not spent behind others.
 func (l *Lease) measureLoad(now time.Time, out regions.Outcome, running regions.Micros) {
-	m, first := &l.backend.model.loading, regions.MicrosOf(out.TTFT)
+	m := &l.backend.model.loading
+	first := regions.MicrosOf(out.TTFT)
 	if out.Parts {
 		running = regions.MicrosOf(out.Took - out.TTFT)
 	}

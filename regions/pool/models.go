@@ -21,8 +21,10 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
 	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.listed }) {
 		delete(p.models, name)
-		p.removed[name], p.sorted = m, nil
-		p.awake, m.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m }), false
+		p.removed[name] = m
+		p.sorted = nil
+		p.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m })
+		m.awake = false
 		p.notify()
 	}
 	for gone, m := range p.removed {
@@ -43,7 +45,8 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.Mode
 	if m := p.models[name]; m != nil {
 		part = *m
 	}
-	if part.backends = nil; len(pods) > 0 {
+	part.backends = nil
+	if len(pods) > 0 {
 		part.backends = p.allowedLocked(&part, pods)
 	}
 	return part.status(p.ticked, 0, &p.options)

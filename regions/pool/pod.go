@@ -29,7 +29,7 @@ type pod struct {
 	memory       podMemory
 
 	engines          map[regions.ModelName]*engineGroup
-	awake            []*engineGroup     // those that are not in restingRoom
+	awake            []*engineGroup     // the groups that are not in restingRoom
 	restingRoom      regions.MilliSlots // the sum of the groups that rest
 	restingDelivered time.Time          // when any of them last had output
 }
@@ -44,7 +44,7 @@ type backend struct {
 	terminating bool           // as reported by discovery
 	suspect     bool           // set by SetSuspect
 	resting     bool           // see rest.go
-	delivering  bool           // its output outweighs failed checks, as of the last tick
+	delivering  bool           // the pod's output outweighs failed checks, as of the last tick
 	probed      verdict.Checks // set by SetChecks
 	slots       int            // effective slot count
 	size        capacity.Size
@@ -79,7 +79,7 @@ type backend struct {
 	estimator      capacity.Estimator
 	provenFor      regions.Fingerprint // the latest that was known
 	arrivals       capacity.Arrivals
-	refusesIdle    bool      // its latest refusal came while it held no request, and it has served none since
+	refusesIdle    bool      // the pod's latest refusal came while it held no request, and it has served none since
 	fullUntil      time.Time // until when it has no room, having refused a request as full
 	doubt          gaugeDoubt
 	senderBacklog  senderBacklog
@@ -117,8 +117,8 @@ type model struct {
 	name        regions.ModelName
 	selector    balance.Selector
 	backends    []*backend     // sorted by pod ID
-	versions    map[int64]bool // those of any backend
-	awake       bool           // it is in Pool.awake
+	versions    map[int64]bool // the versions that any backend has
+	awake       bool           // the model is in Pool.awake
 	hasRouters  bool           // a backend has had workers
 	connected   connected
 	senders     sender.Recent
@@ -126,7 +126,7 @@ type model struct {
 	lastBusy    time.Time // when a tick last found a pod at work; see Pool.LastBusy
 	arrivals    uint64
 	completions uint64
-	largest     requestSize // among those
+	largest     requestSize // among the completed requests
 	residence   balance.Mean[regions.Micros]
 	service     steadyService
 	ttft        balance.Mean[regions.Micros] // streamed responses only
@@ -194,7 +194,9 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
 		ModelInFlight: b.load(now) + b.unreportedByPeers(now), ModelSlots: b.weight(open), Pace: b.pace, Record: &b.record,
 	}
-	c.InFlight, c.Slots, c.Prefill = c.ModelInFlight, c.ModelSlots, b.backlog(now)
+	c.InFlight = c.ModelInFlight
+	c.Slots = c.ModelSlots
+	c.Prefill = b.backlog(now)
 	admits := b.admits(open)
 	others := b.pod.restingRoom - b.group.room
 	for _, g := range b.pod.awake {
@@ -252,7 +254,8 @@ func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
 func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
 	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
 	spec.Models = slices.Clone(spec.Models)
-	p.spec, p.id = &spec, spec.ID
+	p.spec = &spec
+	p.id = spec.ID
 	kept := make(map[regions.ModelName]bool, len(spec.Models))
 	for _, m := range spec.Models {
 		kept[m.Name] = true
@@ -260,20 +263,31 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	for _, b := range p.backends {
 		b.terminating = spec.Terminating
 		if b.listed && !kept[b.model.name] {
-			b.listed, changed = false, true
+			b.listed = false
+			changed = true
 		}
 	}
 	for _, m := range spec.Models {
-		b, of := p.backend(m.Name), find(m.Name)
+		b := p.backend(m.Name)
+		of := find(m.Name)
 		if b == nil {
 			b = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating}
-			p.backends, p.byModel[m.Name] = append(p.backends, b), b
+			p.backends = append(p.backends, b)
+			p.byModel[m.Name] = b
 			b.model.addBackend(b)
 		}
 		if !b.listed {
 			// Discard state from before the backend was unlisted.
-			b.listed, b.probed, b.suspect, b.outlier, b.pace, changed = true, verdict.Checks{}, false, outlier.State{}, 0, true
-			b.facts, b.incarnation, b.reported, b.peerLoads = regions.Facts{}, new(incarnation), report{}, nil
+			b.listed = true
+			b.probed = verdict.Checks{}
+			b.suspect = false
+			b.outlier = outlier.State{}
+			b.pace = 0
+			changed = true
+			b.facts = regions.Facts{}
+			b.incarnation = new(incarnation)
+			b.reported = report{}
+			b.peerLoads = nil
 			b.workers = nil
 			b.cache.emptied = now
 			b.forgetLimits()
@@ -310,7 +324,7 @@ func (p *pod) sweep() bool {
 		ended := !b.listed && b.idle()
 		if ended {
 			delete(p.byModel, b.model.name)
-			b.group = &engineGroup{members: []*backend{b}, awake: []*backend{b}} // its leases may outlive it
+			b.group = &engineGroup{members: []*backend{b}, awake: []*backend{b}} // leases may outlive their backend
 			b.model.backends = slices.DeleteFunc(b.model.backends, func(other *backend) bool { return other == b })
 		}
 		return ended

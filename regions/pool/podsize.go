@@ -57,7 +57,8 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 	if load.pods == 0 {
 		return m.podSlots, m.podConfigured
 	}
-	if m.podConfigured = 0; settings.pods == load.pods {
+	m.podConfigured = 0
+	if settings.pods == load.pods {
 		m.podConfigured = settings.mean()
 	}
 	if isOutdated := shown.pods > 0 || proven.mean() > m.shownSize; isOutdated {

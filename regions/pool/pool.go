@@ -34,14 +34,14 @@ type Pool struct {
 	mu         sync.Mutex // guards the fields below, including all pods and models
 	pods       map[regions.PodID]*pod
 	holders    map[kvcache.Holder]*pod // pods by the ID that prefix hints use
-	crowded    []*pod                  // those with more than fewModels
+	crowded    []*pod                  // the pods with more than fewModels
 	leaving    []*pod                  // removed pods with requests in flight
 	models     map[regions.ModelName]*model
 	sorted     []*model                     // the models by name; nil after a change. It is never modified
-	awake      []*model                     // those that the next tick visits
+	awake      []*model                     // the models that the next tick visits
 	removed    map[regions.ModelName]*model // no longer known, but may have requests in flight
 	reserves   map[regions.ModelName]*reserve
-	saved      savedProofs // those of pods and models that have yet to be discovered
+	saved      savedProofs // the proofs of pods and models that have yet to be discovered
 	peers      []*peer
 	claims     uint64
 	leases     []Lease // preallocated and unused
@@ -109,7 +109,8 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 		} else {
 			known = p.restoreOrCreateLocked(spec)
 		}
-		p.pods[spec.ID], p.holders[kvcache.HolderOf(string(spec.ID))] = known, known
+		p.pods[spec.ID] = known
+		p.holders[kvcache.HolderOf(string(spec.ID))] = known
 		changed = known.update(now, spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {
@@ -120,7 +121,8 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	p.applySavedLocked(now)
 	p.crowded = nil
 	for _, current := range p.pods {
-		if current.sweep(); current.isCrowded() {
+		current.sweep()
+		if current.isCrowded() {
 			p.crowded = append(p.crowded, current)
 		}
 	}
@@ -156,12 +158,14 @@ func (p *Pool) sweepLocked() {
 func (p *Pool) modelLocked(name regions.ModelName) *model {
 	m := p.models[name]
 	if m == nil {
-		if m = p.removed[name]; m == nil {
+		m = p.removed[name]
+		if m == nil {
 			m = &model{name: name, selector: p.options.Selector(name)}
 			p.reserves[name] = &reserve{}
 		}
 		delete(p.removed, name)
-		p.models[name], p.sorted = m, nil
+		p.models[name] = m
+		p.sorted = nil
 		p.wakeModelLocked(m)
 	}
 	return m

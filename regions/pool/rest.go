@@ -46,7 +46,8 @@ func (p *pod) eachAwake(yield func(*backend) bool) {
 
 // isQuiet reports whether the backend has no work, and no state that needs frequent ticks.
 func (b *backend) isQuiet(now time.Time) bool {
-	st, h := &b.stall, &b.model.health
+	st := &b.stall
+	h := &b.model.health
 	hasWork := !b.idle() || b.reportedByPeers(now) > 0 || now.Sub(b.wanted) < wantedFor
 	hasOutput := st.fresh || st.progress.marked.Load() || b.delivering
 	isWatched := st.isSilent() || h.silent || h.breaker.open || b.outlier.Pod() == regions.PodEjected
@@ -76,7 +77,8 @@ func (p *pod) restIdleGroups(now time.Time) {
 		if len(g.awake) > 0 || g.leader().load(now) > 0 {
 			return false
 		}
-		g.isAwake, g.room = false, g.leader().room()
+		g.isAwake = false
+		g.room = g.leader().room()
 		p.restingRoom += g.room
 		return true
 	})
@@ -91,12 +93,16 @@ func (p *Pool) wakeLocked(b *backend) {
 }
 
 func (b *backend) wake() {
-	g, p := b.group, b.pod
+	g := b.group
+	p := b.pod
 	if !g.isAwake {
-		p.awake, p.restingRoom = append(p.awake, g), p.restingRoom-g.room
-		g.isAwake, g.room = true, 0
+		p.awake = append(p.awake, g)
+		p.restingRoom = p.restingRoom - g.room
+		g.isAwake = true
+		g.room = 0
 	}
-	b.resting, g.awake = false, append(g.awake, b)
+	b.resting = false
+	g.awake = append(g.awake, b)
 }
 
 // wakeModelLocked has the next tick visit a model.
@@ -116,9 +122,12 @@ func (p *Pool) wakeModelsLocked(of *pod) {
 
 // wakeAll ends the rest of the pod's backends, but not that of their models.
 func (p *pod) wakeAll() {
-	p.awake, p.restingRoom = p.awake[:0], 0
+	p.awake = p.awake[:0]
+	p.restingRoom = 0
 	for _, b := range p.backends {
-		b.group.isAwake, b.group.awake, b.group.room = false, b.group.awake[:0], 0
+		b.group.isAwake = false
+		b.group.awake = b.group.awake[:0]
+		b.group.room = 0
 	}
 	for _, b := range p.backends {
 		b.wake()
@@ -147,10 +156,11 @@ func (p *Pool) dueLocked(all bool) []*model {
 
 // listAwakeLocked keeps those of the models that a tick has visited awake that the next must visit too.
 func (p *Pool) listAwakeLocked(visited []*model) {
-	p.awake = p.awake[:0] // it may be visited itself, which is never written ahead of where it is read
+	p.awake = p.awake[:0] // the loop may read this same slice, which is never written ahead of where it is read
 	for _, m := range visited {
 		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.resting })
-		if m.awake = hasAwakeBackend || len(m.backends) == 0; m.awake {
+		m.awake = hasAwakeBackend || len(m.backends) == 0
+		if m.awake {
 			p.awake = append(p.awake, m)
 		}
 	}
@@ -159,7 +169,8 @@ func (p *Pool) listAwakeLocked(visited []*model) {
 // waitingNames appends the names of the pod's other models that may be waiting for a slot, and then that of b. They begin
 // after b, so that models on one engine take turns.
 func (b *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
-	first, before := len(names), 0
+	first := len(names)
+	before := 0
 	for other := range b.pod.eachAwake {
 		if other == b {
 			before = len(names) - first

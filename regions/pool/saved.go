@@ -28,7 +28,7 @@ type savedProof struct {
 	Full    bool              `json:"full,omitempty"`
 }
 
-// Proofs encodes what the pods have shown of their capacity, for [Pool.RestoreProofs]. It returns nil if that is nothing.
+// Proofs encodes what the pods have shown of their capacity, for [Pool.RestoreProofs]. It returns nil if they have shown nothing.
 func (p *Pool) Proofs() []byte {
 	saved := savedProofs{savedVersion, p.listProofs()}
 	if len(saved.Proofs) == 0 {
@@ -101,7 +101,8 @@ func (b *backend) checkProof(current regions.Fingerprint) {
 	}
 	if b.provenFor != unknown && b.provenFor != current {
 		b.forgetSize()
-		b.model.shownSize, b.model.guess = 0, 0
+		b.model.shownSize = 0
+		b.model.guess = 0
 	}
 	b.provenFor = current
 }

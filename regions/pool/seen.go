@@ -41,7 +41,8 @@ type seenBlocks struct {
 func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 	for n := len(blocks); n > 0; n-- {
 		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15 ^ t.salt
-		entry, tag := &t.table[key%seenSize], uint32(key>>32)
+		entry := &t.table[key%seenSize]
+		tag := uint32(key >> 32)
 		if *entry == tag {
 			return prefix.Bytes(n)
 		}

@@ -81,7 +81,9 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	if !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
 		return
 	}
-	l.sampled, s.sampled, s.fresh = true, now, true
+	l.sampled = true
+	s.sampled = now
+	s.fresh = true
 	s.samples = append(s.samples, sample)
 	if len(s.samples) > maxSpeedSamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
@@ -110,7 +112,10 @@ func (m *model) sampleLateStreams(now time.Time) {
 }
 
 // forget discards the samples and the published curve.
-func (s *speed) forget() { s.samples, s.published = nil, regions.TTFTCurve{} }
+func (s *speed) forget() {
+	s.samples = nil
+	s.published = regions.TTFTCurve{}
+}
 
 // update publishes a new curve if the samples clearly differ from the current one.
 func (s *speed) update(now time.Time) {
@@ -124,7 +129,9 @@ func (s *speed) update(now time.Time) {
 	s.fresh = false
 	if s.recovered() {
 		s.samples = slices.Delete(s.samples, 0, len(s.samples)-samplesToRecover)
-		s.published, s.changed, s.slowSince = s.usual, now, time.Time{}
+		s.published = s.usual
+		s.changed = now
+		s.slowSince = time.Time{}
 		return
 	}
 	run := s.changeOfSpeed()
@@ -132,7 +139,8 @@ func (s *speed) update(now time.Time) {
 		s.samples = slices.Delete(s.samples, 0, len(s.samples)-run)
 	}
 	if curve := fitCurve(s.samples); differ(&curve, &s.published) && (run > 0 || s.supports(&curve)) {
-		s.published, s.changed = curve, now
+		s.published = curve
+		s.changed = now
 	}
 	s.trackUsual(now)
 }
@@ -159,14 +167,16 @@ func (s *speed) recovered() bool {
 // changeOfSpeed returns the number of latest samples that show a new speed, or 0 if they may be chance.
 func (s *speed) changeOfSpeed() int {
 	last := len(s.samples) - 1
-	direction, run := deviation(s.samples[last], &s.published), 0
+	direction := deviation(s.samples[last], &s.published)
+	run := 0
 	for direction != 0 && run <= last && deviation(s.samples[last-run], &s.published) == direction {
 		run++
 	}
 	if run < minSpeedSamples {
 		return 0
 	}
-	earlier, alike := s.samples[:len(s.samples)-run], 0
+	earlier := s.samples[:len(s.samples)-run]
+	alike := 0
 	for _, sample := range earlier {
 		if deviation(sample, &s.published) == direction {
 			alike++
@@ -199,7 +209,8 @@ func (s *speed) trackUsual(now time.Time) {
 	}
 	settled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
 	if _, usual := s.published.Versus(&s.usual); s.published != (regions.TTFTCurve{}) && (settled || usual == 0) {
-		s.usual, s.slowSince = s.published, time.Time{}
+		s.usual = s.published
+		s.slowSince = time.Time{}
 	}
 }
 

@@ -45,7 +45,7 @@ type stall struct {
 	silent     time.Duration // time with requests but without output
 	lastOutput time.Time
 	halted     bool // streams were flowing when the silence began
-	// stalled means that no usual work explains the silence. That is only a suspicion, which steers new requests.
+	// stalled means that no usual work explains the silence. A stall is only a suspicion, which steers new requests.
 	stalled   bool
 	stalledAt time.Time
 	// frozen means that the stall is proven, and failing that it is proven or has lasted hopelessAfter.
@@ -112,7 +112,8 @@ func (b *backend) expectPrompt(now time.Time, bytes int) {
 func (b *backend) sampleOutput(now time.Time) {
 	st := &b.stall
 	if st.progress.marked.Load() && st.progress.marked.Swap(false) {
-		st.delivered, st.fresh = now, true
+		st.delivered = now
+		st.fresh = true
 	}
 	b.delivering = !b.probed.Pass() && b.probed.Delivering(st.delivered, now)
 }
@@ -127,14 +128,16 @@ func (b *backend) watchProgress(now time.Time, passed time.Duration) {
 	switch {
 	case st.fresh, !b.responsive():
 		b.endSilence()
-		st.lastOutput, st.fresh = now, false
+		st.lastOutput = now
+		st.fresh = false
 	case b.inFlight > 0:
 		st.silent += passed
 	}
 	if st.silent <= passed { // a stall itself lowers the estimate of the slots
 		st.slots = b.slots
 		if !st.stalled {
-			st.limit, st.proof = b.estimator.Queue, b.estimator.Shown()
+			st.limit = b.estimator.Queue
+			st.proof = b.estimator.Shown()
 		}
 		st.halted = b.streaming > 0
 	}
@@ -152,7 +155,8 @@ func (b *backend) endSilence() {
 		b.estimator.Queue = b.stall.limit
 		b.estimator.Restore(b.stall.stalledAt, b.stall.proof)
 	}
-	b.stall.silent, b.stall.stalled = 0, false
+	b.stall.silent = 0
+	b.stall.stalled = false
 }
 
 // counterStandsStill reports whether the engine's progress counter has long stood still, although it has no prompt to
@@ -214,12 +218,14 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	passes := b.probed.Pass() && !b.suspect
 	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(b.stall.delivered) >= time.Second}
 	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(b.stall.delivered)) >= suspectSilence
-	at.Silence, at.Hung = b.stall.silent, b.stall.hung
+	at.Silence = b.stall.silent
+	at.Hung = b.stall.hung
 	switch isSilent := b.stall.isSilent(); {
 	case b.stall.frozen:
 		at.Health = evict.Frozen
 	case b.probed.Fail() && !b.delivering:
-		at.Health, at.Widespread = evict.Unanswering, slices.ContainsFunc(b.model.backends, b.pausedWith)
+		at.Health = evict.Unanswering
+		at.Widespread = slices.ContainsFunc(b.model.backends, b.pausedWith)
 		at.Redundant = b.model.hasTwoInRotation()
 	case isSilent && b.stall.halted:
 		at.Health = evict.Halted
@@ -286,7 +292,8 @@ func (p *Pool) markStalled(now time.Time, b *backend) {
 	if b.stall.stalled {
 		return
 	}
-	b.stall.stalled, b.stall.stalledAt = true, now
+	b.stall.stalled = true
+	b.stall.stalledAt = now
 	b.model.health.stalledPods++
 	b.model.health.newStalls++
 	b.model.health.stallSeen = now

@@ -26,9 +26,11 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
 		status := m.status(now, max(0, queued[m.name]), &p.options)
 		status.Failing = m.health.withheld(now)
-		status.Curve, status.UsualTTFT = m.speed.published, m.speed.usualTTFT()
+		status.Curve = m.speed.published
+		status.UsualTTFT = m.speed.usualTTFT()
 		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {
-			status.LowInFlight, status.Reserves = uint32(r.lowInFlight), now.Before(r.until)
+			status.LowInFlight = uint32(r.lowInFlight)
+			status.Reserves = now.Before(r.until)
 		}
 		out = append(out, status)
 	}
@@ -57,7 +59,7 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 		}
 		out.InFlight += uint32(b.inFlight)
 		if b.sharedLoad(now) > 0 {
-			out.SlotsSource = regions.SlotsLearned // they move with the load of the engine's other models
+			out.SlotsSource = regions.SlotsLearned // the slots move with the load of the engine's other models
 		}
 		if b.listed {
 			out.SlotsSource = max(out.SlotsSource, b.source)
@@ -88,7 +90,8 @@ func (m *model) fingerprint() regions.Fingerprint {
 		switch {
 		case !b.state().Takes():
 		case first:
-			all, first = b.facts.Fingerprint, false
+			all = b.facts.Fingerprint
+			first = false
 		case b.facts.Fingerprint != all:
 			return regions.Fingerprint{}
 		}
@@ -198,7 +201,8 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 		InFlight: b.inFlight, Slots: b.slots, Source: b.source, Served: b.served, Failed: b.failed,
 	}
 	proof := b.proof(now, o)
-	info.Proven, info.Unproven = proof.Running, !proof.Full
+	info.Proven = proof.Running
+	info.Unproven = !proof.Full
 	if b.workers != nil {
 		info.Workers = b.workers.Count
 	}

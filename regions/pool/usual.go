@@ -38,7 +38,8 @@ func (s *requestSize) include(other requestSize) {
 func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	usual, largest := l.measuredWait(now, prompt, firstToken), l.backend.model.largest
+	usual := l.measuredWait(now, prompt, firstToken)
+	largest := l.backend.model.largest
 	showsTokens := firstToken || l.backend.countsTokens(now)
 	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
 	writesMore := !showsTokens && l.size.output/2 > largest.output
@@ -52,7 +53,8 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 
 // measuredWait estimates the wait for output from the requests that the model has served.
 func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
-	b, m := l.backend, l.backend.model
+	b := l.backend
+	m := l.backend.model
 	missedCanary := b.stall.timedOut.After(b.stall.lastOutput)
 	reading := m.baseline.usualTTFT(prompt)
 	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
@@ -86,7 +88,7 @@ func (u *baseline) usualWhole(prompt int) time.Duration {
 	return fromNearestBucket(prompt, u.running[:])
 }
 
-// fromNearestBucket returns the mean of the nearest bucket of prompt sizes that has one. That of smaller prompts is
+// fromNearestBucket returns the mean of the nearest bucket of prompt sizes that has one. The mean of smaller prompts is
 // scaled up.
 func fromNearestBucket(prompt int, means []balance.Mean[regions.Micros]) time.Duration {
 	buckets := len(means)

@@ -130,7 +130,8 @@ func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 	if c.Finding == verdict.Unanswered || c.Pass() && survived {
 		return false
 	}
-	if restarted = wasUp && (wasUnanswered || !c.Pass()); restarted {
+	restarted = wasUp && (wasUnanswered || !c.Pass())
+	if restarted {
 		b.incarnation = new(incarnation)
 		b.outages++
 		b.cache.emptied = now
@@ -153,7 +154,8 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !wasWarming && b.outlier.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		b.record.Forget()
-		b.pace, b.cache = 0, cache{}
+		b.pace = 0
+		b.cache = cache{}
 		b.forgetLimits()
 		b.updateSlots(now, o)
 	}

@@ -70,7 +70,8 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		case !counted:
 			b.workers = nil
 		case last == nil:
-			b.workers, b.model.hasRouters = &workers{next, 1, 0}, true
+			b.workers = &workers{next, 1, 0}
+			b.model.hasRouters = true
 		default:
 			last.Workers = next
 		}
@@ -87,8 +88,10 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 // forgetLimits drops the limits that were found for the pod. What it has proven holds until it shows otherwise.
 func (b *backend) forgetLimits() {
 	b.estimator.DropLimits()
-	b.refused, b.refusesIdle = nil, false
-	b.stall.limit, b.stall.proof = b.estimator.Queue, b.estimator.Shown()
+	b.refused = nil
+	b.refusesIdle = false
+	b.stall.limit = b.estimator.Queue
+	b.stall.proof = b.estimator.Shown()
 }
 
 // forgetSize drops all that was learned about the pod's size.
@@ -105,7 +108,9 @@ func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 	for _, group := range m.frontendsByPool() {
 		for i, b := range group {
 			if w := b.workers; w.frontends != len(group) || w.index != i {
-				w.frontends, w.index, changed = len(group), i, true
+				w.frontends = len(group)
+				w.index = i
+				changed = true
 				b.forgetSize()
 				b.updateSlots(now, o)
 			}
@@ -142,7 +147,8 @@ func (m *model) frontendsByPool() (groups [][]*backend) {
 // ownLoad reduces gauges that count the requests of all frontends to this one's part.
 func (w *workers) ownLoad(f regions.Facts) regions.Facts {
 	if w != nil && w.LoadIsShared && f.Active >= 0 && f.Waiting >= 0 {
-		f.Active, f.Waiting = w.share(f.Active), w.share(f.Waiting)
+		f.Active = w.share(f.Active)
+		f.Waiting = w.share(f.Waiting)
 	}
 	return f
 }

@@ -54,7 +54,8 @@ func (x *exchange) sendInspected(res *http.Response) error {
 			return err // the buffer is not reused, because an HTTP/2 server may still be reading it
 		}
 	}
-	b.unread, b.sent = nil, true
+	b.unread = nil
+	b.sent = true
 	return nil
 }
 
@@ -88,9 +89,11 @@ func (a *attempt) checkAborted(res *http.Response) error {
 		inspectedBodies.Put(b)
 		_ = res.Body.Close()
 		a.note(toldError)
-		a.first.Store(0) // the client has none of it
+		a.first.Store(0) // the client has none of the response
 		return resume.ErrAborted
 	}
-	b.ReadCloser, b.unread, res.Body = res.Body, b.buf[:n], b
+	b.ReadCloser = res.Body
+	b.unread = b.buf[:n]
+	res.Body = b
 	return nil
 }

@@ -18,7 +18,8 @@ func (b answerBody) Read(p []byte) (int, error) {
 	n, err := b.a.body.Read(p)
 	b.a.awake.Lock()
 	if b.a.overtaken(p[:n], err) {
-		n, err = 0, errOvertaken
+		n = 0
+		err = errOvertaken
 	}
 	return n, b.received(p[:n], err)
 }

@@ -40,8 +40,8 @@ type attempt struct {
 	awake sync.Mutex
 
 	// The request.
-	sent       payload // its body
-	resuming   bool    // it resumes an interrupted response
+	sent       payload // the request's body
+	resuming   bool    // the attempt resumes an interrupted response
 	terms      terms
 	wire       wireState
 	turn       peerTurn
@@ -52,7 +52,7 @@ type attempt struct {
 	status     int
 	offer      atomic.Pointer[offer.Offer] // of a region that has made one
 	body       io.ReadCloser
-	bodyErr    error // that ended body; io.EOF on success
+	bodyErr    error // the error that ended body; io.EOF on success
 	streamed   bool  // the response is streamed, or is expected to be
 	reading    atomicEnum[reading]
 	first      atomic.Int64 // nanoseconds to the first byte, plus one; 0 until then

@@ -78,7 +78,7 @@ type connection uint8
 const (
 	noConn connection = iota
 	newConn
-	keptConn // it had served an earlier request
+	keptConn // the connection had served an earlier request
 )
 
 // reading says which part of the response an attempt waits for or reads.
@@ -133,9 +133,9 @@ type departure uint32
 
 const (
 	staying      departure = iota
-	moving                 // its pod is about to be stopped, so the stream is to interrupt itself
-	copyDemanded           // its peer has asked for a copy; see peercopy.go
-	abandoned              // it was canceled because its destination has stalled
+	moving                 // the pod is about to be stopped, so the stream is to interrupt itself
+	copyDemanded           // the peer has asked for a copy; see peercopy.go
+	abandoned              // the attempt was canceled because its destination has stalled
 )
 
 // atomicEnum holds an enumeration that several goroutines use.

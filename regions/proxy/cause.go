@@ -15,7 +15,7 @@ import (
 // readCause classifies a response that the client has none of yet. Its body stays readable.
 func (a *attempt) readCause(res *http.Response) retry.Cause {
 	switch {
-	case a.readsEvents(): // its first events are part of the stream's state, so only a resumption can go on from them
+	case a.readsEvents(): // the response's first events are part of the stream's state, so only a resumption can go on from them
 		return retry.Final
 	case a.x.lacksState(res):
 		return retry.NoState
@@ -94,20 +94,26 @@ func peekError(res *http.Response) ([]byte, error) {
 // asErrorResponse turns a stream that began with an error event into the response that the event's code stands for.
 func (a *attempt) asErrorResponse(res *http.Response, podErr *resume.PodError) *http.Response {
 	a.reading.Store(readingBody)
-	a.status, a.bodyErr = podErr.Code, io.EOF
-	a.streamed, a.told = false, toldNothing
+	a.status = podErr.Code
+	a.bodyErr = io.EOF
+	a.streamed = false
+	a.told = toldNothing
 	return withJSONBytes(res, podErr.Code, []byte(podErr.JSON))
 }
 
 // asRefusedCall turns a gRPC stream that began with an engine's refusal into a response with only a status.
 func (a *attempt) asRefusedCall(res *http.Response, podErr *resume.PodError) *http.Response {
 	a.reading.Store(readingBody)
-	a.status, a.bodyErr = http.StatusServiceUnavailable, io.EOF
-	a.cause, a.told = retry.Busy, toldNothing
+	a.status = http.StatusServiceUnavailable
+	a.bodyErr = io.EOF
+	a.cause = retry.Busy
+	a.told = toldNothing
 	own := *res
-	own.Header, own.Trailer = rpc.Trailer(rpc.Unavailable, podErr.Text), nil
+	own.Header = rpc.Trailer(rpc.Unavailable, podErr.Text)
+	own.Trailer = nil
 	own.Header.Set("Content-Type", rpc.ContentType)
 	shortenStatus(own.Header)
-	own.Body, own.ContentLength = &gatheredBody{http.NoBody, res.Body}, 0
+	own.Body = &gatheredBody{http.NoBody, res.Body}
+	own.ContentLength = 0
 	return &own
 }

@@ -34,7 +34,7 @@ func (x *exchange) choose() (place.Place, error) {
 		}
 	}
 	queued := x.queued(now)
-	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for it
+	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for this sequence to end
 	skipsQueue := isLaterStep || x.search.Futile()
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
@@ -68,7 +68,7 @@ func (x *exchange) queued(now time.Time) regions.Request {
 // [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	if x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced {
-		return admit.Done // its region keeps it while this agent restarts
+		return admit.Done // the region of origin keeps the request while this agent restarts
 	}
 	adapterpods.Refresh(x.ctx, &x.req)
 	verdict := x.search.Try(now, line)

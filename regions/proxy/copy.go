@@ -42,7 +42,7 @@ type copyRun struct {
 	wanted context.Context //nolint:containedctx // a copy is one request
 	orphan context.CancelCauseFunc
 	staked bool // the budget counts it as running
-	joined bool // it is in the request's record
+	joined bool // the copy is in the request's record
 	done   chan struct{}
 	res    *http.Response // valid after done; nil unless the copy delivered first
 }
@@ -76,11 +76,12 @@ func (a *attempt) chargeCopies() {
 // startCopy starts a copy of the attempt, if there is a slot to take or to wait for.
 func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 	if !a.awake.TryLock() {
-		return // it is not silent any more
+		return // the attempt is not silent any more
 	}
 	defer a.awake.Unlock()
-	x, resumable := a.x, a.mobility() == evict.Resumable
-	if a.relaying && a.mobility() < evict.Replayed { // it has gone on since the decision
+	x := a.x
+	resumable := a.mobility() == evict.Resumable
+	if a.relaying && a.mobility() < evict.Replayed { // the attempt has gone on since the decision
 		return
 	}
 	if a.copies.latest != nil {
@@ -107,7 +108,8 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 		}
 		return
 	}
-	a.copies.latest, c.fork.copyOf = c, c
+	a.copies.latest = c
+	c.fork.copyOf = c
 	c.fork.ctx, c.cancel = context.WithCancel(x.ctx)
 	c.wanted, c.orphan = context.WithCancelCause(context.WithoutCancel(x.ctx))
 	context.AfterFunc(c.fork.ctx, func() { c.orphan(errNoSpareSlot) }) // with this cause, the queue counts no client as gone
@@ -181,7 +183,7 @@ func (c *copyRun) forkStream(now time.Time, s *stream) error {
 	}
 }
 
-// run sends the copy, and ends the first attempt if it delivers before that.
+// run sends the copy, and ends the first attempt if the copy delivers first.
 func (c *copyRun) run() {
 	defer c.finish()
 	defer c.recoverPanic()
@@ -257,14 +259,16 @@ func (c *copyRun) giveUp() bool {
 	return true
 }
 
-// send returns the copy's response once that has output for the client.
+// send returns the copy's response once the response has output for the client.
 func (c *copyRun) send() (res *http.Response, err error) {
-	y, s := c.fork, c.fork.stream
+	y := c.fork
+	s := c.fork.stream
 	switch {
 	case s == nil:
 		res, err = y.sendWithRetries(y.body)
 	case c.continues:
-		res, err = s.clientRes, s.launch()
+		res = s.clientRes
+		err = s.launch()
 	default:
 		res, err = y.sendWithRetries(s)
 	}
@@ -338,7 +342,7 @@ func (c *copyRun) join() {
 }
 
 // yieldToCopy is called when an attempt with a copy has failed or been overtaken. It waits for the copy, and reports
-// whether that has become the current attempt. The first attempt must then be ended without blame, unless it has been.
+// whether the copy has become the current attempt. In that case it ends the first attempt without blame.
 func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 	timedOut := errors.Is(failure, errStalled) || errors.Is(failure, errFirstByteTimeout)
 	if timedOut {
@@ -365,12 +369,16 @@ func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 
 // adopt makes a copy's attempt the current one.
 func (x *exchange) adopt(c *copyRun) {
-	y, b := c.fork, c.fork.current
+	y := c.fork
+	b := c.fork.current
 	x.proxy.evicting.Lock()
 	defer x.proxy.evicting.Unlock()
-	b.x, x.current = x, b
+	b.x = x
+	x.current = b
 	b.relaying = c.midStream
-	x.req.Same, x.req.Affinity, x.continued = y.req.Same, y.req.Affinity, y.continued
+	x.req.Same = y.req.Same
+	x.req.Affinity = y.req.Affinity
+	x.continued = y.continued
 	x.copied.Store(false)
 	x.trackRunning(x.holder(b.dest))
 	if x.stream != nil {

@@ -34,7 +34,8 @@ func (x *exchange) claimSpareAfter(now time.Time, previous *copyRun) place.Place
 
 // awaitSpare returns the destination of a copy's next attempt. It queues in the place of the original's arrival.
 func (x *exchange) awaitSpare() (place.Place, error) {
-	c, p := x.copyOf, x.proxy
+	c := x.copyOf
+	p := x.proxy
 	c.unstake()
 	for c.wanted.Err() == nil {
 		x.search.Begin(p.opts.Now())
@@ -59,7 +60,7 @@ func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	}
 	if y.current == nil || now.Sub(y.current.begun) >= copyPause {
-		y.req.Tried = nil // those pods may have recovered; the original's stays shunned
+		y.req.Tried = nil // the tried pods may have recovered; the original's pod stays shunned
 	}
 	switch {
 	case y.search.TryCopy(now, line) == admit.Done:
@@ -91,7 +92,8 @@ func (a *attempt) hasFreeSlot(now time.Time) bool {
 
 // hasQueueToJoin reports whether the request could wait for a local pod that works, or return to its own region.
 func (a *attempt) hasQueueToJoin(now time.Time) bool {
-	p, resumes := a.x.proxy, a.mobility() == evict.Resumable
+	p := a.x.proxy
+	resumes := a.mobility() == evict.Resumable
 	req := a.elsewhere(resumes)
 	if p.opts.Pool.HasAlternative(req, a.dest.PodID()) {
 		return p.opts.Pool.Working(now, req.Model)

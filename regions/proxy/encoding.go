@@ -43,7 +43,8 @@ func decodeResponse(res *http.Response) {
 	if coding != "gzip" && coding != "deflate" {
 		return
 	}
-	res.Body, res.ContentLength = &decodedResponse{ReadCloser: res.Body, coding: coding}, -1
+	res.Body = &decodedResponse{ReadCloser: res.Body, coding: coding}
+	res.ContentLength = -1
 	res.Header.Del("Content-Encoding")
 	res.Header.Del("Content-Length")
 }

@@ -71,13 +71,17 @@ func refusedError(refusal pool.Refusal, model regions.ModelName) errorResponse {
 
 // noPortError reports a request for an API that none of the model's pods serves.
 func noPortError(req *regions.Request) errorResponse {
-	model, frontend := req.Model, req.Frontend
-	api, other := "KServe", "the OpenAI API under /v1"
+	model := req.Model
+	frontend := req.Frontend
+	api := "KServe"
+	other := "the OpenAI API under /v1"
 	switch frontend {
 	case regions.OpenAI:
-		api, other = "OpenAI", "the KServe API under /v2"
+		api = "OpenAI"
+		other = "the KServe API under /v2"
 	case regions.GRPC:
-		api, other = "gRPC", "HTTP"
+		api = "gRPC"
+		other = "HTTP"
 	case regions.HTTP:
 	}
 	text := fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", model, api, other, frontend)

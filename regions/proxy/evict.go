@@ -66,7 +66,8 @@ func (a *attempt) timeOut(why error) {
 	defer p.evicting.Unlock()
 	now := p.opts.Now()
 	r := a.describe(now)
-	r.TimedOut, r.Elsewhere = true, a.hasDestination(now, r.Mobility == evict.Resumable, true)
+	r.TimedOut = true
+	r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
 	if do, _ := evict.Decide(a.to.condition(now), r); do == evict.Move {
 		a.abandon()
 		return
@@ -82,7 +83,8 @@ func (a *attempt) abandon() {
 
 // review applies the decision about a silent attempt.
 func (a *attempt) review(now time.Time) {
-	at, r := a.to.condition(now), a.describe(now)
+	at := a.to.condition(now)
+	r := a.describe(now)
 	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
 	if a.dest.Pod != nil && at.Health != evict.Working {
 		streams := a.x.stream != nil && r.EveryToken
@@ -108,7 +110,7 @@ func (a *attempt) review(now time.Time) {
 	}
 }
 
-// replaceCopy cancels a copy that hangs, if another could do better. That of another region is reported to it.
+// replaceCopy cancels a copy that hangs, if another could do better. Another region's copy is reported to that region.
 func (a *attempt) replaceCopy(now time.Time) {
 	if a.x.copyOf == nil {
 		a.demandCopy(now)
@@ -132,7 +134,9 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 	}
 	if why == evict.Overdue && !at.Hung {
 		// Only the pod's recovery would show that its work on the request was worth keeping.
-		p, model, lease := a.x.proxy, a.x.req.Model, a.dest.Pod
+		p := a.x.proxy
+		model := a.x.req.Model
+		lease := a.dest.Pod
 		time.AfterFunc(evict.LongSilence, func() {
 			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.Lost() {
 				p.copies.Waste(model, r.Silence)
@@ -155,13 +159,16 @@ func (a *attempt) describe(now time.Time) evict.Request {
 		SpilledIn:  x.req.From != "",
 	}
 	if past := a.pastCopies(); past.count > 0 {
-		r.Copies, r.SinceCopy = past.count, now.Sub(past.latest)
+		r.Copies = past.count
+		r.SinceCopy = now.Sub(past.latest)
 	}
 	switch {
 	case x.copyOf != nil:
-		r.Role, r.Copies = evict.Second, x.copyOf.number
-	case a.isPeersCopy(): // its region knows whether it is the first
-		r.Role, r.Copies = evict.Second, 1
+		r.Role = evict.Second
+		r.Copies = x.copyOf.number
+	case a.isPeersCopy(): // the region of origin knows whether this is the first copy
+		r.Role = evict.Second
+		r.Copies = 1
 	case x.copied.Load(), a.peerMakesCopies():
 		r.Role = evict.First
 	}
@@ -219,7 +226,8 @@ func (a *attempt) elsewhere(resumes bool) regions.Request {
 
 // hasDestination reports whether another region or, if local is set, another pod could serve the request.
 func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
-	p, req := a.x.proxy, a.elsewhere(resumes)
+	p := a.x.proxy
+	req := a.elsewhere(resumes)
 	others := local && p.opts.Pool.HasOther(req, a.dest.PodID())
 	return !a.terms.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
 }

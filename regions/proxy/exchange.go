@@ -79,7 +79,8 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 		x.account.Received = x.begun.Sub(x.account.Arrived)
 	}
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
-	x.policy.Search, x.policy.Futility = &x.search, &p.futility
+	x.policy.Search = &x.search
+	x.policy.Futility = &p.futility
 	x.policy.Tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x
 }
@@ -91,7 +92,8 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	x.pin()
 	x.carryKill()
 	var body payload = x.body
-	if x.stream = x.newStream(); x.stream != nil {
+	x.stream = x.newStream()
+	if x.stream != nil {
 		body = x.stream
 	}
 	x.prepareCounting()

@@ -102,7 +102,7 @@ func (x *exchange) clientHeader() http.Header {
 			h[name] = values
 		}
 	}
-	if x.req.Residency != "" { // it includes the client's own, and that of the name by which the route was found
+	if x.req.Residency != "" { // Residency includes the client's own geography, and that of the name by which the route was found
 		h.Set(regions.GeographyHeader, string(x.req.Residency))
 	}
 	return h

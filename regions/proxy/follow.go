@@ -19,8 +19,12 @@ func (s *stream) follow() bool {
 	// The shortcut gets by without the stream, the exchange and most of the attempt. A token's cost is mostly that of
 	// bringing memory back into the CPU's cache.
 	events, _ := s.Answer.(*answer.Events)
-	beat, watchdog, limit, read := &s.x.beat, body.a.watchdog, s.x.limits.Token, new(0)
-	a, progress := body.a, body.a.dest.Pod.Progress()
+	beat := &s.x.beat
+	watchdog := body.a.watchdog
+	limit := s.x.limits.Token
+	read := new(0)
+	a := body.a
+	progress := body.a.dest.Pod.Progress()
 	s.buf = nil
 	body.await()
 	a.awake.Unlock()
@@ -35,18 +39,22 @@ func (s *stream) follow() bool {
 			if out, rest := events.Repeat(p); len(out) > 0 {
 				watchdog.Pause()
 				progress.Mark()
-				if *read += len(p) - len(rest); beat.send(out) != nil {
+				*read += len(p) - len(rest)
+				if beat.send(out) != nil {
 					s.end = s.x.w.Failed()
 					return false
 				}
-				if p = rest; len(p) == 0 {
+				p = rest
+				if len(p) == 0 {
 					watchdog.Wait(limit, errStalled)
 					return true
 				}
 			}
 		}
-		if s.hear(p, body.received(p, nil)); s.cut == nil && s.end == nil {
-			s.out, s.end = nil, beat.send(s.out)
+		s.hear(p, body.received(p, nil))
+		if s.cut == nil && s.end == nil {
+			s.end = beat.send(s.out)
+			s.out = nil
 		}
 		if s.cut != nil || s.end != nil {
 			return false
@@ -57,7 +65,8 @@ func (s *stream) follow() bool {
 	a.awake.Lock()
 	a.read += *read
 	if a.overtaken(last, err) {
-		last, err = nil, errOvertaken
+		last = nil
+		err = errOvertaken
 	}
 	if err != nil {
 		s.hear(last, body.received(last, err))

@@ -57,7 +57,8 @@ func (s *stream) restartObject() bool {
 		return false
 	}
 	s.use(object)
-	s.lost, s.end = nil, nil
+	s.lost = nil
+	s.end = nil
 	return true
 }
 
@@ -113,8 +114,11 @@ func withJSON(res *http.Response, status int, body io.Reader, size int64) *http.
 	own.Header = res.Header.Clone()
 	own.Header.Set("Content-Type", "application/json")
 	own.Header.Set("Content-Length", strconv.FormatInt(size, 10))
-	own.StatusCode, own.Status = status, ""
-	own.ContentLength, own.TransferEncoding, own.Trailer = size, nil, nil
+	own.StatusCode = status
+	own.Status = ""
+	own.ContentLength = size
+	own.TransferEncoding = nil
+	own.Trailer = nil
 	own.Body = &gatheredBody{body, res.Body}
 	return &own
 }

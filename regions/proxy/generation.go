@@ -31,7 +31,8 @@ var generations = map[string]struct {
 
 // supportOf returns what the named engine can do to continue the request's response.
 func (x *exchange) supportOf(name string) resume.Support {
-	e, api := engine.Named(name), generations[x.in.URL.Path].api
+	e := engine.Named(name)
+	api := generations[x.in.URL.Path].api
 	declared := x.route.Profile.Name == resume.OpenAI().Name || api == engine.CompletionsAPI && x.route.Profile.Name != ""
 	continues := e.Resumes(api, declared)
 	repeats := !continues && api != engine.CompletionsAPI && e.Resumes(engine.ChatAPI, declared)

@@ -27,7 +27,8 @@ func (a *podAttempt) checkGRPCResponse(res *http.Response) error {
 		return nil
 	}
 	message := statusMessage(res.Header)
-	if a.status = codeStatus(code); isBusy(message) {
+	a.status = codeStatus(code)
+	if isBusy(message) {
 		a.cause = retry.Busy
 	}
 	if code == rpc.Unavailable && strings.Contains(message, "shutting down") {
@@ -137,8 +138,11 @@ func (s *stream) releaseIfIdle() bool {
 	if !rests {
 		return false
 	}
-	a, parted := s.x.current, make(chan struct{})
-	a.bodyErr, s.idle, s.podClosed = io.EOF, true, parted
+	a := s.x.current
+	parted := make(chan struct{})
+	a.bodyErr = io.EOF
+	s.idle = true
+	s.podClosed = parted
 	a.grpc.halfClosed = whole
 	a.settle(a.classifyEnd())
 	go func() { // in the background, so that the next request is not delayed
@@ -159,7 +163,8 @@ func (s *stream) routeNextRequest() {
 	if err := s.await(); err != nil {
 		s.end = err
 		if cause := cmp.Or(x.cause(), err); !errors.Is(err, io.EOF) && !errors.Is(cause, errClientGone) {
-			s.lost, s.end = cause, io.EOF
+			s.lost = cause
+			s.end = io.EOF
 			x.account.IdledOut = errors.Is(cause, errIdle)
 		}
 		return
@@ -178,14 +183,16 @@ func (s *stream) routeNextRequest() {
 		_ = res.Body.Close()
 		x.current.settle(x.current.classifyResponse())
 		if code, _ := rpc.Answered(res.Header); !s.calls.Whole() {
-			s.lost, s.end = &answer.CallError{Code: code}, io.EOF
+			s.lost = &answer.CallError{Code: code}
+			s.end = io.EOF
 			return
 		}
 		s.refuse(cmp.Or(res.Header.Get(rpc.MessageHeader), "the pod rejected the request"))
 	case x.cause() == nil && x.body.Failure() == nil:
 		s.refuse(responseForError(err).text)
 	default:
-		s.idle, s.cut = false, err
+		s.idle = false
+		s.cut = err
 	}
 }
 

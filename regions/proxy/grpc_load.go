@@ -48,7 +48,8 @@ func (l *streamLoad) requests(body io.ReadCloser) io.ReadCloser {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for lease := range l.leases {
-		if l.leases[lease] = 0; lease != l.a.dest.Pod {
+		l.leases[lease] = 0
+		if lease != l.a.dest.Pod {
 			l.endLocked(lease, regions.Outcome{End: regions.EndNotStarted})
 		}
 	}
@@ -135,7 +136,8 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	defer l.a.x.count(-1) // reportLocked counts the lease
 	try := func(now time.Time, _ admit.Line) admit.Verdict {
 		var refusal pool.Refusal
-		if lease, refusal = p.opts.Pool.Claim(now, l.request); refusal == pool.Full {
+		lease, refusal = p.opts.Pool.Claim(now, l.request)
+		if refusal == pool.Full {
 			return admit.Pass
 		}
 		return admit.Done
@@ -182,7 +184,8 @@ func (l *streamLoad) leave(lease *pool.Lease, outcome regions.Outcome) {
 	if l.leases[lease] == 0 {
 		return
 	}
-	if l.leases[lease]--; l.leases[lease] == 0 && !movable {
+	l.leases[lease]--
+	if l.leases[lease] == 0 && !movable {
 		l.endLocked(lease, outcome)
 	}
 }
@@ -195,7 +198,8 @@ func (l *streamLoad) endLocked(lease *pool.Lease, outcome regions.Outcome) {
 
 // reportLocked updates the proxy's counts after the number of leases has changed to n.
 func (l *streamLoad) reportLocked(n int) {
-	x, change := l.a.x, n-l.reported
+	x := l.a.x
+	change := n - l.reported
 	switch {
 	case n == 0:
 		x.proxy.idleStreams.add(l.request.Model, 1)

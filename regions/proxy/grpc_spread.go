@@ -25,7 +25,8 @@ func (s *idleStreams) add(model regions.ModelName, n int) {
 	if s.of == nil {
 		s.of = map[regions.ModelName]int{}
 	}
-	if s.of[model] += n; s.of[model] == 0 {
+	s.of[model] += n
+	if s.of[model] == 0 {
 		delete(s.of, model)
 	}
 }

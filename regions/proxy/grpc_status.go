@@ -31,7 +31,7 @@ func shortenStatus(h http.Header) {
 		end--
 	}
 	h.Set(rpc.MessageHeader, message[:end]+"...")
-	h.Del("Grpc-Status-Details-Bin") // it repeats the message
+	h.Del("Grpc-Status-Details-Bin") // the details repeat the message
 }
 
 // startsCharacter reports whether a character of a percent-encoded message starts at i, which is at least 2.
@@ -46,7 +46,7 @@ func startsCharacter(message string, i int) bool {
 const maxResends = 3
 
 // call sends a unary call whose body is in memory. A pod may retire a connection or lower its stream limit at any
-// time. That is no failure, so a call that it refuses on a used connection goes to it again.
+// time. Neither is a failure, so a call that the pod refuses on a used connection is sent to the same pod again.
 func (a *podAttempt) call(req *http.Request) (*http.Response, error) {
 	for resends := 0; ; resends++ {
 		a.wire.connection = noConn

@@ -19,7 +19,8 @@ var errHandover = errors.New("the stream that was handed over cannot be continue
 // serveHandover sends the probes that the caller asks for, if any, and returns the response of the continuation.
 func (s *stream) serveHandover() (*http.Response, error) {
 	x := s.x
-	if s.openai.TakeOver(); s.openai.Probing() && x.req.Affinity == "" {
+	s.openai.TakeOver()
+	if s.openai.Probing() && x.req.Affinity == "" {
 		x.req.Affinity = rand.Text() // to reuse one pod's prefix cache
 	}
 	for {
@@ -32,10 +33,11 @@ func (s *stream) serveHandover() (*http.Response, error) {
 		err = s.finishProbe()
 		if a := x.current; s.cut != nil {
 			s.settleCut(a)
-			x.decide(a, retry.Shown, retry.NotResuming) // it fails, but its pod's death must be counted
+			x.decide(a, retry.Shown, retry.NotResuming) // the request fails, but its pod's death must be counted
 			return nil, err
 		}
-		if x.probed = true; err != nil {
+		x.probed = true
+		if err != nil {
 			return nil, errors.Join(errHandover, err)
 		}
 		x.copied.Store(copied)

@@ -58,7 +58,8 @@ func isHopByHop(name string) bool {
 // outboundHeader returns the headers of the outbound request that do not depend on its destination, less the client's
 // headers that withholds selects.
 func (x *exchange) outboundHeader(withholds func(name string) bool) http.Header {
-	in, call := x.in.Header, x.req.Frontend == regions.GRPC
+	in := x.in.Header
+	call := x.req.Frontend == regions.GRPC
 	h := make(http.Header, len(in)+4)
 	for name, values := range in {
 		switch name {
@@ -115,7 +116,8 @@ func (x *exchange) isForbiddenControl(name string) bool {
 
 // editResponse removes hop-by-hop headers and the Rhumb-* headers of a pod, and adds the proxy's own.
 func (x *exchange) editResponse(res *http.Response) {
-	a, s := x.current, x.stream
+	a := x.current
+	s := x.stream
 	if s != nil && s.head != nil {
 		a = s.head // later attempts may have resumed the response
 	}

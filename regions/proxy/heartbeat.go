@@ -67,7 +67,8 @@ func (h *heartbeat) begin() {
 func (h *heartbeat) startLocked() {
 	h.merged.Style = h.x.keepAliveStyle()
 	if every := h.x.limits.KeepAlive; h.timer == nil && every > 0 {
-		h.since, h.timer = time.Now(), time.AfterFunc(every, h.tick)
+		h.since = time.Now()
+		h.timer = time.AfterFunc(every, h.tick)
 	}
 }
 
@@ -76,7 +77,8 @@ func (h *heartbeat) startLocked() {
 func (h *heartbeat) stop() (headSent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.stopped = true; h.timer != nil {
+	h.stopped = true
+	if h.timer != nil {
 		h.timer.Stop()
 	}
 	return h.headSent
@@ -180,7 +182,8 @@ func (h *heartbeat) end() error {
 func (h *heartbeat) writeLocked(out []byte) (err error) {
 	for len(out) > 0 && err == nil {
 		n := min(len(out), copySize)
-		out, err = out[n:], h.x.w.Send(out[:n])
+		err = h.x.w.Send(out[:n])
+		out = out[n:]
 	}
 	return err
 }

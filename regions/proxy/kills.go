@@ -94,7 +94,7 @@ const (
 type killers struct {
 	seed   maphash.Seed
 	until  *lru.Cache[uint64, time.Time]
-	latest atomic.Pointer[time.Time] // of those times; it spares other requests the lookup
+	latest atomic.Pointer[time.Time] // the latest time among the entries, which spares other requests the lookup
 }
 
 func newKillers() *killers {

@@ -26,7 +26,9 @@ func (a *podAttempt) roundTripDetached(to link.Target, req *http.Request) (*http
 		res *http.Response
 		err error
 	}
-	client, head, finished := a.x.ctx, make(chan result, 1), make(chan struct{})
+	client := a.x.ctx
+	head := make(chan result, 1)
+	finished := make(chan struct{})
 	a.finished = finished
 	go func() {
 		defer close(finished)
@@ -40,7 +42,8 @@ func (a *podAttempt) roundTripDetached(to link.Target, req *http.Request) (*http
 		defer context.AfterFunc(client, func() { w.CloseWithError(context.Cause(client)) })()
 		defer context.AfterFunc(a.ctx, func() { w.CloseWithError(a.cancelCause()) })()
 		piped := *res
-		piped.Body, piped.Trailer = r, nil // do not share the trailers, which the transport writes on this goroutine
+		piped.Body = r
+		piped.Trailer = nil // do not share the trailers, which the transport writes on this goroutine
 		head <- result{&piped, nil}
 		_, err = io.CopyBuffer(w, res.Body, make([]byte, 4<<10))
 		w.CloseWithError(err)

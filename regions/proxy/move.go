@@ -23,7 +23,8 @@ var errMoved = errors.New("the stream was moved off a pod that is being stopped"
 // Requests that are still there at the deadline are logged and counted. Call it every [pool.CanariesEvery], from one
 // goroutine.
 func (p *Proxy) MoveLeaving(emptyBy time.Time) {
-	now, grace := p.opts.Now(), p.limits.Load().PodGrace
+	now := p.opts.Now()
+	grace := p.limits.Load().PodGrace
 	emptying := !emptyBy.IsZero() && emptyBy.Sub(now) <= place.MovesBegin
 	if !emptying {
 		p.emptyingSince = time.Time{}
@@ -114,7 +115,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 func (p *Proxy) reportStranded(a *attempt, why evict.Reason) {
 	switch {
 	case why != evict.Deadline:
-	case a.departure.Load() == moving: // it is finishing, or waits for its next token
+	case a.departure.Load() == moving: // the stream is finishing, or waits for its next token
 		why = "pending"
 	default:
 		why = evict.NoDestination
@@ -134,6 +135,7 @@ func (s *stream) leavePod() {
 	a := s.x.current
 	_ = s.from.Close()
 	a.settle(regions.EndClientGone)
-	a.cause, s.x.end = retry.Moved, regions.EndPodLost
+	a.cause = retry.Moved
+	s.x.end = regions.EndPodLost
 	s.x.proxy.metrics.moves.WithLabelValues(string(s.x.req.Model), "moved").Inc()
 }

@@ -51,12 +51,13 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	o.Engine, _ = a.to.engineName()
 	if x.stream != nil && x.stream.openai != nil {
 		o.PromptTokens = int(x.stream.openai.Usage().Input)
-		o.Measures, o.Measured = true, x.stream.openai.Measurement()
+		o.Measures = true
+		o.Measured = x.stream.openai.Measurement()
 	}
 	h.Set(offer.Header, o.String())
 	x.offered = weights
 }
 
-// keepOffer restricts further attempts to the weights that the caller was told. That matters after a keep-alive has
+// keepOffer restricts further attempts to the weights that the caller was told. The restriction matters after a keep-alive has
 // sent the headers early, and for the later requests of a gRPC stream.
 func (x *exchange) keepOffer() { x.req.Same = cmp.Or(x.req.Same, x.offered) }

@@ -182,7 +182,8 @@ func (o Options) withDefaults() Options {
 		o.Now = time.Now
 	}
 	o.Admit = admitOrDefault(o.Admit)
-	o.Admit.Now, o.Admit.Registry = o.Now, o.Registry
+	o.Admit.Now = o.Now
+	o.Admit.Registry = o.Registry
 	if o.Observe == nil {
 		o.Observe = func(regions.Observation) {}
 	}

@@ -73,7 +73,8 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, errOvertaken):
 		return regions.EndClientGone, err
 	case errors.As(err, new(*resume.PodError)):
-		a.cause, a.bodyErr = retry.Told, err
+		a.cause = retry.Told
+		a.bodyErr = err
 		return regions.EndFailed, a.lost(err)
 	case a.turn.limit > 0 && errors.As(err, new(errorResponse)): // see queueRefusal
 		return regions.EndNotStarted, err
@@ -146,7 +147,8 @@ func (a *attempt) classifyEnd() regions.End {
 		return regions.EndPodLost
 	case errors.As(a.bodyErr, new(*resume.PodError)):
 		end := a.classifyResponse()
-		if a.cause = retry.Told; end == regions.EndPodError {
+		a.cause = retry.Told
+		if end == regions.EndPodError {
 			a.cause = retry.Ailing
 		}
 		return end

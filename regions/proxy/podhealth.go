@@ -102,7 +102,7 @@ func (x *exchange) check(lease *pool.Lease) bool {
 	return ctx.Err() == nil
 }
 
-// isDead reports whether a lease's pod is down. It waits for a health check unless that is known.
+// isDead reports whether a lease's pod is down. It waits for a health check unless the pod is known to be down.
 func (x *exchange) isDead(lease *pool.Lease) bool {
 	if !lease.Lost() {
 		x.check(lease)

@@ -73,7 +73,7 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 		return retry.Busy
 	}
 	if res.StatusCode == http.StatusNotFound && a.router != nil && !x.req.Aside && a.router.ForgetsModels {
-		a.note(toldError) // its last worker may just have left
+		a.note(toldError) // the router's last worker may just have left
 	}
 	if res.StatusCode == http.StatusBadRequest && x.in.URL.Path == responsesPath {
 		a.restoreStatus(res)
@@ -108,6 +108,7 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 func (a *podAttempt) restoreStatus(res *http.Response) {
 	text, _ := peekError(res) // a partial body does not parse
 	if podErr := resume.ParsePodError(text); podErr != nil && podErr.Code == http.StatusServiceUnavailable {
-		a.status, res.StatusCode = podErr.Code, podErr.Code
+		a.status = podErr.Code
+		res.StatusCode = podErr.Code
 	}
 }

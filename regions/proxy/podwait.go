@@ -14,7 +14,8 @@ import (
 // notePodWait adds an attempt that has ended to its pod's history. If its client has left before any output, the
 // request's account learns how long it had waited inside the pod.
 func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
-	x, f := a.x, &a.x.proxy.inFlight
+	x := a.x
+	f := &a.x.proxy.inFlight
 	if a.router != nil || !a.takesTurnInPod() {
 		return
 	}

@@ -26,7 +26,8 @@ func (p *Proxy) Pressure() pressure.Report {
 	}
 	for name, s := range p.metrics.models.All() {
 		m := models[name]
-		if m.TTFT, m.Samples = s.firstToken.Recent(now); m.Samples == 0 {
+		m.TTFT, m.Samples = s.firstToken.Recent(now)
+		if m.Samples == 0 {
 			m.TTFT, m.Samples = s.firstByte.Recent(now)
 		}
 		models[name] = m

@@ -184,10 +184,12 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.
 	timer := deadlines.Of(w)
-	_, _ = timer.SetReadDeadline(time.Time{}), timer.SetWriteDeadline(time.Time{})
+	_ = timer.SetReadDeadline(time.Time{})
+	_ = timer.SetWriteDeadline(time.Time{})
 	x := newExchange(p, limits, cw, r, req)
 	defer x.finish()
-	if x.fleet = fleet; fleet != nil {
+	x.fleet = fleet
+	if fleet != nil {
 		x.route = fleet.Route()
 	}
 	if err := checkHeaders(r.Header); err != nil {

@@ -46,7 +46,8 @@ func (x *exchange) relay(res *http.Response) {
 	if len(res.Trailer) > 0 && !unaryCall {
 		_ = x.w.FlushError() // makes an HTTP/1.1 response chunked; the Writer records any error
 	}
-	h, prefix := x.w.Header(), ""
+	h := x.w.Header()
+	prefix := ""
 	if len(res.Trailer) != announced {
 		prefix = http.TrailerPrefix
 	}
@@ -88,7 +89,8 @@ func (x *exchange) copyStream(s *stream) error {
 			return err
 		}
 	}
-	if s.relaying = true; s.hasComments() {
+	s.relaying = true
+	if s.hasComments() {
 		x.beat.begin()
 	}
 	for {

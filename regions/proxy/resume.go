@@ -25,10 +25,12 @@ func (s *stream) movable(a *attempt) bool {
 // resumeOrFail handles an interruption: it continues the stream on another pod, or ends it with an
 // error event.
 func (s *stream) resumeOrFail() {
-	x, cut := s.x, s.cut
+	x := s.x
+	cut := s.cut
 	s.out = nil
 	if x.w.Failed() != nil || errors.Is(x.cause(), errClientGone) {
-		s.cut, s.end = nil, cut // the client has disconnected
+		s.cut = nil
+		s.end = cut // the client has disconnected
 		return
 	}
 	cut = cmp.Or(x.cause(), cut)
@@ -52,11 +54,12 @@ func (s *stream) resumeOrFail() {
 		switch {
 		case errors.Is(err, resume.ErrComplete):
 			x.end = regions.EndServed
-			s.cut, s.end = nil, io.EOF
+			s.cut = nil
+			s.end = io.EOF
 			return
 		case err != nil:
 			if s.object == nil { // an assembled response may yet start over
-				x.decide(a, retry.Shown, retry.NotResuming) // it fails, but its pod's death must be counted
+				x.decide(a, retry.Shown, retry.NotResuming) // the request fails, but its pod's death must be counted
 			}
 			x.proxy.metrics.resumed(x.req.Model, err)
 			s.endWithError(cut, err)
@@ -69,10 +72,12 @@ func (s *stream) resumeOrFail() {
 			s.endWithError(cut, err)
 			return
 		}
-		if cut = err; cut == nil {
+		cut = err
+		if cut == nil {
 			return
 		}
-		if s.cut = cut; errors.Is(cut, errNoDestination) {
+		s.cut = cut
+		if errors.Is(cut, errNoDestination) {
 			s.endWithError(cut, errNoDestination)
 			return
 		}
@@ -211,7 +216,9 @@ func (s *stream) endWithError(cut, why error) {
 		s.noteHandBack()
 	}
 	s.out = append(s.out, s.Interrupt(message+s.x.killsNote())...)
-	s.lost, s.cut, s.end = cut, nil, io.EOF
+	s.lost = cut
+	s.cut = nil
+	s.end = io.EOF
 	if s.object == nil {
 		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
 	}
@@ -220,7 +227,7 @@ func (s *stream) endWithError(cut, why error) {
 // noteHandBack records that the caller is expected to continue the stream, and to pay for it where it does.
 func (s *stream) noteHandBack() {
 	account := s.x.account
-	if s.calls != nil && account.Progress != nil { // its finished inferences stay here
+	if s.calls != nil && account.Progress != nil { // the stream's finished inferences stay here
 		account.Progress(s.calls.TakeProgress())
 	}
 	account.HandedBack = s.Refusal() == "" && s.x.policy.Kills() < retry.MaxKills && s.x.cause() == nil
@@ -260,7 +267,8 @@ func (s *stream) noteEngine() {
 	support := x.supportOf(name)
 	if o := x.current.offer.Load(); o != nil {
 		support.PromptTokens = o.PromptTokens
-		support.Measures, support.Measured = o.Measures && x.fleet != nil, o.Measured // a peer's probes are not billed
+		support.Measures = o.Measures && x.fleet != nil // a peer's probes are not billed
+		support.Measured = o.Measured
 	}
 	s.openai.ServedBy(support)
 }
@@ -287,7 +295,7 @@ func (s *stream) relaunch() error {
 		a.settle(a.classifyResponse())
 		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
 		invalid := a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity
-		if invalid && a.cause == retry.Final { // every pod would reject it
+		if invalid && a.cause == retry.Final { // every pod would reject the continuation
 			err = fmt.Errorf("%w: %w", err, refusal)
 		}
 		return err
@@ -317,5 +325,6 @@ func (s *stream) release() {
 		_ = s.from.Close()
 		a.settle(a.classifyEnd())
 	}
-	s.x.current.cause, s.x.end = retry.Moved, regions.EndPodLost
+	s.x.current.cause = retry.Moved
+	s.x.end = regions.EndPodLost
 }

@@ -42,7 +42,9 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 		if a.copies.latest != nil && (err != nil || a.classifyResponse() != regions.EndServed || !a.outrunCopy()) {
 			if c, adopted := a.yieldToCopy(err); adopted {
 				x.countRetry()
-				a, res, err = x.current, c.res, nil
+				a = x.current
+				res = c.res
+				err = nil
 			}
 		}
 		stage := retry.Answered
@@ -123,7 +125,8 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 	case a.cause != retry.NoRoom && a.cause != retry.Unfit && step.Do != retry.Resume:
 		x.countRetry()
 	}
-	if x.claimed = step.To; x.fleet == nil {
+	x.claimed = step.To
+	if x.fleet == nil {
 		x.countSpill(step.To)
 	}
 	return step
@@ -133,7 +136,8 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 func (a *attempt) result(stage retry.Stage) retry.Result {
 	r := retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.wire.connection == keptConn}
 	if a.cause != retry.Final {
-		r.Flowed, r.Kills = a.flowed, a.to.reportedKills()
+		r.Flowed = a.flowed
+		r.Kills = a.to.reportedKills()
 	}
 	return r
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
-// This file gives a request the name that its pod has for the model; see [regions.Pod.ServeAs]. That is done for each
+// This file gives a request the name that its pod has for the model; see [regions.Pod.ServeAs]. The name is set for each
 // attempt, because a model's pods may differ in it.
 
 // ownName returns the destination's name for the request's model, or "" if the request already has it.
@@ -29,7 +29,8 @@ func (a *podAttempt) renameInPath(u *url.URL) {
 	const models = "/v2/models/"
 	if own := a.ownName(); own != "" {
 		if rest, ok := strings.CutPrefix(a.x.path, models+string(a.x.req.Model)); ok {
-			u.Path, u.RawPath = strings.TrimSuffix(u.Path, a.x.path)+models+own+rest, ""
+			u.Path = strings.TrimSuffix(u.Path, a.x.path) + models + own + rest
+			u.RawPath = ""
 		}
 	}
 }

@@ -15,7 +15,8 @@ func (a *attempt) settle(end regions.End) {
 	}
 	a.settled = true
 	x := a.x
-	x.end, x.written = end, x.written || a.answered() || !a.nothingWritten()
+	x.end = end
+	x.written = x.written || a.answered() || !a.nothingWritten()
 	now := x.proxy.opts.Now()
 	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
 	a.took = outcome.Took
@@ -28,7 +29,8 @@ func (a *attempt) settle(end regions.End) {
 		}
 		if !x.produced {
 			waited := a.begun.Sub(x.account.Arrived) - x.account.Received // also before a fallback or a provider
-			x.produced, x.account.TTFT = true, usage.Duration(waited+a.ttft())
+			x.produced = true
+			x.account.TTFT = usage.Duration(waited + a.ttft())
 		}
 		if !a.resuming {
 			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())

@@ -30,7 +30,9 @@ func (x *exchange) pin() {
 		// bypass per running request. A gRPC stream still needs a slot, because it
 		// may carry other requests too.
 		if known && x.proxy.owners.Remove(key) {
-			x.req.Pods, x.req.Aside, x.req.Replayable = []regions.PodID{owner}, !x.duplex(), false
+			x.req.Pods = []regions.PodID{owner}
+			x.req.Aside = !x.duplex()
+			x.req.Replayable = false
 		}
 		return
 	}
@@ -47,7 +49,10 @@ func (x *exchange) pin() {
 	}
 }
 
-func (x *exchange) pinNext() { x.req.Pods, x.candidates = x.candidates[:1:1], x.candidates[1:] }
+func (x *exchange) pinNext() {
+	x.req.Pods = x.candidates[:1:1]
+	x.candidates = x.candidates[1:]
+}
 
 // searchOn directs a request to the next pod that may hold its state, or else to another region.
 func (x *exchange) searchOn() {
@@ -152,7 +157,8 @@ func (r *idReader) Read(p []byte) (int, error) {
 		r.found(string(match[1]))
 	}
 	if match != nil || len(r.head) == window {
-		r.head, r.found = nil, nil
+		r.head = nil
+		r.found = nil
 	}
 	return n, err
 }

@@ -59,7 +59,8 @@ func (x *exchange) newStream() *stream {
 		return nil
 	}
 	s := &stream{x: x}
-	profile, limits := x.route.Profile, resume.DefaultLimits()
+	profile := x.route.Profile
+	limits := resume.DefaultLimits()
 	switch {
 	case x.req.Frontend == regions.GRPC:
 		if !x.duplex() || profile.Name == "" || profile.Name == resume.OpenAI().Name {
@@ -89,7 +90,8 @@ func (x *exchange) newStream() *stream {
 		}
 		s.Answer = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
 	default:
-		if s.object = answer.NewObjectFrom(profile, limits, x.body.Content()); s.object == nil {
+		s.object = answer.NewObjectFrom(profile, limits, x.body.Content())
+		if s.object == nil {
 			return nil
 		}
 		s.Answer = s.object
@@ -120,8 +122,11 @@ func (s *stream) fork(y *exchange) *stream {
 // takeOver goes on with the response that a fork has begun to read.
 func (s *stream) takeOver(fork *stream) {
 	s.use(fork.Answer)
-	s.from, s.clientRes = fork.from, fork.clientRes
-	s.out, s.cut, s.end = fork.out, fork.cut, fork.end
+	s.from = fork.from
+	s.clientRes = fork.clientRes
+	s.out = fork.out
+	s.cut = fork.cut
+	s.end = fork.end
 	s.begun.Store(fork.begun.Load())
 	s.resumable.Store(fork.resumable.Load())
 }
@@ -131,7 +136,9 @@ func (s *stream) takeOver(fork *stream) {
 func (x *exchange) adoptStream(res *http.Response) {
 	decodeResponse(res)
 	s := &stream{Answer: answer.NewRelay(x.in.URL.Path, x.body), x: x, from: res.Body, clientRes: new(http.Response)}
-	res.Body, res.ContentLength, x.adopted = s, -1, s
+	res.Body = s
+	res.ContentLength = -1
+	x.adopted = s
 	res.Header.Del("Content-Length")
 }
 
@@ -165,7 +172,8 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	s.x.current.reading.Store(readingEvents)
 	decodeResponse(res)
 	s.noteEngine()
-	s.from, s.cut = res.Body, nil
+	s.from = res.Body
+	s.cut = nil
 	s.awaitFirstEvent(res)
 	switch podErr, ok := errors.AsType[*resume.PodError](s.cut); {
 	case !ok:
@@ -173,7 +181,8 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 		s.cut = nil
 		return s.x.current.asRefusedCall(res, podErr), nil
 	case !s.gotEvent && podErr.ByServer():
-		s.cut, s.out = nil, nil
+		s.cut = nil
+		s.out = nil
 		return s.x.current.asErrorResponse(res, podErr), nil
 	}
 	if !s.gotEvent && s.cut != nil && !s.opensWithError() {
@@ -183,9 +192,11 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	// Copy the response, so that the transport does not overwrite the proxy's
 	// trailers.
 	own := *res
-	own.Body, own.Trailer = s, nil
+	own.Body = s
+	own.Trailer = nil
 	if own.ContentLength >= 0 { // rewriting events changes the length
-		own.Header, own.ContentLength = res.Header.Clone(), -1
+		own.Header = res.Header.Clone()
+		own.ContentLength = -1
 		own.Header.Del("Content-Length")
 	}
 	if s.clientRes == nil {
@@ -298,7 +309,8 @@ func (s *stream) step() {
 		s.buf = make([]byte, readSize)
 	}
 	n, err := s.from.Read(s.buf)
-	if s.hear(s.buf[:n], err); n == len(s.buf) && n < maxReadSize {
+	s.hear(s.buf[:n], err)
+	if n == len(s.buf) && n < maxReadSize {
 		s.buf = make([]byte, maxReadSize)
 	}
 }
@@ -336,7 +348,9 @@ func (s *stream) hear(p []byte, err error) {
 	if len(h.Out) > 0 && s.complete() {
 		s.x.beat.stop() // no event is left that a keep-alive could begin
 	}
-	s.out, s.cut, s.end = h.Out, h.Cut, h.End
+	s.out = h.Out
+	s.cut = h.Cut
+	s.end = h.End
 	if errors.Is(h.End, io.EOF) {
 		a.bodyErr = io.EOF // the response is complete, even if the pod is still generating
 	}

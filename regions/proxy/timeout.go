@@ -42,7 +42,7 @@ func (x *exchange) reportWait() {
 		return
 	}
 	var ran time.Duration
-	assembled := x.stream != nil && x.stream.object != nil // its client gets no output before the end
+	assembled := x.stream != nil && x.stream.object != nil // the client gets no output before the end
 	switch a := x.current; {
 	case assembled && x.end == regions.EndServed:
 		x.proxy.admission.Ended(&x.req, queued+a.took, a.took, false)

@@ -99,7 +99,7 @@ func (x *exchange) awaitsRestart(now time.Time) bool {
 // guestTurn is the state of a request that waits here for another region.
 type guestTurn struct {
 	granted bool
-	over    bool          // the queue has refused it
+	over    bool          // the queue has refused the request
 	age     time.Duration // at its arrival
 }
 

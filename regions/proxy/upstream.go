@@ -90,11 +90,13 @@ func cleanQuery(query string) string {
 type attemptTrace struct{ a *attempt }
 
 func (t attemptTrace) GotConn(conn net.Conn, reused bool) {
-	if t.a.wire.connection = newConn; reused {
+	t.a.wire.connection = newConn
+	if reused {
 		t.a.wire.connection = keptConn
 	}
 	if c, ok := conn.(*link.Conn); ok {
-		t.a.wire.conn, t.a.wire.wrote = c, c.Wrote()
+		t.a.wire.conn = c
+		t.a.wire.wrote = c.Wrote()
 	}
 }
 

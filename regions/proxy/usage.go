@@ -92,13 +92,18 @@ func askEngine(r *answer.UsageRequest, name string) {
 	case engine.UsageInTimings: // the option would move them to another chunk
 		r.Shape.Running = meter.RunningTimings
 	case engine.UsageContinuous:
-		r.Option, r.Shape.Running = true, meter.RunningUsage
+		r.Option = true
+		r.Shape.Running = meter.RunningUsage
 	case engine.UsageInAll:
-		r.Option, r.AllByDefault = true, true
+		r.Option = true
+		r.AllByDefault = true
 	case engine.UsageLikeOpenAI:
-		r.Option, r.AddsNull = true, true
+		r.Option = true
+		r.AddsNull = true
 	case engine.UsageOrZeros:
-		r.Option, r.AddsNull, r.DropsZeros = true, true, true
+		r.Option = true
+		r.AddsNull = true
+		r.DropsZeros = true
 	case engine.UsageOnRequest:
 		r.Option = true
 	}
@@ -176,7 +181,8 @@ func (x *exchange) isOpaque() bool {
 
 // reportedTokens returns the tokens counted in the response. Input is 0 unless the engine reported it.
 func (x *exchange) reportedTokens() usage.Tokens {
-	a, s := x.current, cmp.Or(x.adopted, x.stream)
+	a := x.current
+	s := cmp.Or(x.adopted, x.stream)
 	a.meterMessage()
 	t := a.metering.tokens.Tokens()
 	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
@@ -189,13 +195,15 @@ func (x *exchange) reportedTokens() usage.Tokens {
 
 // tokens returns the tokens of a request that a pod has worked on.
 func (x *exchange) tokens() usage.Tokens {
-	t, a, path := x.reportedTokens(), x.current, x.in.URL.Path
+	t := x.reportedTokens()
+	a := x.current
+	path := x.in.URL.Path
 	isWhole := x.end == regions.EndServed && !a.streamed && x.adopted == nil
 	switch {
 	case strings.HasSuffix(path, "/rerank"), strings.HasSuffix(path, "/embeddings"), !x.readsText() && !x.isOpaque():
 		t = withoutEstimate(t) // text in these responses is not generated
 	case ollama.Generates(path) && isWhole && t.Total() == 0:
-		return t // it has only loaded or unloaded the model
+		return t // the request has only loaded or unloaded the model
 	case x.isOpaque() && isWhole && t.Input > 0:
 		t = withoutEstimate(t) // an engine that counts the input would count any output too
 	case x.isOpaque() && t.Input == 0 && (t.Estimated || t.Output == 0) && a.res != nil:
@@ -211,7 +219,8 @@ func (x *exchange) tokens() usage.Tokens {
 // withoutEstimate returns t without any output that was estimated.
 func withoutEstimate(t usage.Tokens) usage.Tokens {
 	if t.Estimated {
-		t.Output, t.Estimated = 0, false
+		t.Output = 0
+		t.Estimated = false
 	}
 	return t
 }
@@ -224,7 +233,8 @@ func (a *attempt) addCacheReport(out *regions.Outcome) {
 		return
 	}
 	t := x.reportedTokens()
-	out.PromptTokens, out.CachedTokens = int(t.Input), int(t.Cached)
+	out.PromptTokens = int(t.Input)
+	out.CachedTokens = int(t.Cached)
 }
 
 // reportProgress passes on the tokens of the inferences that have finished on an open gRPC stream.
@@ -245,7 +255,7 @@ func (a *attempt) addToAccount(outcome *regions.Outcome, try meter.Attempt) {
 	try.End = outcome.End
 	try.Moved = a.departure.Load() == moving && outcome.End == regions.EndClientGone && a.x.cause() == nil
 	account.AddAttempt(try)
-	if a.x.duplex() { // its next attempt may be for another request
+	if a.x.duplex() { // a stream's next attempt may be for another request
 		a.x.judgeAttempts()
 	}
 	waitedInPeer := a.turn.place.Load() == presumedWaiting && !a.x.produced
@@ -255,7 +265,9 @@ func (a *attempt) addToAccount(outcome *regions.Outcome, try meter.Attempt) {
 
 // fillRecord adds what happened upstream to the request's record.
 func (x *exchange) fillRecord() {
-	rec, a, s := &x.account.Record, x.current, x.stream
+	rec := &x.account.Record
+	a := x.current
+	s := x.stream
 	rec.Outcome, rec.Reason = x.outcome()
 	if a == nil {
 		return
@@ -264,7 +276,8 @@ func (x *exchange) fillRecord() {
 	rec.Pod = string(a.dest.PodID())
 	rec.SpilledTo = string(a.region)
 	if s != nil && s.calls != nil {
-		rec.Tokens, rec.Resumes = s.calls.TakeUsage(true), s.resumes
+		rec.Tokens = s.calls.TakeUsage(true)
+		rec.Resumes = s.resumes
 		return
 	}
 	if s != nil {
@@ -291,7 +304,8 @@ func (x *exchange) fillRecord() {
 
 // timeOnPod notes how long the request has run, from which the gateway estimates output that it has not seen.
 func (x *exchange) timeOnPod(gaveUp bool) {
-	account, a := x.account, x.current
+	account := x.account
+	a := x.current
 	queued := time.Duration(a.turn.waited.Load()) + account.PodWait.Took
 	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.to.podIsPaused()
 	switch {
@@ -304,7 +318,8 @@ func (x *exchange) timeOnPod(gaveUp bool) {
 
 // outcome classifies a request that has ended.
 func (x *exchange) outcome() (outcome usage.Outcome, reason string) {
-	a, s := x.current, cmp.Or(x.adopted, x.stream)
+	a := x.current
+	s := cmp.Or(x.adopted, x.stream)
 	switch {
 	case x.failure.status == statusClientGone:
 		return usage.Abandoned, x.failure.reason

@@ -88,7 +88,8 @@ func (x *exchange) meteredBody() []byte {
 
 // expectEcho sets what is deducted from the response's output.
 func (x *exchange) expectEcho(e tensors.Echo) {
-	if x.echo = e; x.unary() {
+	x.echo = e
+	if x.unary() {
 		x.echo = e.Escaped()
 	}
 }
@@ -129,7 +130,8 @@ func (x *exchange) hideCounts(res *http.Response) {
 	}
 	counts := x.counting.added
 	edited := &editedBody{ReadCloser: res.Body}
-	if res.Body = edited; x.unaryCall() { // it is read after its headers are sent, which must not announce its trailers
+	res.Body = edited
+	if x.unaryCall() { // the response is read after its headers are sent, which must not announce its trailers
 		edited.edit = func(body []byte) []byte {
 			if m := new(inferencepb.ModelInferResponse); decodeMessage(body, m) {
 				return encodeMessage(counts.HideInCall(m))
@@ -142,7 +144,7 @@ func (x *exchange) hideCounts(res *http.Response) {
 		if x.unary() {
 			out = counts.HideInGenerate(body)
 		} else {
-			x.current.meterMessage() // while the header still describes it
+			x.current.meterMessage() // while the header still describes the message
 			var size int
 			out, size = counts.HideInInfer(body, jsonSize(res.Header))
 			updateJSONSize(res.Header, size)
@@ -169,7 +171,7 @@ func (a *attempt) meterMessage() {
 			a.metering.tokens.Tensors(m)
 		}
 	} else if size, input, output := tensors.FromInfer(message, jsonSize(a.res.Header), "outputs").Output(); size > 0 {
-		a.metering.tokens.Reset() // it has scanned only the JSON, in case the response is too long to keep
+		a.metering.tokens.Reset() // the meter has scanned only the JSON, in case the response is too long to keep
 		a.metering.tokens.Event(size)
 		a.metering.tokens.Step(input, output)
 	}
@@ -206,7 +208,7 @@ func decodeMessage(body []byte, m proto.Message) bool {
 }
 
 func encodeMessage(m proto.Message) []byte {
-	body, _ := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcPrefix), m) // it was decoded, so it is valid
+	body, _ := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcPrefix), m) // the message was decoded, so it is valid
 	binary.BigEndian.PutUint32(body[1:], uint32(len(body)-grpcPrefix))
 	return body
 }
@@ -235,7 +237,8 @@ func (b *editedBody) load() {
 		if b.start, b.err = io.ReadAll(io.LimitReader(b.ReadCloser, maxEdited)); b.err == nil && len(b.start) < maxEdited {
 			b.err = io.EOF
 		}
-		b.start, b.edit = b.edit(b.start), nil
+		b.start = b.edit(b.start)
+		b.edit = nil
 	}
 }
 
