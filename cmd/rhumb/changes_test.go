@@ -129,7 +129,7 @@ func TestLimitAppliesEveryKeyFlag(t *testing.T) {
 		var f keyFlags
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		f.add(flags)
-		value := map[string]string{"expires": "1d", "priority": "low"}[flag.Name]
+		value := map[string]string{"expires": "1d", "priority": "low", "user-from": "body"}[flag.Name]
 		if value == "" {
 			value = "1"
 		}

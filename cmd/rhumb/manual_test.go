@@ -113,6 +113,7 @@ func (s *exampleSite) startEngine(withTLS bool) *httptest.Server {
 	} {
 		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
 	}
+	routes.Handle("/llm/", http.StripPrefix("/llm", routes)) // the examples' path prefix
 	server := httptest.NewUnstartedServer(routes)
 	server.Config.ErrorLog = slog.NewLogLogger(slog.NewTextHandler(s.t.Output(), nil), slog.LevelInfo)
 	if withTLS {

@@ -35,7 +35,8 @@ func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 		t.Errorf("got %+v and %+v, want one queued request in the second region", from, to)
 	}
 	const waitMillis = 200
-	time.Sleep(waitMillis * time.Millisecond)
+	queued := time.Now()
+	regionstest.Eventually(t, testTimeout, func() bool { return time.Since(queued).Milliseconds() > waitMillis }, "the wait is long enough to show")
 	for _, l := range held {
 		l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
 	}
