@@ -149,7 +149,7 @@ func (e *Item) readHashes(k *keyring.Key) (setting string, err error) {
 	case k.Imported && e.Hash != "":
 		return "sha256", errors.New("cannot be combined with hash; keep one of the two")
 	case k.Imported && !isHash:
-		return "sha256", errors.New(notHash + "write what `printf %s TOKEN | sha256sum` prints, never the token")
+		return "sha256", errors.New(notHash + "write what `printf %s TOKEN | sha256sum | cut -c-64` prints, never the token")
 	case !isHash:
 		return "hash", errors.New(notHash + "copy the entry that `rhumb keygen key` prints")
 	}

@@ -160,7 +160,7 @@ func (d *Document) mapping(n *yaml.Node, t reflect.Type, path string) bool {
 		}
 		seen[key.Value] = key.Line
 		if !known {
-			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), "no such key", didYouMean(key.Value, keysOf(t)))
+			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), "no such key", unknownKeyRemedy(key.Value, t, n.Style))
 			continue
 		}
 		at := Join(path, key.Value)
