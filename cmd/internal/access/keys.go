@@ -60,6 +60,7 @@ func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (
 		return r, err
 	}
 	r.Warnings = slices.Concat(r.Warnings, warnings, unmatchedNames(ctx, s, &r.Key))
+	r.Warnings = append(r.Warnings, capWarnings(&before, &r.Key)...)
 	if given.Team != "" || given.Limits.Budget != 0 {
 		r.Warnings = append(r.Warnings, checkSpent(ctx, s, budget.Account{Name: id})...)
 	}
@@ -68,6 +69,19 @@ func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (
 		r.Notes = append(r.Notes, fmt.Sprintf("%s has left the team %s, which keeps the key's use so far", id, before.Team))
 	}
 	return r, nil
+}
+
+// capWarnings warns of a new cap on concurrent requests that one of the key's users can use up.
+func capWarnings(before, after *keyring.Key) []string {
+	ofKey := after.Limits.ConcurrentStreams
+	ofUser := after.UserLimits.ConcurrentStreams
+	isNewCap := ofKey != 0 && ofKey != before.Limits.ConcurrentStreams
+	leavesRoom := ofUser != 0 && ofUser < ofKey
+	if after.UserFrom == "" || !isNewCap || leavesRoom {
+		return nil
+	}
+	return []string{fmt.Sprintf("one user of %s can use up this limit, and its other users then get 429; "+
+		"to cap each user, set a lower --user-concurrent-streams", after.ID)}
 }
 
 // ExpireKey sets the time from which a key is refused. The zero time means never.

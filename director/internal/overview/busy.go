@@ -89,6 +89,9 @@ func howToCap(id string, limit int, claims map[string]string) (advice, line stri
 	}
 }
 
+// ifCapped qualifies the suggested cap, which may exceed the key's present one: agents do not report that.
+const ifCapped = "If you have just capped or revoked it, wait instead: its queued requests are still served."
+
 // describeFlood names the key that fills a pool and says how to cap it. It returns "" if no single key does.
 func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if o.Standalone {
@@ -105,6 +108,6 @@ func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if top.ID == "" || 2*top.Total() <= all.Total() || !holdsSlots {
 		return ""
 	}
-	return fmt.Sprintf("Key %s has %s of the running and queued requests.\n%s: %s",
-		printable(top.ID), percent(float64(top.Total())/float64(all.Total())), b.Advice, b.Cap)
+	return fmt.Sprintf("Key %s has %s of the running and queued requests.\n%s: %s\n%s",
+		printable(top.ID), percent(float64(top.Total())/float64(all.Total())), b.Advice, b.Cap, ifCapped)
 }

@@ -42,6 +42,9 @@ func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 		if len(o.Busy) != 1 || o.Busy[0].Cap != c.line || strings.Contains(o.Attention[0].Detail, "To cap") != c.isBlamed {
 			t.Errorf("%s: got %+v and %+v", name, o.Busy, o.Attention)
 		}
+		if detail := o.Attention[0].Detail; strings.Contains(detail, "just capped or revoked") != c.isBlamed {
+			t.Errorf("%s: want a note on earlier caps exactly if one is suggested: %s", name, detail)
+		}
 	}
 }
 
