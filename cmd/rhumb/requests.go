@@ -224,6 +224,7 @@ func describeRequest(r *usage.Request) string {
 	add("Model", model)
 	add("Route", r.Route)
 	add("Key", r.Key)
+	add("User", r.User)
 	add("Client", r.Client)
 	add("Trace", r.TraceID)
 	if r.Total() > 0 {
