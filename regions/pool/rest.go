@@ -97,7 +97,7 @@ func (b *backend) wake() {
 	p := b.pod
 	if !g.isAwake {
 		p.awake = append(p.awake, g)
-		p.restingRoom = p.restingRoom - g.room
+		p.restingRoom -= g.room
 		g.isAwake = true
 		g.room = 0
 	}
