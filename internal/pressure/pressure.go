@@ -15,6 +15,16 @@ type Report struct {
 	Pods   []FailingPod `json:"failing_pods,omitempty"`
 	// SubjectClaims maps the name of each token issuer to the claim that identifies its callers.
 	SubjectClaims map[string]string `json:"subject_claims,omitempty"`
+	// Caps has an entry for each API key in Models that exists.
+	Caps map[string]Cap `json:"caps,omitempty"`
+}
+
+// Cap is the limit on concurrent requests that would stop a key's flood.
+type Cap struct {
+	// PerUser means that the key names its users, one of whom could use up a limit on the whole key.
+	PerUser bool `json:"per_user,omitempty"`
+	// Present is the limit's value now, or 0 for none.
+	Present int `json:"present,omitempty"`
 }
 
 // Model is the part of a report for one model.

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -33,12 +34,34 @@ func (a *Agent) Backends() backends.List {
 	slices.SortStableFunc(all, backends.Compare)
 	list := backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
 	report := a.proxy.Pressure()
-	report.SubjectClaims = a.access.Load().subjectClaims
+	access := a.access.Load()
+	report.SubjectClaims = access.subjectClaims
+	report.Caps = capsOf(access.policy.Keys, report.Models)
 	list.Pressure = []pressure.Report{report}
 	if err := a.catalog.Load().Excess.Err(); err != nil {
 		list.Warnings = []string{fmt.Sprintf("%s: %v; %s", a.opts.Region, err, roster.ExcessRemedy)}
 	}
 	return list
+}
+
+// capsOf returns the caps of the keys that use the models. keys may be nil.
+func capsOf(keys *keyring.Ring, models []pressure.Model) map[string]pressure.Cap {
+	if keys == nil {
+		return nil
+	}
+	caps := map[string]pressure.Cap{}
+	for _, m := range models {
+		for _, holder := range m.Keys {
+			switch key := keys.Named(holder.ID); {
+			case key == nil:
+			case key.UserFrom != "":
+				caps[key.ID] = pressure.Cap{PerUser: true, Present: int(key.UserLimits.ConcurrentStreams)}
+			default:
+				caps[key.ID] = pressure.Cap{Present: int(key.Limits.ConcurrentStreams)}
+			}
+		}
+	}
+	return caps
 }
 
 // probeBackend serves [backends.ProbePath].

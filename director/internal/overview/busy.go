@@ -24,9 +24,13 @@ func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
 	if len(full) == 0 {
 		return nil
 	}
-	parts, running, claims := map[poolKey][]pressure.Holders{}, map[string]int{}, map[string]string{}
+	parts := map[poolKey][]pressure.Holders{}
+	running := map[string]int{}
+	claims := map[string]string{}
+	caps := map[string]pressure.Cap{}
 	for _, r := range from.Pressure {
 		maps.Copy(claims, r.SubjectClaims)
+		maps.Copy(caps, r.Caps)
 		for _, m := range r.Models {
 			for _, at := range [...]poolKey{{m.Name, ""}, {m.Name, r.Region}} {
 				parts[at] = append(parts[at], m.Holders)
@@ -41,7 +45,7 @@ func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
 		if len(b.Keys) > 0 {
 			// A limit covers all models and regions. This one frees a quarter of what the key holds.
 			id := b.Keys[0].ID
-			b.Advice, b.Cap = howToCap(id, max(1, running[id]*3/4), claims)
+			b.Advice, b.Cap = howToCap(id, max(1, running[id]*3/4), caps[id], claims)
 		}
 		if len(b.Keys) > 0 || len(b.Warnings) > 0 {
 			all = append(all, b)
@@ -70,7 +74,8 @@ func fullPools(o *adminapi.Overview) (full []poolKey) {
 
 // howToCap returns the command or setting that limits a key's concurrent requests, and a sentence that introduces it.
 // claims has each issuer's subject claim.
-func howToCap(id string, limit int, claims map[string]string) (advice, line string) {
+func howToCap(id string, limit int, own pressure.Cap, claims map[string]string) (advice, line string) {
+	limit = min(limit, cmp.Or(own.Present, limit)) // queued requests can keep a key above its limit
 	issuer, subject, isSubject := strings.Cut(id, ":")
 	switch {
 	case id == "":
@@ -84,12 +89,14 @@ func howToCap(id string, limit int, claims map[string]string) (advice, line stri
 			fmt.Sprintf("{claim: %q, value: %q, limits: {concurrent_streams: %d}}", cmp.Or(claims[issuer], "sub"), subject, limit)
 	case strings.Trim(id, "abcdefghijklmnopqrstuvwxyz0123456789-") != "": // no key has this ID, and a shell might interpret it
 		return "", ""
+	case own.PerUser:
+		return "To cap each user of " + id, fmt.Sprintf("rhumb keys limit %s --user-concurrent-streams %d", id, limit)
 	default:
 		return "To cap " + id, fmt.Sprintf("rhumb keys limit %s --concurrent-streams %d", id, limit)
 	}
 }
 
-// ifCapped qualifies the suggested cap, which may exceed the key's present one: agents do not report that.
+// ifCapped explains why a finding can outlast its remedy.
 const ifCapped = "If you have just capped or revoked it, wait instead: its queued requests are still served."
 
 // describeFlood names the key that fills a pool and says how to cap it. It returns "" if no single key does.

@@ -48,6 +48,21 @@ func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 	}
 }
 
+func TestSuggestedCapFollowsTheKeysSettings(t *testing.T) {
+	for own, want := range map[pressure.Cap]string{
+		{PerUser: true}: "--user-concurrent-streams 6",
+		{Present: 4}:    "--concurrent-streams 4",
+		{Present: 1000}: "--concurrent-streams 6",
+	} {
+		report := heldIn("eu", "llama", keyWith("job", 8, 90))
+		report.Caps = map[string]pressure.Cap{"job": own}
+		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []pressure.Report{report}}, noon, nil)
+		if len(o.Busy) != 1 || o.Busy[0].Cap != "rhumb keys limit job "+want {
+			t.Errorf("%+v: got %+v", own, o.Busy)
+		}
+	}
+}
+
 func TestFleetSumsKeys(t *testing.T) {
 	in := fleet(0)
 	table := plan(in)

@@ -91,7 +91,7 @@ func syntaxProblem(err error, text []byte) *Problem {
 		what = strings.TrimPrefix(what, m[0])
 	}
 	p := &Problem{line, "invalid YAML: " + what, "fix the syntax at or just above this line"}
-	if strings.Contains(what, "did not find expected key") {
+	if strings.Contains(what, "did not find expected key") || strings.Contains(what, "did not find expected '-' indicator") {
 		// The parser reports the start of the block, not the offending line.
 		p.Remedy = "check this and the following lines for wrong indentation or a missing quote or colon"
 	}

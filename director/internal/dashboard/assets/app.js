@@ -552,7 +552,6 @@ To cap scraper: rhumb keys limit scraper --concurrent-streams 5
 
 The suggested limit is three quarters of what the key runs now, and covers all its models and regions. New requests
 beyond it get 429. Those already queued stay, even if you revoke the key, so the finding lasts until they are served.
-Run the command only once: the suggestion ignores the key's present limit, and can be higher.
 
 \`rhumb status limits\` counts the refusals, and a limit of 0 removes the cap. If you use [\`rhumb apply\`](apply.md), add the
 limit to your file too, or the next run removes it.
@@ -560,7 +559,7 @@ limit to your file too, or the next run removes it.
 | Caller | Remedy |
 |---|---|
 | An API key | Run the printed command. For batch work, \`--priority low\` instead lets it use idle slots |
-| A key that [names its users](users.md) | Use \`--user-concurrent-streams\` instead. One user can use up a cap on the key, and the others then get 429. \`rhumb usage --key ID --by user\` shows who uses the most |
+| A key that [names its users](users.md) | The command sets \`--user-concurrent-streams\`, because one user could use up a cap on the whole key. \`rhumb usage --key ID --by user\` shows who uses the most |
 | A token's subject, such as \`corp:ana\` | Put the printed [grant](keys.md#tokens-from-an-identity-provider) first in the issuer's \`grants\` on every gateway, and reload. Only the first matching grant applies, so copy the subject's present settings into it. If the issuer had no grants, add \`{}\` last, or all others get 403 |
 | \`(no key)\` | The gateway cannot tell its clients apart; \`rhumb requests ID\` shows a request's address. Give each client [a key](keys.md) |
 
