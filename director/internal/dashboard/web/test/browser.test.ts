@@ -278,7 +278,7 @@ await describe("rhumb demo", () => {
     await page.getByRole("row").nth(1).filter({ hasText: /eu-west.*Lost/ }).waitFor();
     await audit("regions");
     await page.getByRole("link", { name: "us-east" }).click();
-    await page.getByRole("figure", { name: "Time to first token" }).getByText(/\d m?s$/).waitFor();
+    await page.getByRole("figure", { name: "Time to first token" }).getByText(/\d m?s$/).nth(1).waitFor(); // with and without the queue
     await audit("region");
     await page.goto(`${demo.url}#/region?id=eu-west`);
     await card("Needs attention").getByText("eu-west is lost").waitFor();
