@@ -150,6 +150,14 @@ type ModelStatus struct {
 	// has meaning for a region, because agents that scrape the same pods report the same tokens.
 	CacheQueries uint64 `json:",omitempty"`
 	CacheHits    uint64 `json:",omitempty"`
+	// CacheTokens is the size of the prefix caches of the pods in rotation, or 0 if it is unknown. ContextTokens estimates
+	// what the active conversations of all the region's agents need of those caches, also between their turns.
+	CacheTokens   uint64 `json:",omitempty"`
+	ContextTokens uint64 `json:",omitempty"`
+	// HeldBack counts this agent's requests that wait for room in a cache, which are not part of Queued. HoldsBack means that
+	// the model's settings allow such waits.
+	HeldBack  uint32 `json:",omitempty"`
+	HoldsBack bool   `json:",omitempty"`
 	// Failing is the share of new requests that the agent sends to other regions because its pods fail or
 	// stall them. It is [Whole] while they do, and falls to zero as the region recovers. It is one less than
 	// Whole while the pods are only silent, and may be busy.

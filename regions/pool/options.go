@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
@@ -24,6 +25,9 @@ type Options struct {
 	Infer bool
 	// Prefixes, if not nil, records which prompts each pod was sent. Cache-aware balancing needs it.
 	Prefixes *prefix.Index
+	// CacheOverflow returns a model's current setting for conversations that outgrow the caches. It runs under the pool's lock,
+	// and may be nil.
+	CacheOverflow func(regions.ModelName) contexts.Overflow
 	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
 	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.
 	ReuseWithin time.Duration
