@@ -13,7 +13,7 @@ const (
 	// they missed a status. The jitter desynchronizes agents that started together.
 	//
 	// The interval is chosen to fit the gossip bandwidth. With 200 agents, each member relays 20
-	// digests per second. A digest takes at most 214 bytes and is sent 2·ceil(log10(201)) = 6 times,
+	// digests per second. A digest takes at most 219 bytes and is sent 2·ceil(log10(201)) = 6 times,
 	// which adds up to 26 kB/s. A member can send 48 kB/s: four 1,200-byte packets every 100 ms.
 	digestInterval = beat.DigestEvery - digestJitter/2
 	digestJitter   = time.Second
@@ -24,6 +24,11 @@ const (
 	urgentDigestCount    = 3
 	// minDigestGap is the minimum interval between digests, however often the status changes.
 	minDigestGap = heartbeat
+	// Other regions move conversations to caches with room, so a change in how full those are brings the next digest
+	// forward. It follows the last one after cacheDigestGap, or after cacheDigestGapPerAgent for each agent if that is
+	// longer, which keeps a fleet within the 20 digests per second above.
+	cacheDigestGap         = 2 * time.Second
+	cacheDigestGapPerAgent = 50 * time.Millisecond
 )
 
 // urgentFields holds the status fields whose change triggers an immediate digest.
@@ -39,9 +44,19 @@ func urgentFieldsOf(d *wire.Digest) urgentFields {
 // digestSchedule tracks when an agent's next digest is due.
 type digestSchedule struct {
 	last    urgentFields
+	caches  uint32 // see [wire.Digest.Caches]
 	sent    time.Time
 	next    time.Time
 	repeats int // quick repeats left after an urgent change
+}
+
+// noteCaches brings the next digest forward if the use of the caches has changed.
+func (d *digestSchedule) noteCaches(caches uint32, agents int) {
+	soon := d.sent.Add(max(cacheDigestGap, time.Duration(agents)*cacheDigestGapPerAgent))
+	if caches != d.caches && soon.Before(d.next) {
+		d.next = soon
+	}
+	d.caches = caches
 }
 
 // due reports whether a digest should be sent now and, if so, schedules the next one.

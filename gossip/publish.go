@@ -79,9 +79,11 @@ func (n *Node) PublishStatus(s regions.Status) error {
 	if err != nil {
 		return fmt.Errorf("publish status: %w", err)
 	}
+	agents := len(n.members.filter(func(e *member) bool { return e.Role == RoleAgent && e.State == MemberAlive }))
 	p, now := &n.own, n.now()
 	p.mu.Lock()
 	p.status, p.digest, p.renewed = payload, wire.DigestOf(&s), now
+	p.digests.noteCaches(p.digest.GetCaches(), agents)
 	changed := fingerprint != p.fingerprint
 	p.fingerprint = fingerprint
 	if changed {
@@ -103,6 +105,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
 		m.LowInFlight, m.LowQueued = 0, 0
 		m.CacheQueries, m.CacheHits = 0, 0
+		m.ContextTokens, m.HeldBack = 0, 0
 		if m.SlotsSource == regions.SlotsLearned {
 			m.Slots, m.Proven, m.Unproven = 0, 0, false // estimated slots move with the load
 		}

@@ -39,6 +39,9 @@ const (
 	responseInterval, responseBurst = 5 * time.Millisecond, 200
 	// repairInterval is the interval between scans for missing statuses.
 	repairInterval = 250 * time.Millisecond
+	// cacheHeadStart is how far a status whose caches have filled or emptied moves ahead among the missing ones. It is
+	// bounded so that such statuses cannot take all requests.
+	cacheHeadStart = 30 * time.Second
 )
 
 // missingStatus is a status whose digest has arrived without the status itself.
@@ -48,7 +51,8 @@ type missingStatus struct {
 	epoch, version uint64 // of the digest
 	urgent         bool
 	due            time.Time
-	first, tries   int // index of the first peer to try; requests sent so far
+	rank           time.Time // the earliest is requested first
+	first, tries   int       // index of the first peer to try; requests sent so far
 }
 
 // handleDigest schedules a status request if a verified digest shows that the local copy is
@@ -56,19 +60,27 @@ type missingStatus struct {
 // region look fresher than it is.
 func (i *receiver) handleDigest(body *wire.Body, d *wire.Digest, now time.Time) {
 	origin := body.GetOrigin()
+	earlier := i.missing[origin]
 	delete(i.missing, origin)
 	m := &missingStatus{
 		origin: origin, region: regions.ID(d.GetRegion()), epoch: body.GetEpoch(), version: body.GetVersion(),
-		urgent: true, due: now.Add(repairGrace), first: i.intN(maxTracked),
+		urgent: true, rank: now, due: now.Add(repairGrace), first: i.intN(maxTracked),
 	}
 	if r := i.store.get(statusKey(origin)); r != nil {
 		if !body.Newer(r.epoch, r.version) {
 			return
 		}
 		m.urgent = r.status == nil || urgentFieldsOf(wire.DigestOf(r.status)) != urgentFieldsOf(d)
-		if !m.urgent && now.Sub(r.received) <= repairStaleAge {
+		switch {
+		case m.urgent:
+		case wire.DigestOf(r.status).GetCaches() != d.GetCaches():
+			m.rank = now.Add(-cacheHeadStart)
+		case now.Sub(r.received) <= repairStaleAge:
 			return
 		}
+	}
+	if earlier != nil && earlier.rank.Before(m.rank) {
+		m.rank = earlier.rank
 	}
 	if len(i.missing) < maxTracked {
 		i.missing[origin] = m
@@ -86,7 +98,7 @@ func (i *receiver) repair(now time.Time) {
 		} else if a.urgent != b.urgent {
 			return 1
 		}
-		return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.origin, b.origin))
+		return cmp.Or(a.rank.Compare(b.rank), cmp.Compare(a.origin, b.origin))
 	})
 	for _, m := range all {
 		epoch, version := i.store.versionOf(statusKey(m.origin))
@@ -102,7 +114,7 @@ func (i *receiver) repair(now time.Time) {
 		}
 		i.requestStatus(m, epoch, version)
 		m.tries++
-		m.due = now.Add(repairTimeout)
+		m.rank, m.due = now, now.Add(repairTimeout)
 	}
 }
 

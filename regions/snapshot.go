@@ -151,6 +151,10 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Failures += b.Failures
 	a.CacheQueries += b.CacheQueries
 	a.CacheHits += b.CacheHits
+	a.CacheTokens = max(a.CacheTokens, b.CacheTokens)
+	a.ContextTokens = max(a.ContextTokens, b.ContextTokens) // an agent that has just started knows of fewer conversations
+	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
+	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.KV, a.HasKV = max(a.KV, b.KV), a.HasKV || b.HasKV
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"hash/fnv"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -21,6 +22,7 @@ const (
 func DigestOf(s *regions.Status) *Digest {
 	d := &Digest{Region: string(s.Region), Draining: s.Draining, Stopping: s.Stopping, Endpoints: hashEndpoints(s.Endpoints)}
 	d.Roster = binary.LittleEndian.Uint64(s.Roster[:])
+	d.Caches = hashCacheLevels(s.Models)
 	var requests uint64
 	for i := range s.Models {
 		d.Slots += uint64(max(0, s.Models[i].Slots))
@@ -34,6 +36,29 @@ func DigestOf(s *regions.Status) *Digest {
 		d.Load = MaxLoad
 	}
 	return d
+}
+
+// hashCacheLevels returns a value that changes with any model's [cacheLevel], and is 0 if all are.
+func hashCacheLevels(models []regions.ModelStatus) (sum uint32) {
+	for i := range models {
+		if level := cacheLevel(&models[i]); level > 0 {
+			sum = crc32.Update(sum, crc32.IEEETable, append([]byte(models[i].Name), level))
+		}
+	}
+	return sum
+}
+
+// cacheLevel returns the tenths of a model's caches that conversations need. Caches without room are all at one level.
+func cacheLevel(m *regions.ModelStatus) byte {
+	const full = 10
+	switch {
+	case m.CacheTokens == 0:
+		return 0
+	case m.HeldBack > 0:
+		return full
+	default:
+		return byte(min(full, full*m.ContextTokens/m.CacheTokens))
+	}
 }
 
 // hashEndpoints returns the 64-bit FNV-1a hash of the endpoints in order. Each is encoded

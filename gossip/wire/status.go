@@ -233,9 +233,13 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
 		Proven: uint64(s.Proven), Unproven: s.Unproven,
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
+		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
+
+// maxTokens is far above the size of any pool's caches, and keeps arithmetic on that size from overflowing.
+const maxTokens = 1 << 44
 
 // decodeModel converts a validated model from its wire form.
 func decodeModel(m *Model) regions.ModelStatus {
@@ -249,6 +253,8 @@ func decodeModel(m *Model) regions.ModelStatus {
 		LowInFlight: min(m.GetLowInFlight(), m.GetInFlight()), LowQueued: min(m.GetLowQueued(), m.GetQueued()), Reserves: m.GetReserves(),
 		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
 		CacheQueries: m.GetCacheQueries(), CacheHits: min(m.GetCacheHits(), m.GetCacheQueries()),
+		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
+		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

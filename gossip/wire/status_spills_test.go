@@ -17,7 +17,12 @@ func TestStatusIndicators(t *testing.T) {
 			Region: "eu", Protocol: 1,
 			Endpoints: []regions.Endpoint{{Scheme: "https", Host: "eu.example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
 			// An empty KV cache must stay distinct from an unknown one.
-			Models: []regions.ModelStatus{{Name: "a", HasKV: true}, {Name: "b", CacheQueries: 90, CacheHits: 60}, {Name: "c", KV: 420, HasKV: true, Failures: 7}},
+			Models: []regions.ModelStatus{
+				{Name: "a", HasKV: true},
+				{Name: "b", CacheQueries: 90, CacheHits: 60},
+				{Name: "c", KV: 420, HasKV: true, Failures: 7},
+				{Name: "d", CacheTokens: 900, ContextTokens: 1200, HeldBack: 3, HoldsBack: true},
+			},
 			Spills: []regions.Spill{{Model: "a", To: "us", InFlight: 3}},
 		}
 	}

@@ -784,14 +784,18 @@ type Model struct {
 	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
 	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
 	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
-	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                // position of an alias's model in Status.models, from 1
-	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`  // the part of in_flight that has low priority
-	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`          // the part of queued that has low priority
-	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                             // the agent has recently had requests of higher priority
-	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                 // the part of learned slots that the pods are known to run at once
-	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                             // some pods have never been full
-	CacheQueries  uint64                 `protobuf:"varint,31,opt,name=cache_queries,json=cacheQueries,proto3" json:"cache_queries,omitempty"` // recent prompt tokens; 0 if the hit rate is unknown
-	CacheHits     uint64                 `protobuf:"varint,32,opt,name=cache_hits,json=cacheHits,proto3" json:"cache_hits,omitempty"`          // the part of cache_queries that was in a prefix cache
+	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                   // position of an alias's model in Status.models, from 1
+	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`     // the part of in_flight that has low priority
+	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`             // the part of queued that has low priority
+	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                                // the agent has recently had requests of higher priority
+	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                    // the part of learned slots that the pods are known to run at once
+	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                                // some pods have never been full
+	CacheQueries  uint64                 `protobuf:"varint,31,opt,name=cache_queries,json=cacheQueries,proto3" json:"cache_queries,omitempty"`    // recent prompt tokens; 0 if the hit rate is unknown
+	CacheHits     uint64                 `protobuf:"varint,32,opt,name=cache_hits,json=cacheHits,proto3" json:"cache_hits,omitempty"`             // the part of cache_queries that was in a prefix cache
+	CacheTokens   uint64                 `protobuf:"varint,33,opt,name=cache_tokens,json=cacheTokens,proto3" json:"cache_tokens,omitempty"`       // size of the pool's prefix caches; 0 if unknown
+	ContextTokens uint64                 `protobuf:"varint,34,opt,name=context_tokens,json=contextTokens,proto3" json:"context_tokens,omitempty"` // what the region's active conversations need of those caches
+	HeldBack      uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                // requests that wait for room in a cache; not part of queued
+	HoldsBack     bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`             // the model's settings allow such waits
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1050,6 +1054,34 @@ func (x *Model) GetCacheHits() uint64 {
 	return 0
 }
 
+func (x *Model) GetCacheTokens() uint64 {
+	if x != nil {
+		return x.CacheTokens
+	}
+	return 0
+}
+
+func (x *Model) GetContextTokens() uint64 {
+	if x != nil {
+		return x.ContextTokens
+	}
+	return 0
+}
+
+func (x *Model) GetHeldBack() uint32 {
+	if x != nil {
+		return x.HeldBack
+	}
+	return 0
+}
+
+func (x *Model) GetHoldsBack() bool {
+	if x != nil {
+		return x.HoldsBack
+	}
+	return false
+}
+
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
 // body has the epoch and version of that status.
 type Digest struct {
@@ -1061,6 +1093,7 @@ type Digest struct {
 	Slots         uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`          // ready slots across all models, in thousandths
 	Load          uint32                 `protobuf:"varint,6,opt,name=load,proto3" json:"load,omitempty"`            // (in flight + queued) / slots, in thousandths
 	Roster        uint64                 `protobuf:"fixed64,7,opt,name=roster,proto3" json:"roster,omitempty"`       // the start of Status.roster
+	Caches        uint32                 `protobuf:"fixed32,8,opt,name=caches,proto3" json:"caches,omitempty"`       // hash of how full the prefix caches roughly are; 0 if all are nearly empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1140,6 +1173,13 @@ func (x *Digest) GetLoad() uint32 {
 func (x *Digest) GetRoster() uint64 {
 	if x != nil {
 		return x.Roster
+	}
+	return 0
+}
+
+func (x *Digest) GetCaches() uint32 {
+	if x != nil {
+		return x.Caches
 	}
 	return 0
 }
@@ -1367,6 +1407,7 @@ type Pods struct {
 	Starting      []uint32 `protobuf:"varint,7,rep,packed,name=starting,proto3" json:"starting,omitempty"`                       // number of such streams
 	Prefill       []uint32 `protobuf:"varint,8,rep,packed,name=prefill,proto3" json:"prefill,omitempty"`                         // their uncached prompts, in units of 256 bytes
 	Holdings      []uint64 `protobuf:"fixed64,9,rep,packed,name=holdings,proto3" json:"holdings,omitempty"`                      // the places of the API keys that hold most; see package admit
+	Contexts      []byte   `protobuf:"bytes,10,opt,name=contexts,proto3" json:"contexts,omitempty"`                              // the conversations that occupy the pods' caches; see package contexts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1460,6 +1501,13 @@ func (x *Pods) GetPrefill() []uint32 {
 func (x *Pods) GetHoldings() []uint64 {
 	if x != nil {
 		return x.Holdings
+	}
+	return nil
+}
+
+func (x *Pods) GetContexts() []byte {
+	if x != nil {
+		return x.Contexts
 	}
 	return nil
 }
@@ -2317,7 +2365,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa0\a\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa6\b\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2356,8 +2404,13 @@ const file_wire_proto_rawDesc = "" +
 	"\bunproven\x18\x1e \x01(\bR\bunproven\x12#\n" +
 	"\rcache_queries\x18\x1f \x01(\x04R\fcacheQueries\x12\x1d\n" +
 	"\n" +
-	"cache_hits\x18  \x01(\x04R\tcacheHitsB\x05\n" +
-	"\x03_kv\"\xb8\x01\n" +
+	"cache_hits\x18  \x01(\x04R\tcacheHits\x12!\n" +
+	"\fcache_tokens\x18! \x01(\x04R\vcacheTokens\x12%\n" +
+	"\x0econtext_tokens\x18\" \x01(\x04R\rcontextTokens\x12\x1b\n" +
+	"\theld_back\x18# \x01(\rR\bheldBack\x12\x1d\n" +
+	"\n" +
+	"holds_back\x18$ \x01(\bR\tholdsBackB\x05\n" +
+	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\x12\x1a\n" +
@@ -2365,7 +2418,8 @@ const file_wire_proto_rawDesc = "" +
 	"\tendpoints\x18\x04 \x01(\x06R\tendpoints\x12\x14\n" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
 	"\x04load\x18\x06 \x01(\rR\x04load\x12\x16\n" +
-	"\x06roster\x18\a \x01(\x06R\x06roster\"\xb7\x03\n" +
+	"\x06roster\x18\a \x01(\x06R\x06roster\x12\x16\n" +
+	"\x06caches\x18\b \x01(\aR\x06caches\"\xb7\x03\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2386,7 +2440,7 @@ const file_wire_proto_rawDesc = "" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +
-	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\xf6\x01\n" +
+	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\x92\x02\n" +
 	"\x04Pods\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x16\n" +
 	"\x06models\x18\x02 \x03(\tR\x06models\x12\x12\n" +
@@ -2397,7 +2451,9 @@ const file_wire_proto_rawDesc = "" +
 	"startingAt\x12\x1a\n" +
 	"\bstarting\x18\a \x03(\rR\bstarting\x12\x18\n" +
 	"\aprefill\x18\b \x03(\rR\aprefill\x12\x1a\n" +
-	"\bholdings\x18\t \x03(\x06R\bholdings\"\x91\x01\n" +
+	"\bholdings\x18\t \x03(\x06R\bholdings\x12\x1a\n" +
+	"\bcontexts\x18\n" +
+	" \x01(\fR\bcontexts\"\x91\x01\n" +
 	"\x05Coord\x12\x0e\n" +
 	"\x02at\x18\x01 \x03(\x11R\x02at\x12\x16\n" +
 	"\x06height\x18\x02 \x01(\rR\x06height\x12\x1e\n" +

@@ -238,6 +238,7 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 	if h.Adapter {
 		m.Fingerprint, m.Wait, m.Residence = leader.Fingerprint, leader.Wait, leader.Residence
 		m.TTFT, m.Curve, m.UsualTTFT = leader.TTFT, leader.Curve, leader.UsualTTFT
+		m.CacheTokens, m.ContextTokens, m.HoldsBack = leader.CacheTokens, leader.ContextTokens, leader.HoldsBack
 	}
 	return m
 }
