@@ -122,6 +122,9 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	case m.slots.Learned():
 		f.Slots, f.Source = m.slots.Slots(), regions.SlotsLearned
 	}
+	if kv := w.modelMetricsLocked(name).KV; kv != nil {
+		f.CacheTokens = kv.PrefixTokens
+	}
 	// Facts has a single timestamp, so omit data that is much older than f.At.
 	if full, at := w.kvUsageLocked(name, m); full > 0 && f.At.Sub(at) <= staleAfter {
 		f.KV = full

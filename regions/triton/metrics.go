@@ -58,6 +58,8 @@ type KVCache struct {
 	Used, Max int64
 	PerBlock  int64   // tokens in a block
 	Fraction  float64 // reported utilization from 0 to 1; -1 if not reported
+	// PrefixTokens is how many tokens of earlier prompts the cache can keep, or 0 if that is unknown.
+	PrefixTokens int64
 }
 
 // Full returns the cache utilization, or false if unknown. It prefers Used/Max

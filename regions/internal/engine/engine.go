@@ -251,6 +251,7 @@ var vllm = Engine{
 		Path: "/metrics", Running: "vllm:num_requests_running", Waiting: "vllm:num_requests_waiting", KVCache: "vllm:kv_cache_usage_perc",
 		Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"}, Generated: "vllm:generation_tokens_total",
 		CacheQueries: "vllm:prefix_cache_queries_total", CacheHits: "vllm:prefix_cache_hits_total",
+		CacheConfig: "vllm:cache_config_info",
 	},
 	Chat:       Generation{Continues: Always, Unlimited: true},
 	Completion: Generation{Continues: Always},

@@ -30,6 +30,8 @@ type Metrics struct {
 	// CacheQueries counts the prompt tokens that were looked up in the prefix cache, and CacheHits those that were found.
 	CacheQueries string `json:"-"`
 	CacheHits    string `json:"-"`
+	// CacheConfig is vLLM's description of its KV cache, in labels.
+	CacheConfig string `json:"-"`
 	// Open counts the HTTP requests in progress, by their label "method". It is for an engine that updates Running only
 	// between steps, and so omits a prompt that it is reading.
 	Open string `json:"-"`
@@ -81,6 +83,8 @@ type Page struct {
 	Generated int64
 	// Cache is the sum of the prefix cache's counters.
 	Cache hitrate.Tokens
+	// CacheTokens is the size of the prefix caches of all replicas, or 0 if it is unknown.
+	CacheTokens int64
 	// Open is the number of requests for generation that the server holds, or 0 if it does not say.
 	Open int
 	// Slots, Pool, Workers, Held and WorkerNames are from a router's gauges; see [Metrics].
@@ -109,9 +113,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
 	caches := map[regions.ModelName]float64{}
 	scheduled, isPipelined := map[regions.ModelName]float64{}, false
+	var size cacheSize
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
-		if page.addCounter(&m, name, value) {
+		if page.addCounter(&m, name, value) || size.add(&m, s) {
 			continue
 		}
 		if name == m.Open {
@@ -152,6 +157,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		}
 		page.Models[of] = g
 	}
+	page.CacheTokens = size.tokens()
 	if !isPipelined {
 		page.countUnscheduledAsWaiting(scheduled)
 	}
@@ -214,7 +220,7 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
 	names := [...]string{
 		m.Running, m.Waiting, m.Scheduled, m.Parallelism, m.KVCache, m.Sleep, m.Generated, m.Open,
-		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits,
+		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits, m.CacheConfig,
 	}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {

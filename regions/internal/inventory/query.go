@@ -66,6 +66,9 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 			g = e.Router.Load(g, &gauges, s.survey.workers[name].Count)
 		}
 		m := triton.ModelMetrics{Pending: -1, KV: &triton.KVCache{Fraction: g.KVCache}}
+		if e.Router == nil {
+			m.KV.PrefixTokens = gauges.CacheTokens
+		}
 		if g.Running >= 0 && g.Waiting >= 0 {
 			m.Batch = &triton.Batch{
 				Waiting: int64(g.Waiting), Active: int64(g.Running + g.Waiting), Scheduled: -1, Context: -1, Max: -1,

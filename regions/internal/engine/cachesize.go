@@ -1,0 +1,72 @@
+package engine
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/common/model"
+)
+
+// The size of a pod's prefix cache is plausible within these bounds.
+const (
+	minCacheTokens = 256
+	maxCacheTokens = 1 << 32
+)
+
+// cacheSize derives the size of a pod's prefix cache from its metrics. A wrong size does more harm than none, so any
+// doubt makes it unknown.
+type cacheSize struct {
+	total     float64
+	isUnknown bool
+}
+
+// add records a sample if it describes the cache, and reports whether it does.
+func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
+	switch string(s.Metric[model.MetricNameLabel]) {
+	case m.CacheConfig:
+		c.addVLLM(s.Metric)
+	default:
+		return false
+	}
+	return true
+}
+
+// addVLLM records the CacheConfig of one data-parallel engine.
+func (c *cacheSize) addVLLM(config model.Metric) {
+	isOff := strings.EqualFold(string(config["enable_prefix_caching"]), "false")
+	switch {
+	case isOff, isSet(config["kv_offloading_size"]):
+		c.isUnknown = true
+	case isSet(config["kv_cache_size_tokens"]): // allows for hybrid models and context parallelism
+		c.addReplica(countIn(config["kv_cache_size_tokens"]))
+	case isSet(config["sliding_window"]), isSet(config["mamba_block_size"]), isSet(config["mamba_page_size_padded"]):
+		c.isUnknown = true // a token takes a block in each of an unknown number of groups of layers
+	default: // every engine's series has the blocks of all engines
+		c.total = max(c.total, countIn(config["num_gpu_blocks"])*countIn(config["block_size"]))
+	}
+}
+
+func (c *cacheSize) addReplica(tokens float64) {
+	c.total += tokens
+	c.isUnknown = c.isUnknown || tokens == 0
+}
+
+// tokens returns the size, or 0 if it is unknown.
+func (c *cacheSize) tokens() int64 {
+	if c.isUnknown || c.total < minCacheTokens || c.total > maxCacheTokens {
+		return 0
+	}
+	return int64(c.total)
+}
+
+// isSet reports whether a label has a Python value other than None.
+func isSet(v model.LabelValue) bool { return v != "" && v != "None" }
+
+// countIn returns the whole number in a label, or 0 if it has none.
+func countIn(v model.LabelValue) float64 {
+	n, err := strconv.ParseUint(string(v), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return float64(n)
+}
