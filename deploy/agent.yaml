@@ -83,6 +83,7 @@ agent:
       # affinity: header:X-Session     (for example; or cookie:NAME, key, uri, client, prompt)
       # queue_wait: 5s                 (for example; wait for a free slot in any region; 1ms rejects at once)
       # queue_order: newest            (for example; keeps most users fast in an overload, but starves the rest)
+      # cache_overflow: wait           (for example; overrides agent.cache_overflow)
     - name: Mistral-7B-Instruct-v0.3
       host: mistral
     # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
@@ -151,6 +152,10 @@ agent:
   # uri-hash, peak-ewma, lanes or hash. Only cache-aware counts what a pod has cached. With
   # hash, each model's affinity setting selects the hash key. A model can override the algorithm.
   # balance: cache-aware
+
+  # When conversations outgrow the pods' caches, spill moves long ones to a region with room. If there is
+  # none, wait also holds some back, for up to five minutes. With ignore, the caches' size counts as unknown.
+  # cache_overflow: spill
 
   # Find a pod's slots from Triton's configuration or from measurements, if none are reported or
   # configured. With false, such a pod gets at most 8 requests at a time.

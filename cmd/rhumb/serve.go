@@ -34,6 +34,7 @@ type serveFlags struct {
 	requireKeys   bool
 	tls           config.TLS
 	cacheAware    bool
+	cacheOverflow string
 	pages         pageFlags
 }
 
@@ -71,6 +72,7 @@ upgrade use rhumb restart, which refuses no client.`,
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
 	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
 	flags.BoolVar(&f.cacheAware, "cache-aware", false, "prefer the backend that has the start of a prompt cached, as by default, even if the file sets another agent.balance")
+	flags.StringVar(&f.cacheOverflow, "cache-overflow", "", "`action` when conversations outgrow the backends' caches: wait holds some long ones back for up to five minutes, spill (the default) only reports it, and ignore does neither")
 	f.pages.register(cmd)
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 	return cmd
@@ -95,6 +97,13 @@ func (f *serveFlags) source() (config.Source, error) {
 	}
 	if len(f.backends) > 0 {
 		src.Set = append(src.Set, "agent.backends="+strings.Join(f.backends, ","))
+	}
+	switch f.cacheOverflow {
+	case "":
+	case "spill", "wait", "ignore":
+		src.Set = append(src.Set, "agent.cache_overflow="+f.cacheOverflow)
+	default:
+		return src, fmt.Errorf("--cache-overflow %q: want spill, wait or ignore", f.cacheOverflow)
 	}
 	if f.cacheAware {
 		src.Set = append(src.Set, "agent.balance="+balance.CacheAwareName)

@@ -88,6 +88,7 @@ type Agent struct {
 	access     atomic.Pointer[access]
 	extraPaths atomic.Pointer[[]string]
 	balance    atomic.Pointer[string] // the default algorithm; written under podsMu
+	overflow   atomic.Pointer[string] // the default of cache_overflow
 
 	accessMu    sync.Mutex   // serializes changes of access; taken before podsMu
 	fleetAccess *fleetAccess // guarded by accessMu
@@ -143,6 +144,7 @@ func New(o Options) (*Agent, error) {
 	a.publishedEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.balance.Store(&o.Balance)
+	a.overflow.Store(&o.CacheOverflow)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	for _, step := range []func() error{a.openRecords, a.assemble, a.bind} {
 		if err := step(); err != nil {

@@ -101,6 +101,8 @@ type Options struct {
 	Providers []Provider
 	// Balance is the default balancing algorithm, one of [balance.Names].
 	Balance string
+	// CacheOverflow is what happens when conversations outgrow the caches: "spill", "wait" or "ignore". Empty means "spill".
+	CacheOverflow string
 	// Probe configures the health checks of pods.
 	Probe Probe
 	// Canary configures synthetic inference probes, which find pods that report
@@ -153,6 +155,8 @@ type Model struct {
 	Route proxy.Route
 	// NewestFirst changes the order of a standing queue; see [admit.Options.NewestFirst].
 	NewestFirst bool
+	// CacheOverflow overrides [Options.CacheOverflow] for this model.
+	CacheOverflow string
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
 	Base regions.ModelName
@@ -236,7 +240,7 @@ func (o *Options) complete() error {
 	if o.Probe.Interval < 0 || o.Probe.Timeout < 0 {
 		errs = append(errs, errors.New("the interval and timeout of health checks must not be negative"))
 	}
-	errs = append(errs, o.Admin.Check(), o.checkAccess(), o.checkProviders())
+	errs = append(errs, o.Admin.Check(), o.checkAccess(), o.checkProviders(), o.checkCacheOverflow())
 	for _, path := range o.ExtraPaths {
 		errs = append(errs, gateway.CheckExtraPath(path))
 	}

@@ -72,6 +72,7 @@ func (a *Agent) reloadModels(o *Options) {
 		delete(a.removed, m.Name)
 	}
 	previous := *a.balance.Swap(&o.Balance)
+	a.overflow.Store(&o.CacheOverflow)
 	a.applyLocked(slices.Clone(o.Models))
 	if previous != o.Balance {
 		a.applyDefaultBalanceLocked()

@@ -81,6 +81,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.OnFree = func(m regions.ModelName) { a.proxy.Free(m) }
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
+	pools.CacheOverflow = a.cacheOverflow
 	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
 	a.gaugeRequests = make(chan regions.PodID, maxGaugeRequests)

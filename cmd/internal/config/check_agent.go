@@ -36,6 +36,8 @@ func (c *checker) agent(a *Agent) {
 	if a.Balance == "hash" && len(a.Models) == 0 {
 		c.warn("agent.balance", "hash has no key without agent.models, so least-connections is used", "list the models, each with an affinity")
 	}
+	c.oneOf("agent.cache_overflow", a.CacheOverflow, cacheOverflows...)
+	c.canWait("agent.cache_overflow", a.CacheOverflow, a.Balance)
 	c.probe(a.Probe)
 	between(c, "agent.linger", a.Linger, 0, time.Hour)
 	c.limits(a.Limits)
@@ -126,6 +128,7 @@ func (c *checker) models(a *Agent) {
 		} else {
 			c.balance(at, &m, a.Balance)
 			c.generation(at, &m)
+			c.cacheOverflow(at, &m, a)
 		}
 		if !c.modelName(at+".name", m.Name) {
 			continue
@@ -178,6 +181,23 @@ func (c *checker) balance(at string, m *Model, all string) {
 		c.fail(at+".affinity", "is required with balance: hash", "set the hash key: header:X-Session, cookie:NAME, key, uri, client or prompt")
 	case m.Affinity == "prompt":
 		c.warn(at+".affinity", "hashes only the first 256 bytes, so requests with one system prompt all get the same key", "use balance: cache-aware")
+	}
+}
+
+var cacheOverflows = []string{"spill", "wait", "ignore"}
+
+// cacheOverflow checks the value of cache_overflow that applies to a model.
+func (c *checker) cacheOverflow(at string, m *Model, a *Agent) {
+	c.emptyOrOneOf(at+".cache_overflow", m.CacheOverflow, cacheOverflows...)
+	if m.CacheOverflow != "" || m.Balance != "" {
+		c.canWait(at+".cache_overflow", cmp.Or(m.CacheOverflow, a.CacheOverflow), cmp.Or(m.Balance, a.Balance))
+	}
+}
+
+// canWait rejects cache_overflow: wait with an algorithm that hashes no prompts.
+func (c *checker) canWait(path, overflow, algorithm string) {
+	if overflow == "wait" && algorithm != balance.CacheAwareName {
+		c.fail(path, fmt.Sprintf("wait has no effect with balance: %s, which recognizes no conversations", algorithm), "set balance: cache-aware, or cache_overflow: spill")
 	}
 }
 

@@ -36,6 +36,9 @@ type Agent struct {
 	// Pod selection: cache-aware, least-connections, round-robin, weighted, ip-hash, uri-hash, hash,
 	// peak-ewma or lanes.
 	Balance string `mapstructure:"balance" default:"cache-aware" case:"lower" reload:"live"`
+	// What happens when conversations outgrow the pods' caches: spill moves long ones to a region with room, wait also holds
+	// some back for up to five minutes if there is none, and ignore treats the caches' size as unknown.
+	CacheOverflow string `mapstructure:"cache_overflow" default:"spill" case:"lower" reload:"live"`
 	// Finds a pod's slots (concurrent requests) from Triton's configuration or from measurements, if none
 	// are set or reported. With false, such a pod has 8.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
@@ -125,6 +128,8 @@ type Model struct {
 	// Which of a key's requests a standing queue serves first: oldest (the default) or newest. With newest, most
 	// users of an overloaded model stay fast and the rest starve. It never applies to low priority.
 	QueueOrder string `mapstructure:"queue_order" case:"lower"`
+	// Overrides `agent.cache_overflow`.
+	CacheOverflow string `mapstructure:"cache_overflow" case:"lower"`
 }
 
 // Discovery is a source of pods. Types static and file list each pod; dns and kubernetes discover

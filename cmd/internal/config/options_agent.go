@@ -62,7 +62,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
 			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", Slots: m.Slots, WorkerSlots: m.WorkerSlots,
-			NewestFirst: m.QueueOrder == "newest",
+			NewestFirst: m.QueueOrder == "newest", CacheOverflow: m.CacheOverflow,
 		})
 	}
 	for _, name := range a.ExpectedModels {
@@ -94,6 +94,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, err
 	}
 	o.Balance, o.StateFile = a.Balance, a.CountsFile()
+	o.CacheOverflow = a.CacheOverflow
 	c.applyAccess(&o)
 	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout, LetSleep: a.Probe.LetSleep}
 	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {

@@ -1,0 +1,41 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+)
+
+var overflowByName = map[string]contexts.Overflow{"": contexts.Spill, "spill": contexts.Spill, "wait": contexts.Wait, "ignore": contexts.Ignore}
+
+// cacheOverflow returns what happens when a model's conversations outgrow the caches. It takes no lock.
+func (a *Agent) cacheOverflow(name regions.ModelName) contexts.Overflow {
+	if !a.cacheAware(name) {
+		return contexts.Ignore // no conversations are recognized, so the caches would always seem empty
+	}
+	return overflowByName[cmp.Or(a.catalog.Load().model(name).CacheOverflow, *a.overflow.Load())]
+}
+
+// checkCacheOverflow checks the default and each model's value.
+func (o *Options) checkCacheOverflow() error {
+	for i := range o.Models {
+		m := &o.Models[i]
+		if err := checkOverflow(cmp.Or(m.CacheOverflow, o.CacheOverflow), cmp.Or(m.Balance, o.Balance)); err != nil {
+			return fmt.Errorf("model %s: %w", m.Name, err)
+		}
+	}
+	return checkOverflow(o.CacheOverflow, o.Balance)
+}
+
+func checkOverflow(name, algorithm string) error {
+	switch overflow, known := overflowByName[name]; {
+	case !known:
+		return fmt.Errorf("unknown cache overflow %q; use spill, wait or ignore", name)
+	case overflow == contexts.Wait && algorithm != balance.CacheAwareName:
+		return fmt.Errorf("cache overflow %q has no effect with %s balancing; use %s", name, algorithm, balance.CacheAwareName)
+	}
+	return nil
+}
