@@ -45,6 +45,8 @@ type Request struct {
 	// HeldSince, if set, lets the pool tell the request to wait for a full pod that has its prompt cached. It is when that
 	// wait began, or else the present.
 	HeldSince time.Time
+	// Announced identifies the request among those whose context the pool counts while they look for a destination, or is 0.
+	Announced uint64
 	// MaxWait is how long the request may wait for a slot; 0 is the gateway's default.
 	MaxWait time.Duration
 	// Patience, if not nil, lets the request wait beyond that while its pods are working.

@@ -63,6 +63,7 @@ func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes 
 type Hints struct {
 	Prefixes []uint64 // see [EncodePodsAndPrefixes]
 	Holdings []uint64 // the places that API keys hold; older agents do not report them
+	Contexts []byte   // changes of the agent's conversations; likewise
 }
 
 // maxHoldings bounds the holdings in one PODS payload.
@@ -71,7 +72,7 @@ const maxHoldings = 1024
 // EncodePodsAndHints is like [EncodePodsAndPrefixes], for all hints.
 func EncodePodsAndHints(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte, error) {
 	loads = busiestModels(loads)
-	m := &Pods{Region: string(region), Prefixes: hints.Prefixes[:min(len(hints.Prefixes), maxPrefixes)], Holdings: hints.Holdings}
+	m := &Pods{Region: string(region), Prefixes: hints.Prefixes[:min(len(hints.Prefixes), maxPrefixes)], Holdings: hints.Holdings, Contexts: hints.Contexts}
 	for _, l := range loads {
 		m.Models = append(m.Models, string(l.Model))
 		m.Pods = append(m.Pods, PodHash(l.Pod))
@@ -150,7 +151,7 @@ func DecodePodsAndHints(b []byte) (regions.ID, []PodLoad, Hints, error) {
 		}
 		out = append(out, load)
 	}
-	return regions.ID(m.GetRegion()), out, Hints{Prefixes: m.GetPrefixes(), Holdings: m.GetHoldings()}, nil
+	return regions.ID(m.GetRegion()), out, Hints{Prefixes: m.GetPrefixes(), Holdings: m.GetHoldings(), Contexts: m.GetContexts()}, nil
 }
 
 func checkPods(m *Pods) error {

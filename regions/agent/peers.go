@@ -50,10 +50,11 @@ func (a *Agent) share(ctx context.Context) error {
 func (a *Agent) sharePods() (busy bool, size int) {
 	to := gossip.Audience{Role: gossip.RoleAgent, Region: a.opts.Region}
 	loads, prefixes := a.pool.Loads(), a.prefixes.Unshared()
+	contexts := a.pool.ReportContexts(a.opts.Now())
 	if !a.gossip.Heeds(to) {
 		return len(loads) > 0, 0
 	}
-	payload, err := wire.EncodePodsAndHints(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings()})
+	payload, err := wire.EncodePodsAndHints(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings(), Contexts: contexts})
 	if err == nil {
 		err = a.gossip.Publish(gossip.Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to})
 	}
@@ -78,6 +79,9 @@ func (a *Agent) handlePeerReport(r gossip.Received) {
 	}
 	a.prefixes.Merge(r.Heard, hints.Prefixes)
 	a.proxy.SetPeer(r.Heard, r.Body.Origin, hints.Holdings)
+	if err := a.pool.MergeContexts(r.Heard, hints.Contexts); err != nil {
+		a.log.Warn("failed to decode conversations from peer agent", "from", r.Body.Origin, "error", err)
+	}
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
 	w := peerReport{loads, r.Heard}

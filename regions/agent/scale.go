@@ -35,7 +35,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 	refused := a.proxy.Refused()
 	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
 		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
-		LowSpilledOut: lowOut, PodSize: a.pool.PodSize, Previous: a.facts.Load(),
+		LowSpilledOut: lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts.Load(),
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 // cache is what an agent knows about a pod's prefix cache.
 type cache struct {
+	tokens    int64 // its size, as last reported
 	retention kvcache.Retention
 	sent      kvcache.Fading // prompt bytes
 	emptied   time.Time      // when the engine last started or loaded another version
@@ -39,6 +40,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	b := l.backend
 	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
 	l.pool.recordHintsLocked(now, b, req)
+	l.startTurn(now, req)
 	l.forecast = &kvcache.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	b.cache.sent.Add(now, float64(req.PromptBytes))
 }

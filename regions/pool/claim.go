@@ -82,6 +82,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	withRoom := len(p.candidates)
 	p.addWarmPodsLocked(now, req)
 	p.doubtCrowdedCachesLocked(now, req, withRoom)
+	p.keepToRoomLocked(now, m, req)
 	p.preferLargeContextsLocked(m, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {

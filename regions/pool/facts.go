@@ -84,6 +84,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		changed = true
 	}
 	if fresh {
+		b.cache.tokens = f.CacheTokens
 		b.applyGauges(now, f, &p.options)
 	}
 	b.updateSlots(now, &p.options)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
@@ -40,6 +41,7 @@ type Lease struct {
 	size      requestSize
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
 	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
+	turn      *contexts.Turn    // nil unless the model's ledger counts the request
 
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
@@ -291,6 +293,9 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 			b.endedUnstarted++
 		}
 		l.endPrefill()
+		if l.turn != nil {
+			b.model.ledger.End(now, l.turn, &out)
+		}
 		if l.streaming {
 			b.streaming--
 		}

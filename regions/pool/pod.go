@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
@@ -22,6 +23,7 @@ type pod struct {
 	backends     []*backend
 	byModel      map[regions.ModelName]*backend
 	draw         uint32
+	holder       kvcache.Holder // of id
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // empty until it is known
@@ -150,6 +152,10 @@ type model struct {
 	loading     loading
 	fullSince   time.Time // when the pool became full; zero while a slot is free
 
+	hash          contexts.Name // of name
+	ledger        contexts.Ledger
+	ledgerUpdated time.Time
+
 	contextsDiffer bool // between the backends
 
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
@@ -256,6 +262,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	spec.Models = slices.Clone(spec.Models)
 	p.spec = &spec
 	p.id = spec.ID
+	p.holder = kvcache.HolderOf(string(spec.ID))
 	kept := make(map[regions.ModelName]bool, len(spec.Models))
 	for _, m := range spec.Models {
 		kept[m.Name] = true

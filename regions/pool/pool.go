@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -44,6 +45,7 @@ type Pool struct {
 	saved      savedProofs // the proofs of pods and models that have yet to be discovered
 	peers      []*peer
 	claims     uint64
+	turns      uint64  // that the ledgers have been given
 	leases     []Lease // preallocated and unused
 	ticked     time.Time
 	compared   time.Time
@@ -160,7 +162,7 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	if m == nil {
 		m = p.removed[name]
 		if m == nil {
-			m = &model{name: name, selector: p.options.Selector(name)}
+			m = &model{name: name, hash: contexts.NameOf(name), selector: p.options.Selector(name)}
 			p.reserves[name] = &reserve{}
 		}
 		delete(p.removed, name)

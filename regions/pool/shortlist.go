@@ -121,6 +121,6 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvca
 // conversations keep their pods while it grows.
 func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
 	if len(b.model.backends) > scanLimit/2 {
-		p.options.Prefixes.AddHints(now, kvcache.HolderOf(string(b.pod.id)), req)
+		p.options.Prefixes.AddHints(now, b.pod.holder, req)
 	}
 }

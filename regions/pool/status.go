@@ -25,6 +25,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	for _, m := range p.sortedModelsLocked() {
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
 		status := m.status(now, max(0, queued[m.name]), &p.options)
+		p.ledgerLocked(now, m).Describe(&status)
 		status.Failing = m.health.withheld(now)
 		status.Curve = m.speed.published
 		status.UsualTTFT = m.speed.usualTTFT()

@@ -33,18 +33,30 @@ func (x *exchange) choose() (place.Place, error) {
 			return x.found()
 		}
 	}
+	arrived := now
+	if x.search.Announce(now) {
+		defer func() { x.search.Conclude(x.proxy.opts.Now()) }()
+		if settled, err := x.awaitRoom(now); settled {
+			return x.leaveQueue(arrived, err)
+		}
+		now = x.proxy.opts.Now()
+	}
 	queued := x.queued(now)
 	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for this sequence to end
 	skipsQueue := isLaterStep || x.search.Futile()
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
-	err := x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.turn.age), x.try)
-	x.account.Queue += usage.Duration(x.proxy.opts.Now().Sub(now))
+	return x.leaveQueue(arrived, x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.turn.age), x.try))
+}
+
+// leaveQueue returns the result of a wait that has ended with err.
+func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error) {
+	x.account.Queue += usage.Duration(x.proxy.opts.Now().Sub(arrived))
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
-	case isRefusal && queued.From != "":
+	case isRefusal && x.req.From != "" && !x.turn.granted:
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
 		x.turn.over = x.turn.granted
@@ -67,8 +79,8 @@ func (x *exchange) queued(now time.Time) regions.Request {
 // try attempts to claim a destination for a queued request. It implements
 // [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
-	if x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced {
-		return admit.Done // the region of origin keeps the request while this agent restarts
+	if x.returnsToOrigin() {
+		return admit.Done
 	}
 	adapterpods.Refresh(x.ctx, &x.req)
 	verdict := x.search.Try(now, line)
@@ -76,6 +88,11 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 		x.markKnown()
 	}
 	return verdict
+}
+
+// returnsToOrigin reports whether the region of origin keeps a forwarded request while this agent restarts.
+func (x *exchange) returnsToOrigin() bool {
+	return x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced
 }
 
 // found returns the search's destination, or an error if it has none.

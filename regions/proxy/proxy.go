@@ -68,6 +68,7 @@ type Proxy struct {
 	routes      atomic.Pointer[map[regions.ModelName]Route]
 	links       *link.Links
 	admission   *admit.Admission
+	roomQueue   *admit.Admission
 	queueLimits atomic.Pointer[admit.Options]
 	budgets     budget.Models
 	futility    retry.Futility
@@ -106,6 +107,7 @@ func New(o Options) *Proxy {
 		killers:   newKillers(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
+		roomQueue: newRoomQueue(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),
 	}
@@ -124,6 +126,7 @@ func New(o Options) *Proxy {
 
 // SetQueueLimits replaces the limits of [Options.Admit]; see [admit.Admission.SetLimits]. It must not be called concurrently.
 func (p *Proxy) SetQueueLimits(o admit.Options) {
+	p.roomQueue.SetLimits(admitOrDefault(o))
 	p.queueLimits.Store(new(p.admission.SetLimits(admitOrDefault(o))))
 }
 

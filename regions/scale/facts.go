@@ -17,6 +17,9 @@ type Traffic struct {
 	Failover map[regions.ModelName]regions.MilliSlots
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
 	PodSize func(regions.ModelName) (fitting, configured regions.MilliSlots)
+	// ContextPods, if not nil, returns the pods whose caches the agent's active conversations would fill, and the part of
+	// them that has low priority.
+	ContextPods func(regions.ModelName) (pods, low float64)
 	// Previous is the agent's last result of [NewFacts], or nil.
 	Previous *Facts
 }
@@ -35,13 +38,19 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 	for _, m := range models {
 		fitting, configured := t.PodSize(m.Name)
 		failover, hasFailover := t.Failover[m.Name]
+		var contextPods, lowContextPods float64
+		if t.ContextPods != nil {
+			contextPods, lowContextPods = t.ContextPods(m.Name)
+		}
 		f.Models = append(f.Models, Model{
-			Name: m.Name, InFlight: m.InFlight, Queued: m.Queued,
+			Name: m.Name, InFlight: m.InFlight, Queued: m.Queued + m.HeldBack,
 			Refused: uint32(t.Refused[m.Name]), SpilledOut: t.SpilledOut[m.Name], SpilledIn: uint32(max(0, t.SpilledIn[m.Name])),
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
 			Low: m.LowInFlight + m.LowQueued, LowSpilledOut: t.LowSpilledOut[m.Name],
 			Failover: failover, HasFailover: hasFailover,
-			backlog: backlogOf(&m), largestPod: largestPod(&m, fitting, largest[m.Name]),
+			contexts:    regions.MilliSlots(contextPods * float64(fitting)),
+			lowContexts: regions.MilliSlots(lowContextPods * float64(fitting)),
+			backlog:     backlogOf(&m), largestPod: largestPod(&m, fitting, largest[m.Name]),
 		})
 	}
 	return f

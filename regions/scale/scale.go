@@ -65,6 +65,8 @@ type Model struct {
 	HasFailover bool
 
 	backlog backlog
+	// contexts is the slots of the pods in [Traffic.ContextPods], and lowContexts the part of low priority.
+	contexts, lowContexts regions.MilliSlots
 	// largestPod is the most that a pod has counted for since its size was last known.
 	largestPod regions.MilliSlots
 }
@@ -82,7 +84,8 @@ type Slots struct {
 // long as the second cannot get any. Once the second has scaled up, the load returns to it and the first
 // scales down again.
 //
-// A backlog counts as the slots that clear it in two minutes.
+// A backlog counts as the slots that clear it in two minutes. The demand is at least the slots of the pods whose caches
+// hold the active conversations.
 //
 // A request normally counts as one slot. If pods become full before all their configured slots are
 // in use, it counts as proportionally more, so that dividing by the configured slots still gives
@@ -120,7 +123,7 @@ func (m *Model) PodsOrFirst() float64 { return m.podsOrFirst(m.requests()) }
 // LowPods returns the part of [Model.PodsOrFirst] that is due to requests of low priority.
 func (m *Model) LowPods() float64 {
 	others := m.requestsHere(int(m.Low)) + max(0, m.SpilledOut-m.LowSpilledOut, m.Diverted)
-	return m.PodsOrFirst() - m.podsOrFirst(others)
+	return m.PodsOrFirst() - m.podsOrFirst(max(others, m.contexts-m.lowContexts))
 }
 
 // FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. It returns false if the
@@ -151,7 +154,7 @@ func (m *Model) demand() regions.MilliSlots {
 // requests totals a model's requests. Directors measure Diverted by where clients are, so it includes the
 // requests that still arrive here and are spilled out. Adding the two would count those twice.
 func (m *Model) requests() regions.MilliSlots {
-	return m.requestsHere(0) + max(0, m.SpilledOut, m.Diverted)
+	return max(m.requestsHere(0)+max(0, m.SpilledOut, m.Diverted), m.contexts)
 }
 
 // requestsHere returns the demand of the requests in this region, but for so many.

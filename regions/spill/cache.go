@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
@@ -118,4 +119,21 @@ func (s *Spiller) rtt(to regions.ID) time.Duration {
 		}
 	}
 	return unknownRTT
+}
+
+// Rooms returns how full the caches of the request's working targets are, best target first.
+func (s *Spiller) Rooms(now time.Time, req *regions.Request) []contexts.Target {
+	scope := s.scopeOf(req)
+	same := s.sameAs(*req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, _ := s.rowLocked(now, nameOf(req))
+	var out []contexts.Target
+	for _, t := range scope.targets(&row) {
+		m := s.entryIn(t.Region, s.budgetOf(t.Region, nameOf(req)).model)
+		if m != nil && m.Failing == 0 && same(t.Region) && !s.failedLocked(t.Region, now) {
+			out = append(out, contexts.Target{Region: t.Region, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack})
+		}
+	}
+	return out
 }

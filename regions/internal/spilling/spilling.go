@@ -5,6 +5,7 @@ package spilling
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -24,6 +25,7 @@ type Optional interface {
 	PeerJudge
 	DetourJudge
 	CacheComparer
+	RoomFinder
 	Directory
 	ResponseFinder
 	remotequeue.Forwarder
@@ -61,6 +63,14 @@ type CacheComparer interface {
 
 // Caches returns s as a CacheComparer, or a default that finds no region.
 func Caches(s Spiller) CacheComparer { return optional.Or[CacheComparer](s, noRegions{}) }
+
+// RoomFinder knows how full the caches of its targets are.
+type RoomFinder interface {
+	Rooms(now time.Time, req *regions.Request) []contexts.Target
+}
+
+// Rooms returns s as a RoomFinder, or a default that finds no region.
+func Rooms(s Spiller) RoomFinder { return optional.Or[RoomFinder](s, noRegions{}) }
 
 // Directory knows how the regions' copies of a model differ.
 type Directory interface {
@@ -105,6 +115,7 @@ type noRegions struct{}
 func (noRegions) HasTarget(time.Time, regions.Request) bool                     { return false }
 func (noRegions) HasWorkingTarget(time.Time, regions.Request) bool              { return false }
 func (noRegions) HasOtherHolder(time.Time, regions.Request, regions.ID) bool    { return false }
+func (noRegions) Rooms(time.Time, *regions.Request) []contexts.Target           { return nil }
 func (noRegions) IsElsewhere(*regions.Request) bool                             { return false }
 func (noRegions) NoLarger(time.Time, *regions.Request, regions.ID) []regions.ID { return nil }
 

@@ -1,7 +1,6 @@
 package place
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -22,7 +21,7 @@ func (s *Search) followCache(now time.Time) bool {
 		return false
 	}
 	req := *s.Request
-	req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
+	req.Not = s.avoided(now)
 	comparer := spilling.Caches(s.Places.Spill)
 	var here kvcache.Outlook
 	var region regions.ID

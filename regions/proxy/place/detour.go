@@ -31,6 +31,6 @@ func (s *Search) spillIfSooner(now time.Time, line admit.Line) bool {
 	if !anyNearer {
 		return false
 	}
-	req.Not = slices.Concat(req.Not, far, s.Places.Guests.From(now, req.Model))
+	req.Not = slices.Concat(s.avoided(now), far)
 	return s.leaseRegion(now, req, false)
 }

@@ -3,6 +3,7 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
@@ -18,6 +19,7 @@ type fullPool interface {
 	silenceJudge
 	busyJudge
 	waitEstimator
+	contextKeeper
 }
 
 var _ fullPool = (*pool.Pool)(nil)
@@ -57,6 +59,13 @@ type waitEstimator interface {
 	SlotInterval(model regions.ModelName) time.Duration
 }
 
+// contextKeeper is a Pool that knows whether its caches have room for a conversation.
+type contextKeeper interface {
+	Announce(now time.Time, req regions.Request) uint64
+	Advise(now time.Time, req *regions.Request, targets []contexts.Target) contexts.Advice
+	Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
+}
+
 func (p *Places) ports() portChecker    { return optional.Or[portChecker](p.Pool, soundPods{}) }
 func (p *Places) health() healthJudge   { return optional.Or[healthJudge](p.Pool, soundPods{}) }
 func (p *Places) silence() silenceJudge { return optional.Or[silenceJudge](p.Pool, soundPods{}) }
@@ -66,11 +75,12 @@ func (p *Places) judgesHealth() bool {
 	return !isDefault
 }
 
-// The next three have no default. They return nil for a pool that lacks the methods, which turns their rules off.
+// The next four have no default. They return nil for a pool that lacks the methods, which turns their rules off.
 
-func (p *Places) busy() busyJudge        { return optional.Or[busyJudge](p.Pool, nil) }
-func (p *Places) caches() cacheEstimator { return optional.Or[cacheEstimator](p.Pool, nil) }
-func (p *Places) waits() waitEstimator   { return optional.Or[waitEstimator](p.Pool, nil) }
+func (p *Places) busy() busyJudge         { return optional.Or[busyJudge](p.Pool, nil) }
+func (p *Places) caches() cacheEstimator  { return optional.Or[cacheEstimator](p.Pool, nil) }
+func (p *Places) contexts() contextKeeper { return optional.Or[contextKeeper](p.Pool, nil) }
+func (p *Places) waits() waitEstimator    { return optional.Or[waitEstimator](p.Pool, nil) }
 
 // soundPods holds the defaults: every pod works, and serves every API.
 type soundPods struct{}

@@ -70,6 +70,7 @@ type Search struct {
 	failover
 	forwarding
 	resortState
+	room
 
 	// State of the current attempt.
 	begun   time.Time
@@ -237,7 +238,7 @@ func (s *Search) spill(now time.Time, must bool) bool { return s.spillTo(now, mu
 func (s *Search) spillTo(now time.Time, must, back bool) bool {
 	req := *s.Request
 	if !back {
-		req.Not = slices.Concat(req.Not, s.Places.Guests.From(now, req.Model))
+		req.Not = s.avoided(now)
 	}
 	return s.leaseRegion(now, req, must)
 }

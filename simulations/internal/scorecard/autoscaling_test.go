@@ -17,7 +17,7 @@ const scaleTarget = 0.7
 func (r *run) demand() (pods float64) {
 	for _, g := range r.gateways {
 		now := r.clock.Time()
-		traffic := scale.Traffic{Refused: g.queues.Refused(now), PodSize: g.pool.PodSize}
+		traffic := scale.Traffic{Refused: g.queues.Refused(now), PodSize: g.pool.PodSize, ContextPods: g.pool.ContextPods}
 		pods += scale.NewFacts(now, true, g.pool.Models(now, g.queues.Waiting()), traffic).Models[0].PodsOrFirst()
 	}
 	return pods
@@ -25,7 +25,6 @@ func (r *run) demand() (pods float64) {
 
 // autoscale returns the replicas after each decision. load gives the pods that the calls would fill.
 func autoscale(w Workload, policy Policy, load func(progress float64) float64) (replicas []int) {
-	const startup = time.Minute
 	r := newRun(w)
 	r.addProxies(policy)
 	var calls []call
@@ -36,16 +35,22 @@ func autoscale(w Workload, policy Policy, load func(progress float64) float64) (
 		calls = append(calls, c)
 	}
 	r.start(script{calls: calls}, NoEvent)
+	return r.autoscale(w.Lasts)
+}
+
+// autoscale lets an autoscaler size the pool until the given time, and returns the replicas after each decision.
+func (r *run) autoscale(until time.Duration) (replicas []int) {
+	const startup = time.Minute
 	scaler, pods := hpa.Autoscaler{Options: hpa.DefaultOptions()}, slices.Clone(r.pods)
 	scaler.Min, scaler.Max, scaler.Target = 1, 50, scaleTarget
 	list := func(p *pod) {
 		p.listed = slices.Contains(pods, p)
 		r.announcePods()
 	}
-	for r.pass(hpa.SyncEvery); r.clock.Now() < w.Lasts; r.pass(hpa.SyncEvery) {
+	for r.pass(hpa.SyncEvery); r.clock.Now() < until; r.pass(hpa.SyncEvery) {
 		want := scaler.Step(r.clock.Now(), len(pods), r.demand(), true)
 		for len(pods) < want {
-			p := r.newPod(w.Slots[0])
+			p := r.newPod(r.Slots[0])
 			p.listed, pods = false, append(pods, p)
 			r.clock.After(startup, func() { list(p) })
 		}

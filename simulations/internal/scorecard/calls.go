@@ -16,7 +16,8 @@ type call struct {
 	prompt, tokens int
 	streamed       bool
 	chat           bool    // of the second key
-	tenant         *tenant // only in a Contest
+	tenant         *tenant // only in a Contest or Crowd
+	user           string  // the kind of user in a Crowd
 	// document names the text of so many shared tokens with which the prompt begins, or is 0.
 	document uint64
 	shared   int

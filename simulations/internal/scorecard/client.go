@@ -38,6 +38,7 @@ func (c *client) attempt() {
 			heard = r.clock.Now()
 			c.outcome.first = cmp.Or(c.outcome.first, heard-c.outcome.at)
 		},
+		hit: func(tokens int) { c.outcome.cached = tokens },
 		done: func() {
 			over = true
 			c.end()

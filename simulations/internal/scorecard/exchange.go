@@ -47,7 +47,11 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	x.current = a
 	g.pool.Arrive(a.request.Model)
 	a.search.Begin(x.arrived)
-	a.enter(a.search.Queued(x.arrived, g.limits.WaitLimit(a.request)), a.search.Try)
+	if a.search.Announce(x.arrived) {
+		a.awaitRoom()
+	} else {
+		a.enter(a.queued(), a.search.Try)
+	}
 	return func() {
 		x.dropCopy()
 		x.current.reportWait(x.current.first == 0)
@@ -85,21 +89,50 @@ func (r *run) request(c call) regions.Request {
 
 func (x *exchange) now() time.Time { return x.gateway.run.clock.Time() }
 
-// enter waits in the queue, as [admit.Admission.Enter] does.
+func (a *attempt) queued() regions.Request {
+	return a.search.Queued(a.now(), a.gateway.limits.WaitLimit(a.request))
+}
+
+// awaitRoom waits for room in a cache, and then for a slot.
+func (a *attempt) awaitRoom() {
+	g := a.gateway
+	g.loadChanged()
+	a.wait(g.roomQueues, a.queued(), a.search.TryRoom, func(err error) {
+		g.run.longestHold = max(g.run.longestHold, a.now().Sub(a.arrived))
+		if err != nil || a.job.gone {
+			a.dispatch(err)
+			return
+		}
+		a.enter(a.queued(), a.search.Try)
+	})
+}
+
+func (a *attempt) conclude() {
+	if a.request.Announced != 0 {
+		a.search.Conclude(a.now())
+	}
+}
+
+// enter waits for a slot.
 func (a *attempt) enter(req regions.Request, try admit.Try) {
+	a.count(1)
+	a.wait(a.gateway.queues, req, try, a.dispatch)
+}
+
+// wait waits in a queue, as [admit.Admission.Enter] does.
+func (a *attempt) wait(queues *admit.Lines, req regions.Request, try admit.Try, then func(error)) {
 	g, clock := a.gateway, &a.gateway.run.clock
 	leave := func(_ time.Time, err error) {
 		a.ticket = nil
-		clock.After(0, func() { a.dispatch(err) })
+		clock.After(0, func() { then(err) })
 	}
-	a.count(1)
 	var err error
-	if a.ticket, err = g.queues.Offer(a.now(), req, a.arrived, try, leave); a.ticket == nil {
+	if a.ticket, err = queues.Offer(a.now(), req, a.arrived, try, leave); a.ticket == nil {
 		leave(a.now(), err)
 		return
 	}
 	if a.ticket.Polls() {
-		clock.Every(clock.Now()+g.limits.Poll, g.limits.Poll, func() bool { return g.queues.Poll(a.now(), req.Model) })
+		clock.Every(clock.Now()+g.limits.Poll, g.limits.Poll, func() bool { return queues.Poll(a.now(), req.Model) })
 	}
 	var expire func()
 	expire = func() {
@@ -108,7 +141,7 @@ func (a *attempt) enter(req regions.Request, try admit.Try) {
 		case a.ticket.Due().After(a.now()), a.ticket.Extend(a.now()):
 			clock.After(a.ticket.Due().Sub(a.now()), expire)
 		default:
-			leave(a.now(), g.queues.Withdraw(a.now(), a.ticket, admit.Late))
+			leave(a.now(), queues.Withdraw(a.now(), a.ticket, admit.Late))
 		}
 	}
 	expire()
@@ -125,6 +158,7 @@ func (a *attempt) count(places int) {
 
 func (a *attempt) dispatch(err error) {
 	g := a.gateway
+	a.conclude()
 	found, _ := a.search.Found()
 	if found.None() {
 		a.count(0)
@@ -166,6 +200,7 @@ func (a *attempt) complete() {
 	a.lease.Report(a.now(), &a.request, pool.Served)
 	a.reportWait(false)
 	a.release(regions.EndServed)
+	a.to.hit(a.job.cached)
 	a.to.done()
 }
 
@@ -179,6 +214,7 @@ func (a *attempt) reportWait(left bool) {
 func (a *attempt) release(end regions.End) {
 	g := a.gateway
 	a.job.gone = true
+	a.conclude()
 	if a.ticket != nil {
 		_ = g.queues.Withdraw(a.now(), a.ticket, admit.Late) // nobody waits for the refusal
 		a.ticket = nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/loadreport"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -18,17 +19,18 @@ import (
 
 // gateway connects the production pool and queue as an agent does.
 type gateway struct {
-	run      *run
-	name     string
-	policy   Policy
-	pool     *pool.Pool
-	prefixes prefix.Index
-	limits   admit.Options
-	queues   *admit.Lines
-	places   place.Places
-	copies   evict.Budgets
-	reports  loadreport.Schedule
-	attempts map[*pod][]*attempt // it has an entry for each discovered pod
+	run        *run
+	name       string
+	policy     Policy
+	pool       *pool.Pool
+	prefixes   prefix.Index
+	limits     admit.Options
+	queues     *admit.Lines
+	roomQueues *admit.Lines
+	places     place.Places
+	copies     evict.Budgets
+	reports    loadreport.Schedule
+	attempts   map[*pod][]*attempt // it has an entry for each discovered pod
 }
 
 func (r *run) newGateway(policy Policy) *gateway {
@@ -38,12 +40,14 @@ func (r *run) newGateway(policy Policy) *gateway {
 	o.Infer = true
 	o.Seed = r.rng.Uint64()
 	o.Prefixes = &g.prefixes
+	o.CacheOverflow = func(regions.ModelName) contexts.Overflow { return r.Overflow }
 	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
 	o.WantGauges = func(id regions.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
 	g.pool = pool.New(o)
 	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
 	g.queues = admit.NewLines(g.limits)
+	g.roomQueues = admit.NewLines(g.limits)
 	g.discover(regions.PodReady)
 	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
 	r.repeat(pool.CanariesEvery, g.checkSuspicions)
@@ -161,10 +165,12 @@ func (g *gateway) shareLoads() {
 	}
 	loads, prefixes := g.pool.Loads(), g.prefixes.Unshared()
 	holdings := g.queues.Holdings()
+	conversations := g.pool.ReportContexts(now)
 	g.reports.MarkSent(now, len(loads) > 0, 0)
 	g.scheduleReport()
 	for _, other := range g.peers() {
 		other.prefixes.Merge(now, prefixes)
+		_ = other.pool.MergeContexts(now, conversations) // the report is well-formed
 		other.queues.SetPeer(now, g.name, holdings)
 		other.pool.SetPeers(now, g.name, loads)
 	}

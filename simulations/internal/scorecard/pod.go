@@ -113,6 +113,9 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 		for _, s := range p.schedulers {
 			f.Active += s.gauges.running
 			f.Waiting += s.gauges.waiting
+			if r.Cache != NoCache {
+				f.CacheTokens += int64(s.kv)
+			}
 			f.Generated += s.generated
 			f.KV += regions.Permille(s.gauges.used * int(regions.Whole) / s.kv / len(p.schedulers))
 		}

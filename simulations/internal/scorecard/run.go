@@ -23,6 +23,7 @@ const (
 type listener struct {
 	output  func()
 	done    func()
+	hit     func(cachedTokens int)
 	refused func(retryAfter time.Duration)
 }
 
@@ -37,6 +38,7 @@ type outcome struct {
 	call
 	first, took time.Duration
 	failed      bool
+	cached      int // tokens; known only behind a gateway
 }
 
 // run is one workload under one policy.
@@ -54,6 +56,7 @@ type run struct {
 	requests uint64 // that the gateways have received
 	// work and needless count the tokens of all attempts, and of the copies whose original went on.
 	work, needless int
+	longestHold    time.Duration // for room in a cache
 }
 
 func newRun(w Workload) *run {

@@ -73,15 +73,38 @@ func (s *scheduler) step() {
 	s.running = slices.DeleteFunc(s.running, s.advance)
 	s.waiting = slices.DeleteFunc(s.waiting, func(j *job) bool { return j.gone })
 	took, budget := s.schedule(), promptBudget
+	onH100s := 3 * time.Millisecond
 	for _, j := range s.running {
 		part := min(budget, j.unread)
+		onH100s += j.timeOnH100s(part)
 		j.unread -= part
 		budget -= part
 	}
-	took += s.stepTime(len(s.running), s.slots) + time.Duration(promptBudget-budget)*promptPerToken
+	if s.run.Hardware == H100s {
+		took += onH100s
+	} else {
+		took += s.stepTime(len(s.running), s.slots) + time.Duration(promptBudget-budget)*promptPerToken
+	}
 	if s.stepping = len(s.running) > 0; s.stepping {
 		s.run.clock.After(took*time.Duration(s.pod.slowdown), s.step)
 	}
+}
+
+// timeOnH100s returns what a job adds to a step in which so many tokens of its prompt are read.
+func (j *job) timeOnH100s(read int) time.Duration {
+	position := time.Duration(j.prompt + j.made - j.unread)
+	if j.unread == 0 {
+		return 100*time.Microsecond + 23*position
+	}
+	return time.Duration(read) * (10*time.Microsecond + position*42/100)
+}
+
+// cacheRoom returns the tokens that the texts of ended jobs may take.
+func (s *scheduler) cacheRoom() int {
+	if s.run.Offloads {
+		return 3*s.kv - s.used
+	}
+	return s.kv - s.used
 }
 
 // advance gives a job its next token, and reports whether it has ended.
@@ -138,12 +161,12 @@ func (s *scheduler) schedule() (loading time.Duration) {
 		}
 		s.used += s.needs(j)
 		j.cached = s.cache.start(j)
-		s.cache.shrink(s.kv - s.used)
+		s.cache.shrink(s.cacheRoom())
 		j.unread = j.prompt + j.made - j.cached
 		unread += j.unread
 		s.running, s.waiting = append(s.running, j), s.waiting[1:]
 	}
-	s.cache.shrink(s.kv - s.used)
+	s.cache.shrink(s.cacheRoom())
 	s.gauges.running, s.gauges.waiting, s.gauges.used = len(s.running), len(s.waiting), s.used
 	return loading
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
 )
 
@@ -22,6 +23,15 @@ const (
 )
 
 func (e Engine) generates() bool { return e != Batches && e != Instances }
+
+// Hardware decides how long a step of continuous batching takes.
+type Hardware uint8
+
+// The kinds of hardware.
+const (
+	FixedSteps Hardware = iota // see Workload.Step
+	H100s                      // Qwen3-Coder-30B-A3B on two H100s, as in package racepods: long contexts slow each step
+)
 
 // Disclosure is what a pod tells about itself.
 type Disclosure string
@@ -106,7 +116,9 @@ type Workload struct {
 	KVPerSlot int           // tokens
 	Step      time.Duration // for a token, or a whole call, with all slots busy
 	Distance  time.Duration // to the pods; it varies by up to as much again
+	Hardware  Hardware
 	Cache     Cache
+	Offloads  bool // a pod keeps evicted texts in CPU memory, and does not report that
 	Models    int
 	ModelLoad time.Duration
 	Event     Event
@@ -125,6 +137,7 @@ type Workload struct {
 	Timeout       time.Duration // with two retries; 0 for patient clients
 	StatesTimeout bool
 
+	Overflow contexts.Overflow
 	Gateways int
 	Warm     bool // the gateways have served the same load before
 }

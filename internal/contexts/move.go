@@ -1,0 +1,82 @@
+package contexts
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// A region sends conversations away above tightShare of its caches, and takes those of others up to roomyShare. The gap
+	// leaves room for conversations to grow, and for several regions to send at once.
+	tightShare = 0.95
+	roomyShare = 0.85
+
+	// movingFor is the longest that a conversation is added to the report of its new region, which counts it from its second turn.
+	movingFor = time.Minute
+)
+
+// Target is a region that a request may spill over to.
+type Target struct {
+	Region regions.ID
+	// CacheTokens, ContextTokens and HeldBack are as in [regions.ModelStatus].
+	CacheTokens, ContextTokens uint64
+	HeldBack                   uint32
+}
+
+// Advice says where a turn should run. The zero value leaves that to the other rules.
+type Advice struct {
+	// Held means that the turn must not start in this region yet.
+	Held bool
+	// Tight means that this region is short of room, so that the conversation stays in any other to which the turn is sent.
+	Tight bool
+	// Moved is the region to which the conversation has moved, if that is still a target.
+	Moved regions.ID
+	// Roomy lists the regions that the turn should move to, best first. Crowded lists those that it must not overflow to.
+	Roomy, Crowded []regions.ID
+}
+
+// Advise returns where a turn that has not started should run.
+func (l *Ledger) Advise(t *Turn, targets []Target) Advice {
+	isFull := l.KnowsSize() && float64(l.here.with(t)) > tightShare*float64(l.size)
+	advice := Advice{Held: t.IsHeld()}
+	if !t.isLong() {
+		return advice
+	}
+	advice.Tight = advice.Held || isFull
+	for _, to := range targets {
+		name := NameOf(to.Region)
+		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)
+		switch {
+		case name == t.Region:
+			advice.Moved = to.Region
+		case !advice.Tight, to.CacheTokens == 0:
+		case to.HeldBack > 0, needed > roomyShare*float64(to.CacheTokens):
+			advice.Crowded = append(advice.Crowded, to.Region)
+		case !t.resident:
+			advice.Roomy = append(advice.Roomy, to.Region)
+		}
+	}
+	return advice
+}
+
+// Move records that a turn has been sent to another region, where its conversation is to stay.
+func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
+	t.Moving = t.Region != NameOf(to)
+	t.Region = NameOf(to)
+	t.Placed = t.Placed && t.resident && t.Moving // the region may yet refuse the turn
+	t.since = now
+	l.enter(now, t, away)
+	l.countMove(now, t)
+}
+
+func (l *Ledger) countMove(now time.Time, t *Turn) {
+	if t.isMoving(now) {
+		l.moving[t.Region] += int64(t.Tokens)
+	}
+}
+
+// isMoving reports whether the turn's new region does not count its conversation yet.
+func (t *Turn) isMoving(now time.Time) bool {
+	return t.Phase == away && t.Moving && now.Sub(t.since) < movingFor
+}

@@ -1,0 +1,41 @@
+package contexts
+
+import "github.com/rhumb-lb/rhumb/regions"
+
+// Describe sets the fields of a model's status that concern its conversations.
+func (l *Ledger) Describe(status *regions.ModelStatus) {
+	status.HoldsBack = l.overflow == Wait
+	if !l.KnowsSize() {
+		return
+	}
+	status.CacheTokens = uint64(l.size)
+	status.ContextTokens = uint64(l.here.tokens)
+	for _, t := range l.turns {
+		if t.own && t.IsHeld() {
+			status.HeldBack++
+		}
+	}
+}
+
+// Demand returns this agent's part of the pods whose caches the active conversations would fill, and how much of that part has low
+// priority. Conversations that have moved count too, since more pods would have kept them here.
+func (l *Ledger) Demand() (pods, low float64) {
+	var all, own, ownLow float64
+	for _, t := range l.turns {
+		if t.countedIn.active == nil {
+			continue
+		}
+		all += float64(t.Tokens)
+		if t.own {
+			own += float64(t.Tokens)
+		}
+		if t.own && t.Class < regions.ClassNormal {
+			ownLow += float64(t.Tokens)
+		}
+	}
+	if all == 0 || !l.KnowsSize() {
+		return 0, 0
+	}
+	whole := float64(l.here.tokens+l.elsewhere.tokens) / float64(l.size) * float64(len(l.caches))
+	return whole * own / all, whole * ownLow / all
+}

@@ -1,0 +1,216 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+)
+
+// This file connects each model's [contexts.Ledger] to its pods and requests.
+
+// ledgerEvery is the interval between a ledger's updates.
+const ledgerEvery = 200 * time.Millisecond
+
+// ledgerLocked returns a model's ledger, which it updates if that is due.
+func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
+	if now.Sub(m.ledgerUpdated) < ledgerEvery {
+		return &m.ledger
+	}
+	m.ledgerUpdated = now
+	overflow := contexts.Spill
+	if p.options.CacheOverflow != nil {
+		overflow = p.options.CacheOverflow(m.name)
+	}
+	var pods []contexts.Pod
+	if overflow != contexts.Ignore {
+		pods = m.sizedPods()
+	}
+	m.ledger.Update(now, overflow, pods)
+	if m.ledger.HasNews() {
+		p.notifyLoaded()
+	}
+	return &m.ledger
+}
+
+// sizedPods returns the pods in rotation, or nil if the size of any one's cache is unknown. A new pod has until its first
+// response to report that size.
+func (m *model) sizedPods() (pods []contexts.Pod) {
+	for _, b := range m.backends {
+		switch {
+		case b.open() == 0, b.fenced():
+		case b.cache.tokens > 0:
+			pods = append(pods, contexts.Pod{Name: b.pod.name(), Tokens: b.cache.tokens})
+		case b.served > 0:
+			return nil
+		}
+	}
+	return pods
+}
+
+// name returns the pod's name in ledgers, which is its key in Pool.holders.
+func (p *pod) name() contexts.Name { return contexts.Name(p.holder) }
+
+// newTurnLocked adds a request to its model's ledger, or returns nil if the request does not count.
+func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *contexts.Turn {
+	if m == nil || !contexts.Counts(req) || !p.ledgerLocked(now, m).KnowsSize() {
+		return nil
+	}
+	p.turns++
+	const spread = 0x9e3779b97f4a7c15 // keeps agents with similar seeds apart
+	return m.ledger.Arrive(now, p.options.Seed*spread+p.turns, uint32(sender.Of(req)), req)
+}
+
+// waitingTurnLocked returns the turn that [Pool.Announce] has made for a request, or nil once that has started or ended.
+func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*contexts.Ledger, *contexts.Turn) {
+	m := p.models[req.Model]
+	if m == nil {
+		m = p.removed[req.Model]
+	}
+	if m == nil {
+		return nil, nil
+	}
+	return &m.ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
+}
+
+// Announce counts the context of a request that has yet to find a destination, and holds the request back if it has no room. The result is
+// for [regions.Request.Announced]. Unless it is 0, call [Pool.Conclude] when the search ends. A request that has From set cannot wait, so it
+// is not held back if its conversation has moved here.
+func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	t := p.newTurnLocked(now, m, &req)
+	if t == nil {
+		return 0
+	}
+	hasRun := len(req.Tried) > 0 || req.Same != regions.Fingerprint{}
+	hasMovedHere := req.From != "" && t.IsReturning()
+	if !hasRun && !hasMovedHere {
+		m.ledger.Hold(now, t, func(pod contexts.Name) bool { return p.usableLocked(pod, &req) != nil })
+	}
+	p.notifyLoaded()
+	return t.ID
+}
+
+// usableLocked returns the named pod's backend if that may serve a request, and otherwise nil.
+func (p *Pool) usableLocked(name contexts.Name, req *regions.Request) *backend {
+	holder := p.holders[kvcache.Holder(name)]
+	if holder == nil {
+		return nil
+	}
+	b := holder.backend(req.Model)
+	if !b.allowed(req) || !b.fits(req) || b.open() == 0 {
+		return nil
+	}
+	return b
+}
+
+// Advise returns where an announced request should run, given the regions that it may spill over to.
+func (p *Pool) Advise(now time.Time, req *regions.Request, targets []contexts.Target) contexts.Advice {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	ledger, t := p.waitingTurnLocked(now, req)
+	if t == nil {
+		return contexts.Advice{}
+	}
+	return ledger.Advise(t, targets)
+}
+
+// Conclude ends the announcement of a request. movedTo is the region in which its conversation is to stay, or empty.
+func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch ledger, t := p.waitingTurnLocked(now, req); {
+	case t == nil: // it has a lease
+		return
+	case movedTo != "":
+		ledger.Move(now, t, movedTo)
+	default:
+		ledger.End(now, t, &regions.Outcome{End: regions.EndNotStarted})
+	}
+	p.notifyLoaded()
+}
+
+// keepToRoomLocked removes the candidates that lack room for a request which has room reserved. If none would be left, the
+// request waits for its reserved pod, as in addWarmPodsLocked.
+func (p *Pool) keepToRoomLocked(now time.Time, m *model, req *regions.Request) {
+	t := m.ledger.Waiting(req.Announced)
+	if t == nil {
+		return
+	}
+	reserved := p.usableLocked(m.ledger.Reserved(t), req)
+	if reserved == nil || !reserved.trusted() {
+		return
+	}
+	hasRoom := func(b *backend) bool { return m.ledger.Allows(t, b.pod.name()) }
+	if !slices.ContainsFunc(p.backends, hasRoom) {
+		c, _ := reserved.candidate(now, reserved.open())
+		switch {
+		case !p.restrainsLocked(now, req) && reserved.mayQueue(now, c.ModelInFlight, &p.options):
+		case req.HeldSince.IsZero():
+			return
+		default:
+			p.awaited = append(p.awaited, reserved)
+		}
+		p.describeCache(now, reserved, req, &c)
+		p.candidates = append(p.candidates, c)
+		p.backends = append(p.backends, reserved)
+	}
+	for i, b := range slices.Backward(p.backends) {
+		if !hasRoom(b) {
+			p.candidates = slices.Delete(p.candidates, i, i+1)
+			p.backends = slices.Delete(p.backends, i, i+1)
+		}
+	}
+}
+
+// startTurn records that the request's context is on the lease's pod.
+func (l *Lease) startTurn(now time.Time, req *regions.Request) {
+	m := l.backend.model
+	l.turn = m.ledger.Waiting(req.Announced)
+	if l.turn == nil {
+		l.turn = l.pool.newTurnLocked(now, m, req)
+	}
+	if l.turn != nil {
+		m.ledger.Start(now, l.turn, l.backend.pod.name())
+	}
+}
+
+// ContextPods returns this agent's part of the pods whose caches a model's active conversations would fill, and how much
+// of that part has low priority. It is as of the last call of [Pool.Models].
+func (p *Pool) ContextPods(name regions.ModelName) (pods, low float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m := p.models[name]; m != nil {
+		return m.ledger.Demand()
+	}
+	return 0, 0
+}
+
+// ReportContexts returns the changes of this agent's conversations since the last call, for [Pool.MergeContexts] in the region's other agents.
+func (p *Pool) ReportContexts(now time.Time) (report []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		report = m.ledger.AppendReport(report, now, m.hash)
+	}
+	return report
+}
+
+// MergeContexts applies another agent's result of [Pool.ReportContexts].
+func (p *Pool) MergeContexts(now time.Time, report []byte) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return contexts.Merge(now, report, func(hash contexts.Name) *contexts.Ledger {
+		for _, m := range p.sortedModelsLocked() {
+			if m.hash == hash {
+				return p.ledgerLocked(now, m)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,106 @@
+package place
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+)
+
+// Before a long prompt looks for a slot, it needs room in a cache. It waits for that in a queue of its own, so that it
+// neither delays short requests nor makes them spill over.
+
+// movedPatience is how long a conversation that has moved waits for a slot in its region, before it is read again elsewhere.
+const movedPatience = 10 * time.Second
+
+// room is the state of a search for room in a cache.
+type room struct {
+	announced time.Time // for the first attempt
+	stays     bool      // the conversation stays in the region that this attempt goes to
+}
+
+// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, pass [Search.TryRoom] to a queue of
+// its own. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
+func (s *Search) Announce(now time.Time) bool {
+	return contexts.Counts(s.Request) && s.announce(now)
+}
+
+func (s *Search) announce(now time.Time) bool {
+	keeper := s.Places.contexts()
+	if keeper == nil || s.Futile() {
+		return false
+	}
+	req := s.local()
+	if s.takesTurn() {
+		req.From = ""
+	}
+	s.room = room{announced: cmp.Or(s.announced, now)}
+	s.Request.Announced = keeper.Announce(now, req)
+	return s.Request.Announced != 0
+}
+
+// TryRoom implements [admit.Try]. It returns Done once the request has room here, or has a destination elsewhere.
+func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
+	advice := s.advice(now)
+	s.known = true
+	s.stays = advice.Tight || advice.Moved != ""
+	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
+	// Half of the request's wait is left for the local pods.
+	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(movedPatience, s.limit/2)
+	isEmptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
+	switch {
+	case awaitsMoved && isDue && s.leaseAmong(now, true, advice.Moved):
+		return admit.Done
+	case awaitsMoved && line.MayHold:
+		return admit.Hold
+	case isDue && s.leaseAmong(now, false, advice.Roomy...):
+		return admit.Done
+	case advice.Held && line.Overflow && s.resort(now):
+		return admit.Done
+	case advice.Held && !isEmptying:
+		return admit.Hold
+	default:
+		s.begun = now
+		return admit.Done
+	}
+}
+
+// Conclude ends what [Search.Announce] has begun.
+func (s *Search) Conclude(now time.Time) {
+	var movedTo regions.ID
+	if s.stays && s.found.Region != nil {
+		movedTo = s.found.Region.Region()
+	}
+	s.Places.contexts().Conclude(now, s.Request, movedTo)
+	s.Request.Announced = 0
+}
+
+func (s *Search) advice(now time.Time) contexts.Advice {
+	req := s.Request
+	var targets []contexts.Target
+	if s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse {
+		targets = spilling.Rooms(s.Places.Spill).Rooms(now, req)
+	}
+	return s.Places.contexts().Advise(now, req, targets)
+}
+
+// leaseAmong tries to lease one of the given regions, which must be among the request's targets.
+func (s *Search) leaseAmong(now time.Time, must bool, among ...regions.ID) bool {
+	req := *s.Request
+	req.Only = among
+	return len(among) > 0 && s.leaseRegion(now, req, must)
+}
+
+// avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this
+// one, and those whose caches have no room for it either.
+func (s *Search) avoided(now time.Time) []regions.ID {
+	var crowded []regions.ID
+	if s.Request.Announced != 0 {
+		crowded = s.advice(now).Crowded
+	}
+	return slices.Concat(s.Request.Not, s.Places.Guests.From(now, s.Request.Model), crowded)
+}
