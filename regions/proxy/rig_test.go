@@ -17,13 +17,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/common/expfmt"
+	"go.uber.org/goleak"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -54,6 +56,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	tb.Helper()
 	g := &rig{tb: tb, reg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
+	pools.CacheOverflow = func(regions.ModelName) contexts.Overflow { return contexts.Wait } // only for pods that report a size
 	pools.OnFree = func(m regions.ModelName) {
 		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)

@@ -30,7 +30,7 @@ type Hardware uint8
 // The kinds of hardware.
 const (
 	FixedSteps Hardware = iota // see Workload.Step
-	H100s                      // Qwen3-Coder-30B-A3B on two H100s, as in package racepods: long contexts slow each step
+	H100s                      // Qwen3-Coder-30B-A3B on two H100s: long contexts slow each step
 )
 
 // Disclosure is what a pod tells about itself.

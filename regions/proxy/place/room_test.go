@@ -1,0 +1,62 @@
+package place_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+)
+
+// roomyElsewhere is a Spiller whose region eu has empty caches.
+type roomyElsewhere struct{ elsewhere }
+
+func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []contexts.Target {
+	return []contexts.Target{{Region: "eu", CacheTokens: 1e6}}
+}
+
+func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
+	pods := podsOf(8, "a")
+	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	peers := &roomyElsewhere{elsewhere{room: []regions.ID{"eu", "eu"}}}
+	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
+	for i, turn := range []struct {
+		conversation string
+		second       int
+		want         string
+		waits        time.Duration
+	}{
+		{"a", 0, "pod a", 0},
+		{"a", 10, "pod a", 0},
+		{"b", 11, "region eu", 0},
+		{"a", 20, "pod a", 0},
+		{"b", 300, "region eu", 0},            // although a has ended
+		{"b", 310, "pod a", 11 * time.Second}, // eu has no slot left
+		{"b", 330, "pod a", 0},
+	} {
+		var h prefix.Hasher
+		n, _ := h.Write([]byte(strings.Repeat(turn.conversation, 400_000+i)))
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}}
+		arrived := at(1000 * turn.second)
+		now := arrived
+		s.Begin(now)
+		s.Announce(now)
+		s.Queued(now, time.Minute)
+		for s.TryRoom(now, admit.Line{MayHold: true}) == admit.Hold {
+			now = now.Add(time.Second)
+		}
+		if to, _ := s.Found(); to.None() {
+			s.Try(now, admit.Line{})
+		}
+		s.Conclude(now)
+		to, _ := s.Found()
+		if to.String() != turn.want || now.Sub(arrived) != turn.waits {
+			t.Fatalf("%+v went to %v after %v", turn, to, now.Sub(arrived))
+		}
+		to.Done(now, regions.Outcome{End: regions.EndServed})
+	}
+}
