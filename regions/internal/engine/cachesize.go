@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
 )
 
 // The size of a pod's prefix cache is plausible within these bounds.
@@ -18,6 +20,7 @@ const (
 type cacheSize struct {
 	total     float64
 	isUnknown bool
+	mayBeOff  bool // the engine does not say whether it keeps prefixes
 }
 
 // add records a sample if it describes the cache, and reports whether it does.
@@ -25,6 +28,11 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 	switch string(s.Metric[model.MetricNameLabel]) {
 	case m.CacheConfig:
 		c.addVLLM(s.Metric)
+	case m.CacheSize:
+		c.addReplica(float64(s.Value))
+		c.mayBeOff = true
+	case m.Offload:
+		c.isUnknown = c.isUnknown || s.Value > 0
 	default:
 		return false
 	}
@@ -51,9 +59,10 @@ func (c *cacheSize) addReplica(tokens float64) {
 	c.isUnknown = c.isUnknown || tokens == 0
 }
 
-// tokens returns the size, or 0 if it is unknown.
-func (c *cacheSize) tokens() int64 {
-	if c.isUnknown || c.total < minCacheTokens || c.total > maxCacheTokens {
+// tokens returns the size, or 0 if it is unknown. lookups covers the engine's whole life.
+func (c *cacheSize) tokens(lookups hitrate.Tokens) int64 {
+	seemsOff := c.mayBeOff && lookups.Cached == 0 && float64(lookups.Prompt) > c.total
+	if c.isUnknown || seemsOff || c.total < minCacheTokens || c.total > maxCacheTokens {
 		return 0
 	}
 	return int64(c.total)

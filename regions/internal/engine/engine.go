@@ -154,6 +154,7 @@ var engines = []Engine{
 			Shards: []string{"tp_rank", "pp_rank", "moe_ep_rank"}, Breakdown: "priority", Generated: "sglang:realtime_tokens_total",
 			Open:         "sglang:http_requests_active",
 			CacheQueries: "sglang:prompt_tokens_total", CacheHits: "sglang:cached_tokens_total",
+			CacheSize: "sglang:max_total_num_tokens", Offload: "sglang:hicache_host_total_tokens",
 		},
 		AdapterSelector: ":",
 		Chat:            Generation{Continues: Always, Unlimited: true},
@@ -163,6 +164,7 @@ var engines = []Engine{
 		Usage:           UsageContinuous,
 	},
 	{
+		// Its count of KV blocks gives no size: it adds up the pools of all attention windows, whose number is not reported.
 		Name: TRTLLM, Owners: []string{"tensorrt_llm"}, SendsFinishReasons: true,
 		HealthPath: "/health", SendsEveryToken: true,
 		Metrics: Metrics{
@@ -251,7 +253,7 @@ var vllm = Engine{
 		Path: "/metrics", Running: "vllm:num_requests_running", Waiting: "vllm:num_requests_waiting", KVCache: "vllm:kv_cache_usage_perc",
 		Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"}, Generated: "vllm:generation_tokens_total",
 		CacheQueries: "vllm:prefix_cache_queries_total", CacheHits: "vllm:prefix_cache_hits_total",
-		CacheConfig: "vllm:cache_config_info",
+		CacheConfig: "vllm:cache_config_info", Offload: "vllm:external_prefix_cache_queries_total",
 	},
 	Chat:       Generation{Continues: Always, Unlimited: true},
 	Completion: Generation{Continues: Always},

@@ -32,6 +32,10 @@ type Metrics struct {
 	CacheHits    string `json:"-"`
 	// CacheConfig is vLLM's description of its KV cache, in labels.
 	CacheConfig string `json:"-"`
+	// CacheSize is the number of tokens in a replica's KV cache, whether or not it keeps prefixes.
+	CacheSize string `json:"-"`
+	// Offload is positive if prefixes are also kept outside the GPU.
+	Offload string `json:"-"`
 	// Open counts the HTTP requests in progress, by their label "method". It is for an engine that updates Running only
 	// between steps, and so omits a prompt that it is reading.
 	Open string `json:"-"`
@@ -98,7 +102,7 @@ type Page struct {
 // requests.
 const maxGauge = 1 << 20
 
-// maxCounter is the same for counters.
+// maxCounter is the same for numbers of tokens.
 const maxCounter = 1 << 48
 
 // Parse reads the gauges from a Prometheus text page. Other metrics are skipped unparsed, and impossible values are
@@ -157,7 +161,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		}
 		page.Models[of] = g
 	}
-	page.CacheTokens = size.tokens()
+	page.CacheTokens = size.tokens(page.Cache)
 	if !isPipelined {
 		page.countUnscheduledAsWaiting(scheduled)
 	}
@@ -220,7 +224,7 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
 	names := [...]string{
 		m.Running, m.Waiting, m.Scheduled, m.Parallelism, m.KVCache, m.Sleep, m.Generated, m.Open,
-		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits, m.CacheConfig,
+		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits, m.CacheConfig, m.CacheSize, m.Offload,
 	}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
@@ -243,9 +247,9 @@ func (m Metrics) byReplica(samples model.Vector) map[model.Fingerprint]*model.Sa
 	for _, s := range samples {
 		name := string(s.Metric[model.MetricNameLabel])
 		ofCache := name == m.CacheQueries || name == m.CacheHits
-		counter := ofCache || name == m.Generated
-		valid := s.Value >= 0 && (s.Value <= maxGauge || counter && s.Value <= maxCounter) // false for NaN
-		repeatsTotal := !ofCache && s.Metric[model.LabelName(m.Breakdown)] != ""           // the cache's counters have no total
+		countsTokens := ofCache || name == m.Generated || name == m.CacheSize || name == m.Offload
+		valid := s.Value >= 0 && (s.Value <= maxGauge || countsTokens && s.Value <= maxCounter) // false for NaN
+		repeatsTotal := !ofCache && s.Metric[model.LabelName(m.Breakdown)] != ""                // the cache's counters have no total
 		if !valid || repeatsTotal {
 			continue
 		}

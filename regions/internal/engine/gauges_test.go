@@ -81,11 +81,17 @@ vllm:engine_sleep_state{engine="1",sleep_state="awake"} ` + second + "\n"))
 }
 
 func FuzzParseGauges(f *testing.F) {
+	for _, c := range cacheSizePages {
+		f.Add(c.engine, []byte(c.page))
+	}
 	for _, c := range gaugePages {
 		f.Add(c.engine, []byte(c.page))
 	}
 	f.Fuzz(func(t *testing.T, name string, page []byte) {
 		got, _ := Named(name).Metrics.Parse(page)
+		if got.CacheTokens < 0 || got.CacheTokens > maxCacheTokens {
+			t.Errorf("a cache of %d tokens", got.CacheTokens)
+		}
 		for _, g := range got.Models {
 			if !(g.Running >= -1 && g.Waiting >= -1 && g.KVCache >= -1 && g.KVCache <= 1) {
 				t.Errorf("gauges out of range: %+v", g)
