@@ -58,6 +58,7 @@ type proc struct {
 	transport *gossiptest.Transport
 	draining  atomic.Bool                   // applies from the agent's next status
 	roster    atomic.Pointer[roster.Roster] // likewise
+	contexts  atomic.Uint64                 // likewise; in a cache of 1,000 tokens
 	stop      context.CancelFunc
 	ended     chan struct{}
 
@@ -192,6 +193,9 @@ func (w *cluster) agent(member string) *proc {
 		for load := uint32(0); ; load++ {
 			s := statusOf(member, load)
 			s.Draining = p.draining.Load()
+			if tokens := p.contexts.Load(); tokens > 0 {
+				s.Models[0].CacheTokens, s.Models[0].ContextTokens = 1000, tokens
+			}
 			if r := p.roster.Load(); r != nil {
 				s.Roster = r.ID
 			}

@@ -378,3 +378,20 @@ func TestPlaintextIsRefused(t *testing.T) {
 		}
 	})
 }
+
+// Routine digests alone would take 10 s.
+func TestCacheUseReachesOtherRegions(t *testing.T) {
+	t.Parallel()
+	withCluster(t, func(w *cluster) {
+		w.add("d1", nil)
+		eu, us := w.agent("eu-west/a"), w.agent("us-east/a")
+		w.until(time.Minute, "all know all", func() bool { return eu.alive() == 3 && us.alive() == 3 && us.report("eu-west/a") != nil })
+		advance(15 * time.Second)
+		for _, tokens := range []uint64{300, 800, 1300, 500} {
+			eu.contexts.Store(tokens)
+			w.until(5*time.Second, "the other region knows how full the caches are", func() bool {
+				return us.report("eu-west/a").Models[0].ContextTokens == tokens
+			})
+		}
+	})
+}

@@ -131,3 +131,21 @@ func TestDigestRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestIgnoresSmallChangesOfCacheUse(t *testing.T) {
+	hash := func(tokens uint64, heldBack uint32) uint32 {
+		m := regions.ModelStatus{Name: "m", CacheTokens: 1000, ContextTokens: tokens, HeldBack: heldBack}
+		return wire.DigestOf(&regions.Status{Models: []regions.ModelStatus{m}}).GetCaches()
+	}
+	for rule, holds := range map[string]bool{
+		"idle caches take no bytes": hash(0, 0) == 0,
+		"one tenth is one level":    hash(710, 0) == hash(790, 0),
+		"the next is another":       hash(790, 0) != hash(800, 0),
+		"all overflows are alike":   hash(1000, 0) == hash(3000, 0),
+		"a wait means no room":      hash(800, 1) == hash(1000, 0),
+	} {
+		if !holds {
+			t.Error("not true:", rule)
+		}
+	}
+}
