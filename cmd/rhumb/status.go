@@ -49,6 +49,11 @@ the wait in the queue. SHARE is the region's part of the model's recent requests
 CACHED is the prefix cache hit rate of the last five minutes' prompt tokens. The
 column appears once an engine reports it.
 
+CONTEXTS estimates how much of the pods' caches long conversations need, also
+between their turns. Above 100% they evict each other. It is "unknown" without
+the caches' size. HELD counts the requests that wait for room in a cache under
+cache_overflow: wait. They are not part of REQUESTS.
+
 For each model that is full in a region, a second table lists the keys with the
 most running and queued requests, and how to cap the first.
 
@@ -141,7 +146,10 @@ func formatLeftOut(pods []backends.LeftOut) string {
 }
 
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
-var detailedKinds = []string{"overloaded", "fleet-overloaded", "pod-errors", trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other}
+var detailedKinds = []string{
+	"overloaded", "fleet-overloaded", "cache-overflow", "pod-errors",
+	trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other,
+}
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
 // The overview may be a second older than those.
@@ -167,7 +175,7 @@ func formatFindings(findings []adminapi.Finding, warnings []string) string {
 type regionList []adminapi.Region
 
 // MarshalJSON writes the fields that are documented for -o json, which are a subset of the admin API's
-// fields. All but addresses, failing, slowdown_ms, follows, proven_slots, cache_hit_rate and client_ttft_ms are
+// fields. All but addresses, failing, slowdown_ms, follows, proven_slots, cache_hit_rate, caches and client_ttft_ms are
 // written even if they are empty.
 func (all regionList) MarshalJSON() ([]byte, error) {
 	type model struct {
@@ -184,6 +192,8 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		Proven   *float64 `json:"proven_slots,omitempty"`
 		HitRate  *float64 `json:"cache_hit_rate,omitempty"`
 		Waited   float64  `json:"client_ttft_ms,omitempty"`
+
+		Caches *adminapi.Caches `json:"caches,omitempty"`
 	}
 	type region struct {
 		ID     string  `json:"id"`
@@ -198,7 +208,7 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 	}
 	return json.Marshal(mapSlice(all, func(r adminapi.Region) region {
 		models := mapSlice(r.Models, func(m adminapi.Model) model {
-			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven, m.CacheHitRate, m.ClientTTFT}
+			return model{m.Name, m.Pods, m.Slots, m.InFlight, m.Queued, m.TTFT, m.Share, m.Failing, m.Slowdown, m.Follows, m.Proven, m.CacheHitRate, m.ClientTTFT, m.Caches}
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))
@@ -211,20 +221,20 @@ func (all regionList) String() string {
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	cached := optionalColumn(slices.ContainsFunc(all, hasCacheHitRate))
-	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tQUEUED\tTTFT\tSHARE\t"+cached.cell("CACHED")+"REASON")
+	caches := cacheColumnsOf(all)
+	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tQUEUED\tTTFT\tSHARE\t"+caches.titles()+"REASON")
 	for _, r := range all {
 		ago := time.Duration(r.StatusAge * float64(time.Millisecond)).Round(100 * time.Millisecond)
 		head := fmt.Sprintf("%s\t%s\t%s\t%s", r.ID, shownState(&r), r.Heard, ago)
 		if len(r.Models) == 0 {
-			fmt.Fprintf(w, "%s\t\t\t\t\t\t\t\t%s%s\n", head, cached.cell(""), r.Reason)
+			fmt.Fprintf(w, "%s\t\t\t\t\t\t\t\t%s%s\n", head, strings.Repeat("\t", len(caches)), r.Reason)
 		}
 		for i, m := range r.Models {
 			if i > 0 {
 				head, r.Reason = "\t\t\t", ""
 			}
 			if r.Heard == "not" {
-				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s%s\n", head, m.Name, cached.cell("-"), r.Reason)
+				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s%s\n", head, m.Name, strings.Repeat("-\t", len(caches)), r.Reason)
 				continue
 			}
 			ttft := "-"
@@ -233,7 +243,7 @@ func (all regionList) String() string {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s%s\n",
 				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share,
-				cached.cell(formatCacheHitRate(&m)), shownReason(&r, &m))
+				caches.cells(&m), shownReason(&r, &m))
 		}
 	}
 	_ = w.Flush() // a strings.Builder cannot fail

@@ -1,30 +1,69 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
-// optionalColumn reports whether a column of a table is shown.
-type optionalColumn bool
-
-// cell returns text with its separator, or nothing if the column is hidden.
-func (shown optionalColumn) cell(text string) string {
-	if !shown {
-		return ""
-	}
-	return text + "\t"
+// optionalColumn is a column that is shown only if format returns text for some model.
+type optionalColumn struct {
+	title  string
+	format func(*adminapi.Model) string
 }
 
-func hasCacheHitRate(r adminapi.Region) bool {
-	return slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.CacheHitRate != nil })
+type optionalColumns []optionalColumn
+
+// cacheColumnsOf returns the columns about caches that have anything to show.
+func cacheColumnsOf(all regionList) optionalColumns {
+	columns := optionalColumns{{"CACHED", formatCacheHitRate}, {"CONTEXTS", formatCacheFill}, {"HELD", formatHeldBack}}
+	return slices.DeleteFunc(columns, func(c optionalColumn) bool { return !slices.ContainsFunc(all, c.hasText) })
+}
+
+func (c optionalColumn) hasText(r adminapi.Region) bool {
+	return slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return c.format(&m) != "" })
+}
+
+// titles returns each title with its separator.
+func (all optionalColumns) titles() (row string) {
+	for _, c := range all {
+		row += c.title + "\t"
+	}
+	return row
+}
+
+// cells returns each of a model's cells with its separator.
+func (all optionalColumns) cells(m *adminapi.Model) (row string) {
+	for _, c := range all {
+		row += cmp.Or(c.format(m), "-") + "\t"
+	}
+	return row
 }
 
 func formatCacheHitRate(m *adminapi.Model) string {
 	if m.CacheHitRate == nil {
-		return "-"
+		return ""
 	}
 	return fmt.Sprintf("%.0f%%", *m.CacheHitRate*100)
+}
+
+func formatCacheFill(m *adminapi.Model) string {
+	switch {
+	case m.Caches == nil:
+		return ""
+	case m.Caches.Fill == nil:
+		return "unknown"
+	default:
+		return fmt.Sprintf("%.0f%%", *m.Caches.Fill*100)
+	}
+}
+
+func formatHeldBack(m *adminapi.Model) string {
+	mayHold := m.Caches != nil && (m.Caches.HoldsBack || m.Caches.HeldBack > 0)
+	if !mayHold {
+		return ""
+	}
+	return fmt.Sprint(m.Caches.HeldBack)
 }

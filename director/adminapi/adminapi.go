@@ -66,8 +66,25 @@ type Model struct {
 	// CacheHitRate is the fraction of the last five minutes' prompt tokens that were in a prefix cache. It is absent if
 	// no pod has reported it.
 	CacheHitRate *float64 `json:"cache_hit_rate,omitempty"`
+	// Caches is absent for an alias or follower, and for a model that shows no sign of a KV cache.
+	Caches *Caches `json:"caches,omitempty"`
 	// Follows is set for a LoRA adapter or an idle model whose figures are those of another model, which it names.
 	Follows string `json:"follows,omitempty"`
+}
+
+// Caches says how full the prefix caches of a model's pods are.
+type Caches struct {
+	// SizeKnown is false if the engines report no usable size, or the model's settings ignore it.
+	SizeKnown   bool   `json:"size_known"`
+	CacheTokens uint64 `json:"cache_tokens,omitempty"` // the size of the caches of the pods in rotation
+	// ContextTokens estimates what active conversations of 8,000 tokens or more need, also between their turns.
+	ContextTokens uint64 `json:"context_tokens,omitempty"`
+	// Fill is ContextTokens divided by CacheTokens, and may exceed 1. It is absent if the size is unknown.
+	Fill *float64 `json:"fill,omitempty"`
+	// Overflowing is set once Fill has exceeded 1 for ten seconds, until it is below 0.8 or has not exceeded 1 for a minute.
+	Overflowing bool   `json:"overflowing,omitempty"`
+	HeldBack    uint32 `json:"held_back"`            // requests that wait for room in a cache; they do not count as queued
+	HoldsBack   bool   `json:"holds_back,omitempty"` // all the region's agents have cache_overflow: wait
 }
 
 // PodCounts counts a model's pods by state.

@@ -110,7 +110,7 @@ func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regio
 func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model {
 	out := adminapi.Model{
 		Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait), TTFT: ms(m.TTFT),
-		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown), Follows: string(m.Follows),
+		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown), Follows: string(m.Follows), Caches: overview.Caches(m),
 		States: adminapi.PodCounts{
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},

@@ -15,6 +15,7 @@ import (
 func cachingEngine(t *testing.T, owner string) *httptest.Server {
 	const metrics = `vllm:num_requests_running{model_name="m"} 1
 vllm:num_requests_waiting{model_name="m"} 0
+vllm:cache_config_info{kv_cache_size_tokens="50000"} 1
 vllm:prefix_cache_queries_total{model_name="m"} %d
 vllm:prefix_cache_hits_total{model_name="m"} %d
 `

@@ -112,6 +112,15 @@ var (
 		[]string{"region", "model"}, nil)
 	queuedDesc = prometheus.NewDesc("rhumb_agent_queued_requests",
 		"Requests that are waiting for a slot in this agent's queue.", []string{"region", "model"}, nil)
+	cacheTokensDesc = prometheus.NewDesc("rhumb_agent_cache_tokens",
+		"Size of the prefix caches of the pods that take requests for a model. Each agent reports its whole region. Absent while unknown.",
+		[]string{"region", "model"}, nil)
+	contextTokensDesc = prometheus.NewDesc("rhumb_agent_context_tokens",
+		"Estimated tokens that active conversations of 8,000 tokens or more need in the caches, also between their turns. "+
+			"Each agent reports its whole region. Absent while the caches' size is unknown.", []string{"region", "model"}, nil)
+	heldBackDesc = prometheus.NewDesc("rhumb_agent_held_back_requests",
+		"Requests that are waiting at this agent for room in a cache. Absent while the caches' size is unknown.",
+		[]string{"region", "model"}, nil)
 )
 
 // regionMetrics is the Prometheus collector for the state of the agent's region. It reads that state
@@ -120,7 +129,7 @@ type regionMetrics struct{ agent *Agent }
 
 // Describe implements prometheus.Collector.
 func (regionMetrics) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{infoDesc, drainingDesc, podsDesc, slotsDesc, queuedDesc} {
+	for _, d := range []*prometheus.Desc{infoDesc, drainingDesc, podsDesc, slotsDesc, queuedDesc, cacheTokensDesc, contextTokensDesc, heldBackDesc} {
 		to <- d
 	}
 }
@@ -141,7 +150,7 @@ func (r regionMetrics) Collect(to chan<- prometheus.Metric) {
 		draining = 1
 	}
 	gauge(drainingDesc, draining)
-	for _, m := range a.pool.Models(a.opts.Now(), a.proxy.Waiting()) {
+	for _, m := range a.modelStatuses(a.opts.Now()) {
 		model := string(m.Name)
 		gauge(slotsDesc, float64(m.Slots)/1000, model)
 		gauge(queuedDesc, float64(m.Queued), model)
@@ -150,5 +159,10 @@ func (r regionMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(podsDesc, float64(m.Pods.Ejected), model, "ejected")
 		gauge(podsDesc, float64(m.Pods.Draining), model, "draining")
 		gauge(podsDesc, float64(m.Pods.Gone), model, "gone")
+		if m.CacheTokens > 0 {
+			gauge(cacheTokensDesc, float64(m.CacheTokens), model)
+			gauge(contextTokensDesc, float64(m.ContextTokens), model)
+			gauge(heldBackDesc, float64(m.HeldBack), model)
+		}
 	}
 }

@@ -173,6 +173,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		// Slower GPUs are a lasting choice and not a fault, so this is no warning.
 		add(poolSlow, adminapi.Info, "is slow", fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown))
 	}
+	f.addCaches(of, m)
 	if down := m.States.Gone + m.States.Ejected; down > 0 {
 		severity, all := adminapi.Warning, down+m.Pods
 		if m.States.Ejected == 0 && float64(down) < podsDownRatio*float64(all) {

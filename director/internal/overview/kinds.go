@@ -24,6 +24,7 @@ const (
 	planStale
 	regionLost
 	CutOff
+	cachesOverflow
 	poolOverloaded
 	poolFailing
 	noPods
@@ -75,6 +76,7 @@ var kinds = [...]struct {
 	planStale:        {"plan-stale", "rhumbdaemonstalled", false},
 	regionLost:       {"region-lost", "rhumbregionlost", false},
 	CutOff:           {"cut-off", "rhumbdirectorcutoff", false},
+	cachesOverflow:   {"cache-overflow", "contexts-no-longer-fit", false},
 	poolOverloaded:   {"overloaded", "rhumbhighttft", false},
 	poolFailing:      {"failing", "rhumbmodelfailing", false},
 	noPods:           {"no-pods", "rhumbnopods", false},

@@ -89,6 +89,8 @@ type Recorder struct {
 	ttfts   map[seriesKey]reading
 	waits   map[seriesKey]waits
 	uses    map[regions.ModelName]use
+
+	overflows map[seriesKey]overflow
 }
 
 // Sample records the latest statuses. Call it about once a second.
@@ -104,6 +106,7 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 	decay := math.Exp(-passed.Seconds() / rateWindow.Seconds())
 	rates := make(map[seriesKey]rate, len(r.rates))
 	ttfts := make(map[seriesKey]reading, len(r.ttfts))
+	overflows := map[seriesKey]overflow{}
 	maps.DeleteFunc(r.series, func(_ seriesKey, all []period) bool { return isExpired(all[len(all)-1], now) })
 	for _, region := range s.Regions() {
 		if now.Sub(region.Heard) > maxStatusAge {
@@ -116,6 +119,9 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 				rates[key] = rate{counts{old.requests*decay + more.requests, old.errors*decay + more.errors}, old.seconds*decay + passed.Seconds()}
 			}
 			m := region.Models[i]
+			if o := r.overflows[key].next(cacheFill(&m), now); o != (overflow{}) {
+				overflows[key] = o
+			}
 			if ttfts[key] = r.ttfts[key]; ttfts[key].ttft != m.TTFT {
 				ttfts[key] = reading{m.TTFT, now}
 			}
@@ -126,6 +132,7 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 		}
 	}
 	r.rates, r.ttfts, r.sampled = rates, ttfts, now
+	r.overflows = overflows
 }
 
 // increasesLocked returns how much the counters grew since the previous sample. It compares each agent with itself,
@@ -230,8 +237,8 @@ func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.
 	return out
 }
 
-// Annotate sets the request rates, traffic shares and spillover counts of all. It marks stale regions, and
-// removes times to first token that are not recent.
+// Annotate sets the request rates, traffic shares and spillover counts of all. It marks stale regions and
+// overflowing caches, and removes times to first token that are not recent.
 func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -262,6 +269,9 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 				m.TTFT = 0
 			}
 			m.ClientTTFT = r.clientTTFTLocked(key, m.TTFT+m.Wait)
+			if m.Caches != nil && m.Caches.SizeKnown {
+				m.Caches.Overflowing = r.overflows[key].isLasting()
+			}
 			if m.Rate > 0 { // a decayed rate never reaches zero, but an idle fleet has no shares
 				m.Share = round(x.requests / byModel[key.model])
 			}

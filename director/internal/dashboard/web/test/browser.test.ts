@@ -437,6 +437,22 @@ await describe("separate daemons", () => {
     await page.getByRole("status").getByText("Live").waitFor();
   });
 
+  void it("shows how full the caches are, or that their size is unknown", async () => {
+    const overview = await fleet.get<Overview>("overview");
+    for (const model of overview.regions.flatMap((region) => region.models)) {
+      model.caches = model.name === "mistral" ? { size_known: true, fill: 1.3, held_back: 7 } : { size_known: false, held_back: 0 };
+    }
+    const body = `event: overview\ndata: ${JSON.stringify(overview)}\n\n`;
+    await page.route("**/api/v1/stream", (route) => route.fulfill({ contentType: "text/event-stream", body }));
+    await page.reload();
+    await tab("Overview").click();
+    await page.getByRole("row", { name: /130% of cache 7/ }).first().waitFor();
+    await page.getByRole("cell", { name: "Size unknown" }).first().waitFor();
+    await photograph("caches");
+    await page.unrouteAll({ behavior: "wait" });
+    await page.getByRole("status").getByText("Live").waitFor();
+  });
+
   void it("the pasted undrain and a rejected reload become events", async () => {
     await tab("Events").click();
     await fleet.shell(await card("Overrides in effect").locator("code").innerText());

@@ -85,6 +85,16 @@ export const modelColumn = (overview: Overview): Column<Pool> =>
 const cacheHitsColumn: Column<Pool> =
   ["Cache hits", ifFresh((model) => (model.cache_hit_rate === undefined ? missing : percent(model.cache_hit_rate))), "number wide"];
 
+function cacheFill({ caches }: Model): string {
+  if (!caches) return missing;
+  return caches.fill === undefined ? "Size unknown" : `${percent(caches.fill)} of cache`;
+}
+
+const mayHoldBack = ({ model: { caches } }: Pool) => caches !== undefined && (caches.holds_back === true || caches.held_back > 0);
+
+const contextsColumn: Column<Pool> = ["Contexts", ifFresh(cacheFill), "number wide"];
+const heldBackColumn: Column<Pool> = ["Held back", ifFresh(({ caches }) => (caches ? count(caches.held_back) : missing)), "number wide"];
+
 export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
   ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
   ["Load", ({ region, model }) => isStale(region)
@@ -94,6 +104,8 @@ export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
   ["TTFT", ifFresh((model) => (model.client_ttft_ms ? duration(model.client_ttft_ms) : missing)), "number wide"],
   ...(pools.some(({ model }) => model.cache_hit_rate !== undefined) ? [cacheHitsColumn] : []),
+  ...(pools.some(({ model }) => model.caches) ? [contextsColumn] : []),
+  ...(pools.some(mayHoldBack) ? [heldBackColumn] : []),
   ["Errors/s", ifFresh((model) => decimal(model.errors_per_second)), "number wide"],
   ["Share", ifFresh((model) => percent(model.traffic_share)), "number wide"],
   ["Rerouting", ({ region, traffic }) => <Rerouting region={region} models={traffic ? [traffic] : []} />, "detours wide below"],

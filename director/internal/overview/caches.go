@@ -1,0 +1,82 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+const (
+	// Caches overflow once contexts have exceeded them for overflowAfter. That ends when contexts have fitted for
+	// overflowLinger, or take less than roomyFill of them.
+	overflowAfter  = 10 * time.Second
+	overflowLinger = time.Minute
+	roomyFill      = 0.8
+
+	// advisedFill is how full the recommended pods would be. Conversations do not divide evenly among pods.
+	advisedFill = 0.9
+)
+
+// Caches describes a model's prefix caches. It returns nil if they are another model's, or if their size is unknown and
+// the model shows no sign of generating text.
+func Caches(m *regions.ModelStatus) *adminapi.Caches {
+	hasStreamed := m.Curve != regions.TTFTCurve{}
+	switch {
+	case m.Follows != "", m.AliasOf != "":
+		return nil
+	case m.CacheTokens > 0:
+		return &adminapi.Caches{
+			SizeKnown: true, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, Fill: new(round(cacheFill(m))),
+			HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
+		}
+	case hasStreamed, m.CacheQueries > 0, m.KV > 0, m.HeldBack > 0:
+		return &adminapi.Caches{HeldBack: m.HeldBack, HoldsBack: m.HoldsBack}
+	default:
+		return nil
+	}
+}
+
+// cacheFill returns the share of a model's caches that contexts need, or 0 if that is unknown.
+func cacheFill(m *regions.ModelStatus) float64 {
+	if m.CacheTokens == 0 {
+		return 0
+	}
+	return float64(m.ContextTokens) / float64(m.CacheTokens)
+}
+
+// overflow is the period in which contexts have exceeded a pool's caches. The zero value means that they fit.
+type overflow span
+
+func (o overflow) isLasting() bool { return o.last.Sub(o.first) >= overflowAfter }
+
+// next returns the period after a sample.
+func (o overflow) next(fill float64, now time.Time) overflow {
+	switch {
+	case fill > 1:
+		return overflow{cmp.Or(o.first, now), now}
+	case o.isLasting() && fill >= roomyFill && now.Sub(o.last) < overflowLinger:
+		return o
+	default:
+		return overflow{}
+	}
+}
+
+// addCaches reports a pool whose conversations have outgrown its caches.
+func (f *findings) addCaches(of scope, m *adminapi.Model) {
+	c := m.Caches
+	if c == nil || !c.Overflowing {
+		return
+	}
+	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/advisedFill)))
+	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
+	advice := "If you cannot add pods, set cache_overflow: wait. Most turns then stay cached, " +
+		"but prompts of 32,000 tokens or more may wait up to five minutes."
+	if c.HoldsBack {
+		advice = fmt.Sprintf("Long conversations take turns, with %s held back now.", plural(int(c.HeldBack), "request"))
+	}
+	f.add(cachesOverflow, adminapi.Warning, of, fmt.Sprintf("Contexts for %s no longer fit in %s's caches", m.Name, of.region), need, advice)
+}
