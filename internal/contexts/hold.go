@@ -7,6 +7,9 @@ import (
 )
 
 const (
+	// Turns are admitted up to usableShare of a cache. The rest holds responses, short prompts and what conversations add.
+	usableShare = 0.9
+
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended.
 	idleShare = 0.3
@@ -127,7 +130,7 @@ func (l *Ledger) roomiest(t *Turn, suits func(*cache) bool) (best *cache) {
 
 func (c *cache) room() int64              { return c.Tokens - c.protected.tokens - c.awaited }
 func (c *cache) share(part float64) int64 { return int64(part * float64(c.Tokens)) }
-func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.Tokens }
+func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.share(usableShare) }
 
 // takes reports whether the pod can start a turn that is in line for it.
 func (c *cache) takes(t *Turn) bool {

@@ -9,6 +9,9 @@ import (
 )
 
 const (
+	// UpdateEvery is the interval for [Ledger.Update].
+	UpdateEvery = 250 * time.Millisecond
+
 	// maxIdle bounds the remembered turns that take no room, and maxTurns all those that have ended. The oldest are forgotten first.
 	maxIdle  = 4096
 	maxTurns = 1 << 15
@@ -53,7 +56,7 @@ type Ledger struct {
 }
 
 // Update applies the passing of time, the model's setting and its pods, and admits the held turns that have room. pods is
-// empty while the size of the caches is unknown. Call it several times a second.
+// empty while the size of the caches is unknown.
 func (l *Ledger) Update(now time.Time, overflow Overflow, pods []Pod) {
 	l.overflow = overflow
 	l.setPods(pods)

@@ -12,12 +12,9 @@ import (
 
 // This file connects each model's [contexts.Ledger] to its pods and requests.
 
-// ledgerEvery is the interval between a ledger's updates.
-const ledgerEvery = 200 * time.Millisecond
-
 // ledgerLocked returns a model's ledger, which it updates if that is due.
 func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
-	if now.Sub(m.ledgerUpdated) < ledgerEvery {
+	if now.Sub(m.ledgerUpdated) < contexts.UpdateEvery {
 		return &m.ledger
 	}
 	m.ledgerUpdated = now

@@ -3,13 +3,14 @@ package proxy
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 )
 
 // newRoomQueue returns the queue in which long prompts wait for room in a cache. It has the limits of the queue for slots.
 func newRoomQueue(o admit.Options) *admit.Admission {
 	o.Registry = nil
-	o.Poll = 100 * time.Millisecond
+	o.Poll = contexts.UpdateEvery
 	return admit.New(o)
 }
 

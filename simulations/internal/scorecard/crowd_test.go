@@ -22,6 +22,7 @@ var situations = []struct {
 }{
 	{"light load", Crowd{Fill: 0.5, Chats: 0.2}, 0.97},
 	{"nearly full", Crowd{Fill: 0.85, Chats: 0.2}, 0.97},
+	{"just too full", Crowd{Fill: 1.125, Chats: 0.2}, 1.3},
 	{"short chats", Crowd{Fill: 1.5, Chats: 0.2}, 1.5},
 	{"twice the caches", Crowd{Fill: 2, Chats: 0.2}, 1.5},
 	{"people who pause", Crowd{Fill: 1.3, People: 30}, 1.3},

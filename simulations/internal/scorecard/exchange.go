@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -97,7 +98,7 @@ func (a *attempt) queued() regions.Request {
 func (a *attempt) awaitRoom() {
 	g := a.gateway
 	g.loadChanged()
-	a.wait(g.roomQueues, a.queued(), a.search.TryRoom, func(err error) {
+	a.wait(g.roomQueues, contexts.UpdateEvery, a.queued(), a.search.TryRoom, func(err error) {
 		g.run.longestHold = max(g.run.longestHold, a.now().Sub(a.arrived))
 		if err != nil || a.job.gone {
 			a.dispatch(err)
@@ -116,12 +117,12 @@ func (a *attempt) conclude() {
 // enter waits for a slot.
 func (a *attempt) enter(req regions.Request, try admit.Try) {
 	a.count(1)
-	a.wait(a.gateway.queues, req, try, a.dispatch)
+	a.wait(a.gateway.queues, a.gateway.limits.Poll, req, try, a.dispatch)
 }
 
 // wait waits in a queue, as [admit.Admission.Enter] does.
-func (a *attempt) wait(queues *admit.Lines, req regions.Request, try admit.Try, then func(error)) {
-	g, clock := a.gateway, &a.gateway.run.clock
+func (a *attempt) wait(queues *admit.Lines, poll time.Duration, req regions.Request, try admit.Try, then func(error)) {
+	clock := &a.gateway.run.clock
 	leave := func(_ time.Time, err error) {
 		a.ticket = nil
 		clock.After(0, func() { then(err) })
@@ -132,7 +133,7 @@ func (a *attempt) wait(queues *admit.Lines, req regions.Request, try admit.Try, 
 		return
 	}
 	if a.ticket.Polls() {
-		clock.Every(clock.Now()+g.limits.Poll, g.limits.Poll, func() bool { return queues.Poll(a.now(), req.Model) })
+		clock.Every(clock.Now()+poll, poll, func() bool { return queues.Poll(a.now(), req.Model) })
 	}
 	var expire func()
 	expire = func() {
