@@ -10,9 +10,13 @@ const (
 	// Turns are admitted up to usableShare of a cache. The rest holds responses, short prompts and what conversations add.
 	usableShare = 0.9
 
+	// While the contexts do not fit, a new turn is admitted only up to cautiousShare, which spares the conversations in a longer
+	// pause. The share rises to usableShare as the turn becomes overdue.
+	cautiousShare = 0.55
+
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended.
-	idleShare = 0.3
+	idleShare = 0.2
 
 	// A pod with spareShare of its cache free takes conversations from other pods.
 	spareShare = 0.25
@@ -33,6 +37,7 @@ func (l *Ledger) Hold(now time.Time, t *Turn, mayUse func(Name) bool) {
 		return
 	}
 	t.mayUse = mayUse
+	t.usable = l.usableFor(now, t)
 	if t.resident && mayUse(t.Pod) {
 		return
 	}
@@ -94,6 +99,7 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 		l.enter(now, t, queued)
 		return
 	}
+	t.usable = l.usableFor(now, t)
 	to := home
 	switch {
 	case home.takes(t):
@@ -110,6 +116,15 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 	t.Pod = to.Name
 	t.Placed = true
 	l.enter(now, t, queued)
+}
+
+// usableFor returns the share of a cache up to which a turn is admitted.
+func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
+	if float64(l.here.tokens) <= tightShare*float64(l.size) {
+		return usableShare
+	}
+	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))
+	return cautiousShare + (usableShare-cautiousShare)*urgency*urgency
 }
 
 func (c *cache) await(t *Turn) {
@@ -130,7 +145,7 @@ func (l *Ledger) roomiest(t *Turn, suits func(*cache) bool) (best *cache) {
 
 func (c *cache) room() int64              { return c.Tokens - c.protected.tokens - c.awaited }
 func (c *cache) share(part float64) int64 { return int64(part * float64(c.Tokens)) }
-func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.share(usableShare) }
+func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.share(t.usable) }
 
 // takes reports whether the pod can start a turn that is in line for it.
 func (c *cache) takes(t *Turn) bool {

@@ -38,12 +38,11 @@ type Advice struct {
 
 // Advise returns where a turn that has not started should run.
 func (l *Ledger) Advise(t *Turn, targets []Target) Advice {
-	isFull := l.KnowsSize() && float64(l.here.with(t)) > tightShare*float64(l.size)
 	advice := Advice{Held: t.IsHeld()}
-	if !t.isLong() {
+	if !t.isLong() || !l.KnowsSize() {
 		return advice
 	}
-	advice.Tight = advice.Held || isFull
+	advice.Tight = advice.Held || float64(l.here.with(t)) > tightShare*float64(l.size)
 	for _, to := range targets {
 		name := NameOf(to.Region)
 		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)

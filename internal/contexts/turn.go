@@ -81,6 +81,7 @@ type Turn struct {
 	// These are set only for own turns.
 	resident bool            // it arrived while its conversation had a place
 	homeless bool            // no pod in rotation has served its conversation
+	usable   float64         // see Ledger.usableFor
 	mayUse   func(Name) bool // reports whether a pod can serve it
 
 	countedIn unions
