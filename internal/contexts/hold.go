@@ -16,7 +16,7 @@ const (
 
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended.
-	idleShare = 0.2
+	idleShare = 0.15
 
 	// A pod with spareShare of its cache free takes conversations from other pods.
 	spareShare = 0.25

@@ -153,10 +153,10 @@ func TestWhoWaitsForAFullCache(t *testing.T) {
 		"a short prompt":     {Wait, 1, prompt(20, 31*k, 0), false},
 		"a next turn":        {Wait, 1, prompt(0, 105*k, 0), false},
 		"a huge next turn":   {Wait, 1, prompt(0, 200*k, 0), true},
-		"on an idle pod":     {Wait, 9, prompt(20, 100*k, 0), false},
+		"on an idle pod":     {Wait, 8, prompt(20, 100*k, 0), false},
 	} {
 		r := newRegion(c.overflow)
-		r.end(r.a, r.converse(10, 0)[:c.paused]...)
+		r.end(r.a, r.converse(9, 0)[:c.paused]...)
 		r.pass(time.Second)
 		if got := r.send(r.b, c.req).IsHeld(); got != c.held {
 			t.Errorf("%s: held is %t", name, got)
@@ -181,7 +181,7 @@ func TestWaitsEnd(t *testing.T) {
 		"the setting changes": {0, 0, func(r *region, _ []*Turn) { r.overflow = Spill }, time.Second},
 	} {
 		r := newRegion(Wait)
-		running := r.converse(10, 0)
+		running := r.converse(9, 0)
 		req := prompt(20, 90*k, 0)
 		req.Class = c.class
 		waiter := r.send(r.b, req)
@@ -197,7 +197,7 @@ func TestWaitsEnd(t *testing.T) {
 
 func TestRoomGoesToTheKeyThatHoldsLeastAtAnyAgent(t *testing.T) {
 	r := newRegion(Wait)
-	running := r.converse(10, 0)
+	running := r.converse(9, 0)
 	crowd := r.send(r.a, prompt(20, 90*k, 0))
 	r.pass(time.Second)
 	r.sender = 1

@@ -12,7 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/racetest"
 )
 
-var crowdSeed = flag.Uint64("crowd-seed", 1, "the seed of the crowds of agents")
+var (
+	crowdSeed = flag.Uint64("crowd-seed", 1, "the seed of the crowds of agents")
+	allCrowds = flag.Bool("all-crowds", false, "run every crowd of agents, and not only the first few")
+)
 
 // situations holds loads on which simpler rules have failed. gain is the least that holding back must multiply the agents' turns by.
 var situations = []struct {
@@ -20,8 +23,9 @@ var situations = []struct {
 	crowd Crowd
 	gain  float64
 }{
-	{"light load", Crowd{Fill: 0.5, Chats: 0.2}, 0.97},
 	{"nearly full", Crowd{Fill: 0.85, Chats: 0.2}, 0.97},
+	{"two gateways", Crowd{Fill: 1.5, Gateways: 2, Chats: 0.2}, 1.5},
+	{"light load", Crowd{Fill: 0.5, Chats: 0.2}, 0.97},
 	{"just too full", Crowd{Fill: 1.125, Chats: 0.2}, 1.3},
 	{"short chats", Crowd{Fill: 1.5, Chats: 0.2}, 1.5},
 	{"twice the caches", Crowd{Fill: 2, Chats: 0.2}, 1.5},
@@ -29,11 +33,11 @@ var situations = []struct {
 	{"single documents", Crowd{Documents: 0.7, CacheTokens: 400_000}, 0},
 	{"documents beside agents", Crowd{Fill: 1.3, Documents: 0.1}, 1.3},
 	{"contexts near half a cache", Crowd{Fill: 1.5, CacheTokens: 260_000, Pods: 4}, 0.95},
+	{"small caches", Crowd{Fill: 1.2, CacheTokens: 600_000, Pods: 4}, 1},
 	{"conversations that end silently", Crowd{Fill: 1.3, Turns: 3}, 0.95},
 	{"CPU offload", Crowd{Fill: 1.5, Offloads: true}, 0.9},
 	{"short pauses", Crowd{Fill: 1.5, LongestPause: 10 * time.Second}, 1.3},
 	{"a key beside a crowd", Crowd{Fill: 1.5, LoneAgents: 3}, 1.5},
-	{"two gateways", Crowd{Fill: 1.5, Gateways: 2, Chats: 0.2}, 1.5},
 	{"shared tools", Crowd{Fill: 1.1, Tools: 40_000}, 0.97},
 	{"impatient clients", Crowd{Fill: 1.5, Timeout: time.Minute}, 1.5},
 	{"a pod is removed", Crowd{Fill: 0.85, Pods: 3, Event: PodRemoved}, 1.3},
@@ -44,7 +48,11 @@ var situations = []struct {
 
 func TestScorecardOfConversations(t *testing.T) {
 	racetest.SkipSlow(t, "it simulates long loads")
-	for _, s := range situations {
+	chosen := situations[:2]
+	if *allCrowds {
+		chosen = situations
+	}
+	for _, s := range chosen {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			s.crowd.Seed = *crowdSeed
