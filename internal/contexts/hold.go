@@ -11,8 +11,10 @@ const (
 	usableShare = 0.9
 
 	// While the contexts do not fit, a new turn is admitted only up to cautiousShare, which spares the conversations in a longer
-	// pause. The share rises to usableShare as the turn becomes overdue.
+	// pause. The share rises to overdueShare as the turn waits. An engine evicts last what a conversation has just given up, so
+	// that text needs room too.
 	cautiousShare = 0.55
+	overdueShare  = 0.75
 
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended.
@@ -25,7 +27,7 @@ const (
 	swampedShare = 0.6
 
 	// Once a turn has been held for overdueAfter, conversations give up their places for it.
-	overdueAfter = 4 * time.Minute
+	overdueAfter = 270 * time.Second
 
 	// LongestHold is the wait after which a turn is admitted without room.
 	LongestHold = 5*time.Minute - time.Second
@@ -59,6 +61,7 @@ func (l *Ledger) admitHeld(now time.Time) {
 		c.awaited = 0
 	}
 	clear(l.holdings)
+	l.mostHeld = 0
 	if l.overflow != Wait && !slices.ContainsFunc(l.turns, (*Turn).IsHeld) {
 		return
 	}
@@ -66,6 +69,7 @@ func (l *Ledger) admitHeld(now time.Time) {
 	for _, t := range l.turns {
 		if t.countedIn.protected != nil {
 			l.holdings[t.Sender] += int64(t.Tokens)
+			l.mostHeld = max(l.mostHeld, l.holdings[t.Sender])
 		}
 		if t.IsHeld() {
 			waiting = append(waiting, t)
@@ -120,11 +124,16 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 
 // usableFor returns the share of a cache up to which a turn is admitted.
 func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
-	if float64(l.here.tokens) <= tightShare*float64(l.size) {
+	if float64(l.here.tokens) <= tightShare*float64(l.size) || l.isOwed(t) {
 		return usableShare
 	}
 	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))
-	return cautiousShare + (usableShare-cautiousShare)*urgency*urgency
+	return cautiousShare + (overdueShare-cautiousShare)*urgency*urgency
+}
+
+// isOwed reports whether a turn's sender would hold less than half as much as another, which has over a quarter of all caches.
+func (l *Ledger) isOwed(t *Turn) bool {
+	return l.mostHeld > max(l.size/4, 2*(l.holdings[t.Sender]+int64(t.Tokens)))
 }
 
 func (c *cache) await(t *Turn) {

@@ -50,6 +50,7 @@ type Ledger struct {
 
 	here, elsewhere union            // the active conversations
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
+	mostHeld        int64            // of holdings
 	moving          map[Name]int64   // see Turn.isMoving
 	tokensPerByte   float64
 	changed         bool // a turn is due to be shared
