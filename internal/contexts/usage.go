@@ -39,3 +39,19 @@ func (l *Ledger) Demand() (pods, low float64) {
 	whole := float64(l.here.tokens+l.elsewhere.tokens) / float64(l.size) * float64(len(l.caches))
 	return whole * own / all, whole * ownLow / all
 }
+
+// TurnsPerPod returns how many turns of the active conversations fit in one cache. It returns 0 if the pods hold more requests than
+// there are such conversations, since those then do not stand for the load.
+func (l *Ledger) TurnsPerPod(requests int) int {
+	var conversations, tokens int64
+	for _, t := range l.turns {
+		if t.countedIn.active == &l.here && t.isLong() {
+			conversations++
+			tokens += int64(t.Tokens)
+		}
+	}
+	if conversations < int64(max(1, requests)) || !l.KnowsSize() {
+		return 0
+	}
+	return int(l.size / int64(len(l.caches)) * conversations / tokens)
+}

@@ -31,6 +31,8 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		return 0, 0
 	}
 	var load, limits, settings, full, shown, proven meanPerPod
+	stated := false
+	mostProven := 0
 	for _, b := range m.backends {
 		if !b.state().Takes() {
 			continue
@@ -43,9 +45,11 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		if b.configured > 0 {
 			settings.add(b, b.configured)
 		}
+		stated = stated || b.configured > 0 || b.facts.Slots > 0
 		proof := b.proof(p.ticked, &p.options)
 		if proof.Running > 0 {
 			proven.add(b, proof.Running)
+			mostProven = max(mostProven, proof.Running)
 		}
 		if proof.Full {
 			full.add(b, proof.Running)
@@ -72,6 +76,10 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		m.podSlots = min(max(steady, proven.mean(), regions.Slots(1)), limits.mean())
 	default:
 		m.podSlots = max(steady, proven.mean(), regions.Slots(1))
+	}
+	if hasMaximum := stated || m.plateau >= mostProven; !hasMaximum {
+		// A pod that reads a few long prompts seems full for some seconds, which would make the demand jump.
+		m.podSlots = max(m.podSlots, regions.Slots(m.ledger.TurnsPerPod(int(load.sum/regions.Slots(1)))))
 	}
 	return m.podSlots, m.podConfigured
 }

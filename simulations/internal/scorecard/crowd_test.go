@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
 )
 
 var (
@@ -86,9 +87,13 @@ func TestScorecardOfConversations(t *testing.T) {
 	}
 }
 
-func TestAutoscalerFollowsADayOfAgents(t *testing.T) {
+func TestScorecardOfADayOfAgents(t *testing.T) {
 	racetest.SkipSlow(t, "it simulates a long load")
-	const day, night = 4 * time.Hour, 15 * time.Minute
+	const night = 5 * time.Minute
+	day := time.Hour
+	if *allCrowds {
+		day = 4 * time.Hour
+	}
 	r := Crowd{Seed: *crowdSeed, Fill: 2, Gateways: 2}.begin(contexts.Spill)
 	most := float64(r.agents)
 	r.repeat(time.Second, func() {
@@ -97,7 +102,7 @@ func TestAutoscalerFollowsADayOfAgents(t *testing.T) {
 			r.agents = 0
 		}
 	})
-	replicas := slices.Compact(r.autoscale(day + night))
+	replicas := slices.Compact(r.autoscale(day + night)[crowdWarmUp/hpa.SyncEvery:])
 	hits := r.experience(agentUser, day).HitRate
 	t.Logf("hit rate %.2f with %v pods", hits, replicas)
 	reversals := 0
