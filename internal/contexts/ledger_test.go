@@ -221,7 +221,7 @@ func TestConversationsMoveToRoomAndStay(t *testing.T) {
 	r := newRegion(Spill)
 	expect := func(what string, l *Ledger, req *regions.Request, want Advice) *Turn {
 		turn := r.arrive(l, req)
-		if got := l.Advise(turn, targets); !reflect.DeepEqual(got, want) {
+		if got := l.Advise(r.now, turn, targets); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", what, got, want)
 		}
 		return turn
@@ -229,13 +229,25 @@ func TestConversationsMoveToRoomAndStay(t *testing.T) {
 	r.end(r.a, r.converse(9, 0)...)
 	full := []regions.ID{"full"}
 	expect("one that fits", r.a, prompt(20, 40*k, 0), Advice{})
-	expect("one with a place", r.a, prompt(0, 101*k, 0), Advice{})
-	mover := expect("one too many", r.a, prompt(21, 100*k, 0), Advice{Tight: true, Crowded: full, Roomy: []regions.ID{"roomy"}})
+	expect("one with a place", r.a, prompt(0, 101*k, 0), Advice{Avoided: []regions.ID{"full", "roomy"}})
+	mover := expect("one too many", r.a, prompt(21, 100*k, 0), Advice{Avoided: full, Roomy: []regions.ID{"roomy"}})
 	r.a.Move(r.now, mover, "roomy")
 	r.pass(time.Second)
-	expect("the next, before a new report", r.b, prompt(22, 100*k, 0), Advice{Tight: true, Crowded: []regions.ID{"full", "roomy"}})
+	expect("the next, before a new report", r.b, prompt(22, 100*k, 0), Advice{Avoided: []regions.ID{"full", "roomy"}})
 	r.pass(5 * time.Minute)
-	expect("its next turn at the other agent", r.b, prompt(21, 103*k, 0), Advice{Moved: "roomy"})
+	expect("its next turn at the other agent", r.b, prompt(21, 103*k, 0), Advice{Avoided: full, Moved: "roomy"})
+}
+
+func TestPopularDocumentOverflowsButDoesNotMove(t *testing.T) {
+	r := newRegion(Spill)
+	for i := range 8 {
+		r.send(r.a, prompt(i, 50*k+i, 50*k))
+	}
+	r.a.Move(r.now, r.arrive(r.a, prompt(8, 50*k+8, 50*k)), "other")
+	next := r.arrive(r.a, prompt(9, 50*k+9, 50*k))
+	if got := r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0}}); !reflect.DeepEqual(got, Advice{}) {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestIdleTurnsAreBounded(t *testing.T) {

@@ -14,6 +14,9 @@ const (
 
 	// movingFor is the longest that a conversation is added to the report of its new region, which counts it from its second turn.
 	movingFor = time.Minute
+
+	// SlotPatience is how long a turn waits for a slot in the region that has its context, before it is read again elsewhere.
+	SlotPatience = 10 * time.Second
 )
 
 // Target is a region that a request may spill over to.
@@ -28,39 +31,51 @@ type Target struct {
 type Advice struct {
 	// Held means that the turn must not start in this region yet.
 	Held bool
-	// Tight means that this region is short of room, so that the conversation stays in any other to which the turn is sent.
-	Tight bool
 	// Moved is the region to which the conversation has moved, if that is still a target.
 	Moved regions.ID
-	// Roomy lists the regions that the turn should move to, best first. Crowded lists those that it must not overflow to.
-	Roomy, Crowded []regions.ID
+	// Roomy lists the regions that the turn should move to, best first. Avoided lists those that it must not overflow to.
+	Roomy, Avoided []regions.ID
 }
 
 // Advise returns where a turn that has not started should run.
-func (l *Ledger) Advise(t *Turn, targets []Target) Advice {
+func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	advice := Advice{Held: t.IsHeld()}
 	if !t.isLong() || !l.KnowsSize() {
 		return advice
 	}
-	advice.Tight = advice.Held || float64(l.here.with(t)) > tightShare*float64(l.size)
+	keepsPlace := t.resident && !advice.Held && !l.isShared(t) && now.Sub(t.since) < SlotPatience
+	isTight := advice.Held || float64(l.here.with(t)) > tightShare*float64(l.size)
 	for _, to := range targets {
 		name := NameOf(to.Region)
 		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)
 		switch {
 		case name == t.Region:
 			advice.Moved = to.Region
-		case !advice.Tight, to.CacheTokens == 0:
-		case to.HeldBack > 0, needed > roomyShare*float64(to.CacheTokens):
-			advice.Crowded = append(advice.Crowded, to.Region)
-		case !t.resident:
+		case to.CacheTokens == 0:
+		case keepsPlace, to.HeldBack > 0, needed > roomyShare*float64(to.CacheTokens):
+			advice.Avoided = append(advice.Avoided, to.Region)
+		case isTight && !t.resident:
 			advice.Roomy = append(advice.Roomy, to.Region)
 		}
 	}
 	return advice
 }
 
-// Move records that a turn has been sent to another region, where its conversation is to stay.
+// isShared reports whether other active turns have nearly the same prompt, as questions on one document do. Those may need the
+// pods of several regions.
+func (l *Ledger) isShared(t *Turn) bool {
+	const few = 3 // an agent also sends side requests with its history
+	return l.here.blocks[t.anchor()].turns > few
+}
+
+// Move records that a turn has been sent to another region, for any reason. A long conversation then stays there.
 func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
+	if !t.isLong() || l.isShared(t) {
+		t.Region = 0
+		t.PauseMillis = 0
+		l.End(now, t, &regions.Outcome{End: regions.EndNotStarted})
+		return
+	}
 	t.Moving = t.Region != NameOf(to)
 	t.Region = NameOf(to)
 	t.Placed = t.Placed && t.resident && t.Moving // the region may yet refuse the turn

@@ -114,10 +114,10 @@ func (p *Pool) Advise(now time.Time, req *regions.Request, targets []contexts.Ta
 	if t == nil {
 		return contexts.Advice{}
 	}
-	return ledger.Advise(t, targets)
+	return ledger.Advise(now, t, targets)
 }
 
-// Conclude ends the announcement of a request. movedTo is the region in which its conversation is to stay, or empty.
+// Conclude ends the announcement of a request. movedTo is the region to which it has been sent, or empty.
 func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

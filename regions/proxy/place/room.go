@@ -14,15 +14,6 @@ import (
 // Before a long prompt looks for a slot, it needs room in a cache. It waits for that in a queue of its own, so that it
 // neither delays short requests nor makes them spill over.
 
-// movedPatience is how long a conversation that has moved waits for a slot in its region, before it is read again elsewhere.
-const movedPatience = 10 * time.Second
-
-// room is the state of a search for room in a cache.
-type room struct {
-	announced time.Time // for the first attempt
-	stays     bool      // the conversation stays in the region that this attempt goes to
-}
-
 // Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, pass [Search.TryRoom] to a queue of
 // its own. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
@@ -38,7 +29,7 @@ func (s *Search) announce(now time.Time) bool {
 	if s.takesTurn() {
 		req.From = ""
 	}
-	s.room = room{announced: cmp.Or(s.announced, now)}
+	s.announced = cmp.Or(s.announced, now)
 	s.Request.Announced = keeper.Announce(now, req)
 	return s.Request.Announced != 0
 }
@@ -47,10 +38,9 @@ func (s *Search) announce(now time.Time) bool {
 func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	advice := s.advice(now)
 	s.known = true
-	s.stays = advice.Tight || advice.Moved != ""
 	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
 	// Half of the request's wait is left for the local pods.
-	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(movedPatience, s.limit/2)
+	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
 	isEmptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
 	switch {
 	case awaitsMoved && isDue && s.leaseAmong(now, true, advice.Moved):
@@ -72,7 +62,7 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 // Conclude ends what [Search.Announce] has begun.
 func (s *Search) Conclude(now time.Time) {
 	var movedTo regions.ID
-	if s.stays && s.found.Region != nil {
+	if s.found.Region != nil {
 		movedTo = s.found.Region.Region()
 	}
 	s.Places.contexts().Conclude(now, s.Request, movedTo)
@@ -96,11 +86,11 @@ func (s *Search) leaseAmong(now time.Time, must bool, among ...regions.ID) bool 
 }
 
 // avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this
-// one, and those whose caches have no room for it either.
+// one, and those that the caches rule out.
 func (s *Search) avoided(now time.Time) []regions.ID {
-	var crowded []regions.ID
+	var ruledOut []regions.ID
 	if s.Request.Announced != 0 {
-		crowded = s.advice(now).Crowded
+		ruledOut = s.advice(now).Avoided
 	}
-	return slices.Concat(s.Request.Not, s.Places.Guests.From(now, s.Request.Model), crowded)
+	return slices.Concat(s.Request.Not, s.Places.Guests.From(now, s.Request.Model), ruledOut)
 }

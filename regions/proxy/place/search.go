@@ -60,6 +60,7 @@ type Search struct {
 	// pointer keeps Search comparable.
 	shunned *[]regions.PodID
 
+	announced      time.Time // when the request first looked for room in a cache
 	heldSince      time.Time // when the request first passed up a free slot for its cache
 	comparedCaches bool      // followCache has run
 	leavesPeer     bool      // the destination that was shunned last is another region
@@ -70,7 +71,6 @@ type Search struct {
 	failover
 	forwarding
 	resortState
-	room
 
 	// State of the current attempt.
 	begun   time.Time
