@@ -446,9 +446,8 @@ await describe("separate daemons", () => {
     await page.route("**/api/v1/stream", (route) => route.fulfill({ contentType: "text/event-stream", body }));
     await page.reload();
     await tab("Overview").click();
-    await page.getByRole("row", { name: /130% of cache 7/ }).first().waitFor();
-    await page.getByRole("cell", { name: "Size unknown" }).first().waitFor();
-    await photograph("caches");
+    await page.getByRole("row", { name: /130% 7/ }).first().waitFor();
+    await page.getByRole("cell", { name: "Unknown" }).first().waitFor();
     await page.unrouteAll({ behavior: "wait" });
     await page.getByRole("status").getByText("Live").waitFor();
   });

@@ -87,7 +87,7 @@ const cacheHitsColumn: Column<Pool> =
 
 function cacheFill({ caches }: Model): string {
   if (!caches) return missing;
-  return caches.fill === undefined ? "Size unknown" : `${percent(caches.fill)} of cache`;
+  return caches.fill === undefined ? "Unknown" : percent(caches.fill);
 }
 
 const mayHoldBack = ({ model: { caches } }: Pool) => caches !== undefined && (caches.holds_back === true || caches.held_back > 0);
