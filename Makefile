@@ -288,6 +288,13 @@ test-admission: build ## check an untuned gateway's queue and choice of pods on 
 	.ci/tools/setup fleet
 	$(call python,vllm) -m suites.admission $(ARGS)
 
+.PHONY: test-caches
+test-caches: build ## run conversations that outgrow the caches, on real vLLM and across regions; ARGS="--step loss" PREVIOUS=binary
+	.ci/tools/setup vllm
+	.ci/install nginx-light
+	$(call python,vllm) -m unittest --quiet suites.caches.test_results
+	$(call python,vllm) -m suites.caches $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
+
 .PHONY: test-resume
 test-resume: build ## kill pods during reasoning, text and tool calls, in three APIs; ARGS="--engine vllm --every 1"
 	.ci/tools/setup resume

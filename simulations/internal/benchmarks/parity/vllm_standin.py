@@ -33,7 +33,7 @@ class Generation:
     generated: int = 0
     progress: asyncio.Queue[int] = field(default_factory=asyncio.Queue)  # values of generated, one per event
 
-    def usage(self, generated: int) -> dict[str, int]:
+    def usage(self, generated: int) -> dict[str, object]:
         return {"prompt_tokens": self.prompt, "completion_tokens": generated, "total_tokens": self.prompt + generated}
 
 

@@ -31,10 +31,11 @@ http {{
   proxy_temp_path .;
   scgi_temp_path .;
   uwsgi_temp_path .;
-  upstream pods {{ least_conn; {servers} keepalive 256; }}
+  upstream pods {{ {balance}; {servers} keepalive 256; }}
   server {{
     listen {host}:{port};
-    client_body_buffer_size 1m;
+    client_body_buffer_size 2m;
+    client_max_body_size 2m;
     location / {{
       proxy_pass http://pods;
       proxy_http_version 1.1;
@@ -47,10 +48,10 @@ http {{
 """
 
 
-def start_nginx(site: Site) -> None:
+def start_nginx(site: Site, balance: str = "least_conn") -> None:
     servers = " ".join(f"server {pod.removeprefix('http://')};" for pod in site.pods)
     config = site.fleet.folder / "nginx.conf"
-    config.write_text(NGINX_CONFIG.format(servers=servers, host=site.hosts[0], port=HTTP_PORT))
+    config.write_text(NGINX_CONFIG.format(balance=balance, servers=servers, host=site.hosts[0], port=HTTP_PORT))
     site.fleet.start(site.name, program("nginx"), "-e", "stderr", "-p", site.fleet.folder, "-c", config)
 
 

@@ -8,7 +8,7 @@ import numpy
 from benchmarks.routing import engine
 
 TOKENS = ["<unk>", "<end>", "system", "user", "assistant", *engine.VOCABULARY]
-FILES = {
+FILES: dict[str, dict[str, object]] = {
     "tokenizer.json": {
         "version": "1.0",
         "added_tokens": [],

@@ -17,6 +17,7 @@ ENVIRONMENT = {
     "PYTORCH_NVML_BASED_CUDA_CHECK": "1",
     "DO_NOT_TRACK": "1",
     "HF_HUB_OFFLINE": "1",
+    "HF_MODULES_CACHE": str(TOOLS / "vllm/cache/modules"),
     "OMP_NUM_THREADS": "1",
     "PYTHONPATH": str(PLUGIN),
     "VLLM_CACHE_ROOT": str(TOOLS / "vllm/cache"),

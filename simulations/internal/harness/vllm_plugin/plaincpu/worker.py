@@ -1,7 +1,7 @@
 """Executes the steps that vLLM's scheduler plans.
 
-If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes that long, plus
-PLAINCPU_TOKEN_SECONDS for each of its tokens. Otherwise PLAINCPU_DELAY_SECONDS is added to each step.
+If PLAINCPU_STEP_SECONDS is set, the worker is paced: a step computes nothing and takes as long as pace.py says.
+Otherwise PLAINCPU_DELAY_SECONDS is added to each step.
 """
 
 import os
@@ -17,6 +17,7 @@ from vllm.v1.outputs import LogprobsLists, LogprobsTensors, ModelRunnerOutput
 from vllm.v1.worker.worker_base import CompilationTimes, WorkerBase
 
 from plaincpu.llama import Llama
+from plaincpu.pace import Pace
 from plaincpu.sampling import choose, top_logprobs
 from plaincpu.sequence import Sequence
 
@@ -30,8 +31,7 @@ class Worker(WorkerBase):
         torch.set_num_threads(1)
         self.sequences: dict[str, Sequence] = {}
         self.adapters: set[int] = set()
-        self.step_seconds = float(os.environ.get("PLAINCPU_STEP_SECONDS", 0))
-        self.token_seconds = float(os.environ.get("PLAINCPU_TOKEN_SECONDS", 0))
+        self.pace = Pace.from_environment()
         self.delay_seconds = float(os.environ.get("PLAINCPU_DELAY_SECONDS", 0))
         tokenizer = Tokenizer.from_file(f"{self.model_config.model}/tokenizer.json")
         self.cycle: list[int] = tokenizer.encode(f" {PACED_WORDS}").ids
@@ -48,6 +48,8 @@ class Worker(WorkerBase):
         return {f"model.layers.{layer}.attn": FullAttentionManager.layer_config(spec) for layer in layers}
 
     def initialize_from_config(self, cache: Any) -> None:
+        if self.pace.step:
+            return  # it needs no weights
         config = self.model_config
         self.model = Llama(config.model, config.hf_config, cache.num_blocks, self.cache_config.block_size)
 
@@ -80,8 +82,8 @@ class Worker(WorkerBase):
         self.batch = self.schedule(step)
         if not self.batch:
             return ModelRunnerOutput(req_ids=[])
-        if self.step_seconds:
-            time.sleep(self.step_seconds + self.token_seconds * step.total_num_scheduled_tokens)
+        if self.pace.step:
+            time.sleep(self.pace.seconds(range(sequence.start, sequence.end) for sequence in self.batch))
             return None
         time.sleep(self.delay_seconds)
         # One sequence at a time is slower than a batch, but the results do not depend on concurrent requests.
@@ -98,7 +100,7 @@ class Worker(WorkerBase):
 
     def sample_tokens(self, grammar: Any) -> Any:
         output = self.empty_output()
-        if self.step_seconds:
+        if self.pace.step:
             chosen = [self.paced_token(sequence.tokens[-1]) for sequence in self.batch]
         else:
             chosen = self.sample(grammar, output)

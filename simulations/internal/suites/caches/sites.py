@@ -1,0 +1,56 @@
+"""Starts the regions of a row."""
+
+import os
+import sys
+
+from benchmarks.parity.vllm_standin import MODEL
+from harness.fleet import HARNESS, POD_PORT, Fleet, http_url
+from suites.caches import engine
+from suites.vllm.launcher import PLUGIN
+
+# Rhumb's rows.
+WAIT = "wait"
+DEFAULT = "default"
+PREVIOUS = "previous"
+
+LOCATIONS = {"dublin": "aws/eu-west-1", "london": "aws/eu-west-2", "paris": "aws/eu-west-3"}
+
+
+def host(fleet: Fleet, region: str, number: int) -> str:
+    return fleet.host(1 + list(LOCATIONS).index(region), number)
+
+
+def pod_hosts(fleet: Fleet, region: str) -> dict[str, str]:
+    return {f"{region}-pod-{n}": host(fleet, region, 100 + n) for n in range(1, engine.PODS + 1)}
+
+
+def start_modelled_pods(fleet: Fleet, region: str, speed: float) -> None:
+    environment = engine.pace(speed) | {"PYTHONPATH": f"{HARNESS.parent}{os.pathsep}{PLUGIN}"}
+    fleet.start(
+        f"{region}-pods",
+        *("env", *(f"{name}={value}" for name, value in environment.items())),
+        *(sys.executable, "-m", "suites.caches.modelled_pods", *pod_hosts(fleet, region).values()),
+    )
+
+
+def start_rhumb(fleet: Fleet, row: str, gateways: dict[str, int]) -> dict[str, list[str]]:
+    """Starts a director and so many gateways in each region, and returns their URLs."""
+    model = {"name": MODEL} | ({"cache_overflow": "wait"} if row == WAIT else {})
+    fleet.start_directors(1)
+    urls = {}
+    for region, count in gateways.items():
+        hosts = [host(fleet, region, n) for n in range(1, count + 1)]
+        pods = [
+            {"name": name, "openai": f"{address}:{POD_PORT}", "models": [MODEL]}
+            for name, address in pod_hosts(fleet, region).items()
+        ]
+        fleet.start_region(region, LOCATIONS[region], hosts, pods, models=[model])
+        urls[region] = list(map(http_url, hosts))
+    fleet.wait_for_routes(MODEL, len(gateways))
+    return urls
+
+
+def start_modelled(fleet: Fleet, row: str, gateways: dict[str, int], speed: float) -> dict[str, list[str]]:
+    for region in gateways:
+        start_modelled_pods(fleet, region, speed)
+    return start_rhumb(fleet, row, gateways)
