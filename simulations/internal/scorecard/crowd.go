@@ -107,7 +107,7 @@ func (c *call) grow(tokens float64) {
 	c.prompt += 64 + int(tokens)
 }
 
-// addAgent starts an agent whose sizes and pauses resemble those of recorded Claude Code conversations.
+// addAgent starts an agent whose sizes and pauses resemble those of recorded coding agents.
 func (r *crowdRun) addAgent(kind string) {
 	const compactedAt = 180_000
 	rng, c := r.newUser(kind)
