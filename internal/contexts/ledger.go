@@ -104,7 +104,8 @@ func (l *Ledger) forgetOld(now time.Time) {
 			idle++
 		}
 		isSurplus := isIdle && idle > maxIdle
-		if isSurplus || ended > maxTurns || now.Sub(t.since) > remembered {
+		isSuperseded := t.countedIn.active == nil && l.byAnchor[t.anchor()] != t
+		if isSurplus || isSuperseded || ended > maxTurns || now.Sub(t.since) > remembered {
 			l.remove(t)
 		}
 	}
@@ -239,9 +240,12 @@ func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
 		return
 	}
 	t.since = now
-	if wasRead := out.End == regions.EndServed || out.End == regions.EndClientGone; !wasRead {
+	wasInterrupted := out.End == regions.EndClientGone && t.resident
+	if out.End != regions.EndServed && !wasInterrupted {
 		t.Placed = false // a prompt that the pod has rejected must take no room, whatever its size
 		t.PauseMillis = 0
+		l.enter(now, t, dropped)
+		return
 	}
 	t.Placed = t.Placed && !l.mustYield(now, t)
 	if out.PromptTokens > 0 {

@@ -141,6 +141,19 @@ func TestEnginesCorrectTheEstimate(t *testing.T) {
 	r.wantUsage(t, "after a count, a rejection and a repeated document", 150*k)
 }
 
+func TestPromptsThatNoPodAcceptsCountForNothing(t *testing.T) {
+	for _, end := range []regions.End{regions.EndFailed, regions.EndClientGone} {
+		r := newRegion(Spill)
+		r.end(r.a, r.converse(1, 0)...)
+		for i := range 3 {
+			turn := r.send(r.a, prompt(0, 5000*k+i, 0))
+			r.pass(time.Second)
+			r.wantUsage(t, end.String(), 0)
+			r.a.End(r.now, turn, &regions.Outcome{End: end})
+		}
+	}
+}
+
 func TestWhoWaitsForAFullCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		overflow Overflow

@@ -29,7 +29,7 @@ var errMalformed = errors.New("malformed report of conversations")
 
 // isDue reports whether the turn must be sent to the peers.
 func (t *Turn) isDue(now time.Time) bool {
-	if !t.own || t.gone {
+	if !t.own {
 		return false
 	}
 	mustRepeat := !t.hasEnded() && now.Sub(t.synced) >= repeatEvery

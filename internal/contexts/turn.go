@@ -120,21 +120,25 @@ func (t *Turn) isProtected(now time.Time) bool {
 	return t.Phase == queued || t.Phase == running
 }
 
+// wasSent reports whether a pod or region has the turn, and has not rejected it.
+func (t *Turn) wasSent() bool { return t.Phase != dropped && t.Phase > queued }
+
 // follow makes t the next turn of a conversation.
 func (t *Turn) follow(now time.Time, last *Turn) {
 	t.Tokens = clampTokens(int64(t.Bytes) * int64(last.Tokens) / int64(max(1, last.Bytes)))
 	t.Pod = last.Pod
 	t.Region = last.Region
-	// A conversation is admitted when it becomes long, and again if one turn adds as much.
-	needsAdmission := t.isLong() != last.isLong() || t.Tokens >= last.Tokens+longTokens
-	t.Placed = last.Placed && !needsAdmission
+	if t.Tokens >= last.Tokens+longTokens {
+		return // so much new text counts as a new conversation, which an engine has yet to accept
+	}
+	t.Placed = last.Placed && t.isLong() == last.isLong() // a conversation is admitted when it becomes long
 	t.resident = t.Placed
 	t.PauseMillis = last.PauseMillis - last.PauseMillis/32
 	pause := now.Sub(last.since)
 	switch isRetry := t.Bytes == last.Bytes; {
 	case isRetry && last.Phase == dropped && pause < LongestHold:
 		t.since = last.since // a client with a short timeout would otherwise never reach the front
-	case !isRetry && pause <= maxActive:
+	case !isRetry && pause <= maxActive && last.wasSent():
 		t.PauseMillis = max(t.PauseMillis, uint32(max(1, pause.Milliseconds())))
 	}
 }
