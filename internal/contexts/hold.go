@@ -124,7 +124,8 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 
 // usableFor returns the share of a cache up to which a turn is admitted.
 func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
-	if float64(l.here.tokens) <= tightShare*float64(l.size) || l.isOwed(t) {
+	expected := l.here.tokens + min(l.newcomers.tokens, 2*l.here.tokens)
+	if float64(expected) <= tightShare*float64(l.size) || l.isOwed(t) {
 		return usableShare
 	}
 	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))

@@ -49,6 +49,7 @@ type Ledger struct {
 	byAnchor map[uint32]*Turn
 
 	here, elsewhere union            // the active conversations
+	newcomers       union            // see Turn.isNewcomer
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
 	mostHeld        int64            // of holdings
 	moving          map[Name]int64   // see Turn.isMoving
@@ -127,6 +128,8 @@ func (l *Ledger) evict(now time.Time) {
 func (l *Ledger) recount(now time.Time, t *Turn) {
 	var in unions
 	switch {
+	case t.isNewcomer(now):
+		in.newcomer = &l.newcomers
 	case !t.isActive(now):
 	case t.Phase == away:
 		in.active = &l.elsewhere

@@ -97,7 +97,7 @@ func (r *region) wantUsage(t *testing.T, when string, tokens float64) {
 	t.Helper()
 	var pods float64
 	for _, l := range []*Ledger{r.a, r.b} {
-		var status regions.ModelStatus
+		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
 		l.Describe(&status)
 		if math.Abs(float64(status.ContextTokens)-tokens) > tokens/20 {
 			t.Errorf("%s: contexts of %d tokens, want %.0f", when, status.ContextTokens, tokens)

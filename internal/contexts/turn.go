@@ -23,7 +23,7 @@ const (
 	placeKept = 30 * time.Second
 
 	// No client says that its conversation has ended. A conversation is active for twice its recent pauses, within these bounds.
-	minActive = 5 * time.Second
+	minActive = placeKept
 	maxActive = 2 * time.Minute
 
 	// remembered is for how long after a turn its conversation returns to the same pod or region.
@@ -110,6 +110,14 @@ func (t *Turn) pause() time.Duration { return time.Duration(t.PauseMillis) * tim
 func (t *Turn) isActive(now time.Time) bool {
 	isExpected := !t.hasEnded() || now.Sub(t.since) < min(max(minActive, 2*t.pause()), maxActive)
 	return t.PauseMillis > 0 && isExpected
+}
+
+// isNewcomer reports whether the turn may be the first of a long conversation, such as one whose region was lost. It makes admission
+// cautious only while other conversations fill the caches, since it may also be a single document.
+func (t *Turn) isNewcomer(now time.Time) bool {
+	mayGoOn := t.Phase == served && now.Sub(t.since) < placeKept
+	isPending := mayGoOn || !t.hasEnded()
+	return t.PauseMillis == 0 && t.isLong() && isPending
 }
 
 // isProtected reports whether a placed turn keeps its place even if the room is needed.

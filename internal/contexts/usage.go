@@ -5,11 +5,10 @@ import "github.com/rhumb-lb/rhumb/regions"
 // Describe sets the fields of a model's status that concern its conversations.
 func (l *Ledger) Describe(status *regions.ModelStatus) {
 	status.HoldsBack = l.overflow == Wait
-	if !l.KnowsSize() {
-		return
+	if l.KnowsSize() && status.Pods.Taking() > 0 {
+		status.CacheTokens = uint64(l.size)
+		status.ContextTokens = uint64(l.here.tokens)
 	}
-	status.CacheTokens = uint64(l.size)
-	status.ContextTokens = uint64(l.here.tokens)
 	for _, t := range l.turns {
 		if t.own && t.IsHeld() {
 			status.HeldBack++

@@ -22,30 +22,33 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
 	if p.options.CacheOverflow != nil {
 		overflow = p.options.CacheOverflow(m.name)
 	}
-	var pods []contexts.Pod
-	if overflow != contexts.Ignore {
-		pods = m.sizedPods()
+	// While no pod is in rotation, the last ones stay. A short outage would otherwise admit all held requests at once.
+	switch pods, areKnown := m.sizedPods(); {
+	case overflow == contexts.Ignore, !areKnown:
+		m.sized = nil
+	case len(pods) > 0:
+		m.sized = pods
 	}
-	m.ledger.Update(now, overflow, pods)
+	m.ledger.Update(now, overflow, m.sized)
 	if m.ledger.HasNews() {
 		p.notifyLoaded()
 	}
 	return &m.ledger
 }
 
-// sizedPods returns the pods in rotation, or nil if the size of any one's cache is unknown. A new pod has until its first
+// sizedPods returns the pods in rotation, or false if the size of any one's cache is unknown. A new pod has until its first
 // response to report that size.
-func (m *model) sizedPods() (pods []contexts.Pod) {
+func (m *model) sizedPods() (pods []contexts.Pod, areKnown bool) {
 	for _, b := range m.backends {
 		switch {
 		case b.open() == 0, b.fenced():
 		case b.cache.tokens > 0:
 			pods = append(pods, contexts.Pod{Name: b.pod.name(), Tokens: b.cache.tokens})
 		case b.served > 0:
-			return nil
+			return nil, false
 		}
 	}
-	return pods
+	return pods, true
 }
 
 // name returns the pod's name in ledgers, which is its key in Pool.holders.
@@ -100,7 +103,7 @@ func (p *Pool) usableLocked(name contexts.Name, req *regions.Request) *backend {
 		return nil
 	}
 	b := holder.backend(req.Model)
-	if !b.allowed(req) || !b.fits(req) || b.open() == 0 {
+	if !b.allowed(req) || !b.fits(req) {
 		return nil
 	}
 	return b
@@ -140,7 +143,7 @@ func (p *Pool) keepToRoomLocked(now time.Time, m *model, req *regions.Request) {
 		return
 	}
 	reserved := p.usableLocked(m.ledger.Reserved(t), req)
-	if reserved == nil || !reserved.trusted() {
+	if reserved == nil || reserved.open() == 0 || !reserved.trusted() {
 		return
 	}
 	hasRoom := func(b *backend) bool { return m.ledger.Allows(t, b.pod.name()) }

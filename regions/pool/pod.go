@@ -154,6 +154,7 @@ type model struct {
 
 	hash          contexts.Name // of name
 	ledger        contexts.Ledger
+	sized         []contexts.Pod // as the ledger was last given them
 	ledgerUpdated time.Time
 
 	contextsDiffer bool // between the backends

@@ -41,7 +41,6 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
 	// Half of the request's wait is left for the local pods.
 	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
-	isEmptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
 	switch {
 	case awaitsMoved && isDue && s.leaseAmong(now, true, advice.Moved):
 		return admit.Done
@@ -51,12 +50,21 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case advice.Held && line.Overflow && s.resort(now):
 		return admit.Done
-	case advice.Held && !isEmptying:
+	case advice.Held && !s.mustLeave(now):
 		return admit.Hold
 	default:
 		s.begun = now
 		return admit.Done
 	}
+}
+
+// mustLeave reports whether a request should not wait for the local pods, because they fail or are about to stop.
+func (s *Search) mustLeave(now time.Time) bool {
+	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
+		return true
+	}
+	work := s.Places.Pool.Takes(s.Request.Model) && s.Places.health().Working(now, s.Request.Model)
+	return !work && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
 }
 
 // Conclude ends what [Search.Announce] has begun.

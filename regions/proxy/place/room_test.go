@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
@@ -38,9 +39,7 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 		{"b", 310, "pod a", 11 * time.Second}, // eu has no slot left
 		{"b", 330, "pod a", 0},
 	} {
-		var h prefix.Hasher
-		n, _ := h.Write([]byte(strings.Repeat(turn.conversation, 400_000+i)))
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}}
+		s := &place.Search{Places: places, Request: longPrompt(turn.conversation, i)}
 		arrived := at(1000 * turn.second)
 		now := arrived
 		s.Begin(now)
@@ -59,4 +58,29 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 		}
 		to.Done(now, regions.Outcome{End: regions.EndServed})
 	}
+}
+
+func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
+	o := pool.DefaultOptions()
+	o.CacheOverflow = func(regions.ModelName) contexts.Overflow { return contexts.Wait }
+	pods := pool.New(o)
+	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
+	pods.SetState(epoch, "a", llama, regions.PodReady)
+	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.Claim(epoch, *longPrompt("a", 0))
+	peers := new(elsewhere)
+	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}
+	s.Announce(epoch)
+	pods.SetState(epoch, "a", llama, regions.PodGone)
+	alone := s.TryRoom(at(1000), admit.Line{})
+	peers.knows = []regions.ModelName{llama}
+	if inFleet := s.TryRoom(at(2000), admit.Line{}); alone != admit.Hold || inFleet != admit.Done {
+		t.Errorf("verdict %d alone, and %d in a fleet", alone, inFleet)
+	}
+}
+
+func longPrompt(letter string, turn int) *regions.Request {
+	var h prefix.Hasher
+	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000+turn)))
+	return &regions.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}
 }

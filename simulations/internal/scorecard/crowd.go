@@ -64,10 +64,10 @@ func (c Crowd) begin(overflow contexts.Overflow) *crowdRun {
 	r.addProxies(Untuned)
 	r.agents = int(math.Round(c.Fill * float64(len(w.Slots)*w.kv(slots)) / meanContext))
 	for range r.agents {
-		r.addAgent(agentUser)
+		r.addAgent(agentUser, 2*time.Minute)
 	}
 	for range c.LoneAgents {
-		r.addAgent(loneUser)
+		r.addAgent(loneUser, 2*time.Minute)
 	}
 	for range c.People {
 		r.addPerson()
@@ -108,7 +108,7 @@ func (c *call) grow(tokens float64) {
 }
 
 // addAgent starts an agent whose sizes and pauses resemble those of recorded coding agents.
-func (r *crowdRun) addAgent(kind string) {
+func (r *crowdRun) addAgent(kind string, within time.Duration) {
 	const compactedAt = 180_000
 	rng, c := r.newUser(kind)
 	number := r.users
@@ -136,7 +136,7 @@ func (r *crowdRun) addAgent(kind string) {
 		pause := min(seconds(3+around(rng, 8, 1.9)), cmp.Or(r.crowd.LongestPause, time.Minute))
 		r.call(c, func() { r.clock.After(pause, turn) })
 	}
-	r.clock.After(seconds(120*rng.Float64()), turn)
+	r.clock.After(seconds(within.Seconds()*rng.Float64()), turn)
 }
 
 func (r *crowdRun) addPerson() {

@@ -116,3 +116,29 @@ func TestScorecardOfADayOfAgents(t *testing.T) {
 		t.Errorf("%d reversals, and a demand of %.1f pods at night", reversals, r.demand())
 	}
 }
+
+func TestScorecardOfALostRegionsAgents(t *testing.T) {
+	racetest.SkipSlow(t, "it simulates long loads")
+	const window = 10 * time.Minute
+	var before, after float64
+	for draw := range uint64(4) {
+		r := Crowd{Seed: *crowdSeed + draw<<32, Fill: 0.75}.begin(contexts.Wait)
+		measure := func() float64 {
+			r.outcomes = nil
+			r.pass(window)
+			return r.experience(agentUser, window).PerSecond
+		}
+		r.pass(window / 2)
+		before += measure()
+		arriving := r.agents / 2
+		r.agents = math.MaxInt
+		for range arriving {
+			r.addAgent(agentUser, 20*time.Second)
+		}
+		after += measure()
+	}
+	t.Logf("%.2f times the turns a second", after/before)
+	if after < 0.9*before {
+		t.Error("half as many agents again slow the pods down")
+	}
+}
