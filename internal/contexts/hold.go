@@ -18,7 +18,7 @@ const (
 
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended.
-	idleShare = 0.15
+	idleShare = 0.1
 
 	// A pod with spareShare of its cache free takes conversations from other pods.
 	spareShare = 0.25

@@ -185,8 +185,8 @@ func TestWaitsEnd(t *testing.T) {
 		within time.Duration
 	}{
 		"a conversation ends": {0, 0, func(r *region, running []*Turn) { r.end(r.a, running[0]) }, 45 * time.Second},
-		"it is overdue":       {0, overdueAfter, func(r *region, running []*Turn) { r.end(r.a, running[0]) }, time.Second},
-		"it has priority":     {regions.ClassHigh, 0, func(r *region, running []*Turn) { r.end(r.a, running[0]) }, time.Second},
+		"it is overdue":       {0, overdueAfter, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
+		"it has priority":     {regions.ClassHigh, 0, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
 		"nothing ends":        {0, 290 * time.Second, func(*region, []*Turn) {}, 9 * time.Second},
 		"the peer dies":       {0, time.Minute, func(r *region, _ []*Turn) { r.cut = true }, 15 * time.Second},
 		"a pod is added":      {0, 0, func(r *region, _ []*Turn) { r.pods = []Pod{onePod[0], {2, 1000 * k}} }, time.Second},
