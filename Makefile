@@ -471,7 +471,7 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. Single tests opt out with racetest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |\.Go\(|AfterFunc|httptest\.New[A-Za-z]*Server
-NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan))$$
+NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan|internal/scorecard))$$
 # make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
 # and as a fleet in simulations/world.
 RACE_LATER := /(cmd/rhumb|cmd/internal/scaffold|simulations/.*)$$
