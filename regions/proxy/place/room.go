@@ -63,8 +63,11 @@ func (s *Search) mustLeave(now time.Time) bool {
 	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
 		return true
 	}
-	work := s.Places.Pool.Takes(s.Request.Model) && s.Places.health().Working(now, s.Request.Model)
-	return !work && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
+	model := s.Request.Model
+	judge := s.Places.health()
+	areFailing := !judge.Working(now, model) && judge.Diverts(now, model)
+	areOut := areFailing || !s.Places.Pool.Takes(model)
+	return areOut && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
 }
 
 // Conclude ends what [Search.Announce] has begun.

@@ -68,9 +68,13 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	pods.SetState(epoch, "a", llama, regions.PodReady)
 	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
 	pods.Claim(epoch, *longPrompt("a", 0))
-	peers := new(elsewhere)
+	peers := &elsewhere{knows: []regions.ModelName{llama}}
 	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}
 	s.Announce(epoch)
+	if s.TryRoom(epoch, admit.Line{}) != admit.Hold {
+		t.Error("the wait ends although the pod is only reading a prompt")
+	}
+	peers.knows = nil
 	pods.SetState(epoch, "a", llama, regions.PodGone)
 	alone := s.TryRoom(at(1000), admit.Line{})
 	peers.knows = []regions.ModelName{llama}

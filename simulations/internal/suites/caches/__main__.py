@@ -26,7 +26,7 @@ OWN_ROWS = (WAIT, DEFAULT, PREVIOUS)
 ROWS = (*OWN_ROWS, *rivals.RIVALS)
 STEPS = {
     "vllm": Step(rivals.run, (WAIT, *rivals.RIVALS), speed=1),
-    "loss": Step(loss.run, OWN_ROWS, speed=3),
+    "loss": Step(loss.run, OWN_ROWS, speed=1),
     "regions": Step(regions.run, (DEFAULT, PREVIOUS), speed=3),
 }
 
@@ -40,7 +40,7 @@ def parse_options() -> argparse.Namespace:
     add("--rows", type=list_of(ROWS), default=[], help=f"some of {','.join(ROWS)}, instead of the step's own")
     add("--traces", type=Path, help="the folder of make bench-routing; without it, conversations are generated")
     add("--seed", type=int, default=1, help="selects the conversations")
-    add("--speed", type=positive_number, help="of pods and clients, but not Rhumb's timers (default: 3; for vllm, 1)")
+    add("--speed", type=positive_number, help="of pods and clients, but not Rhumb's timers (default: 1; regions: 3)")
     options = parser.parse_args()
     options.files = sorted(options.traces.glob("agents/*.json")) if options.traces else []
     if options.traces and not options.files:
