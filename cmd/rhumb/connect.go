@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,7 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 	if err != nil {
 		log.Warn("requests fail until a director gives a route", "error", err)
 	}
+	debug.FreeOSMemory() // an idle proxy would keep the garbage of its start for minutes
 	if err := show(cmd, connected{URL: localURL(addr), Regions: append([]regions.ID{}, ranked...)}); err != nil {
 		return errors.Join(err, server.Close())
 	}
