@@ -17,8 +17,9 @@ const (
 	overdueShare  = 0.75
 
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
-	// it would stand idle for conversations that pause or have ended.
-	idleShare = 0.1
+	// it would stand idle for conversations that pause or have ended. The share rises to overdueIdleShare as the turn waits.
+	idleShare        = 0.1
+	overdueIdleShare = 0.25
 
 	// A pod with spareShare of its cache free takes conversations from other pods.
 	spareShare = 0.25
@@ -106,9 +107,9 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 	t.usable = l.usableFor(now, t)
 	to := home
 	switch {
-	case home.takes(t):
+	case home.takes(now, t):
 	case t.homeless:
-		to = l.roomiest(t, func(c *cache) bool { return c.takes(t) })
+		to = l.roomiest(t, func(c *cache) bool { return c.takes(now, t) })
 	default:
 		to = l.roomiest(t, func(c *cache) bool { return c.spares(t) })
 	}
@@ -128,8 +129,13 @@ func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
 	if float64(expected) <= tightShare*float64(l.size) || l.isOwed(t) {
 		return usableShare
 	}
+	return t.rising(now, cautiousShare, overdueShare)
+}
+
+// rising returns a share that goes from first to last as the turn waits, slowly at the start.
+func (t *Turn) rising(now time.Time, first, last float64) float64 {
 	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))
-	return cautiousShare + (overdueShare-cautiousShare)*urgency*urgency
+	return first + (last-first)*urgency*urgency
 }
 
 // isOwed reports whether a turn's sender would hold less than half as much as another, which has over a quarter of all caches.
@@ -158,11 +164,11 @@ func (c *cache) share(part float64) int64 { return int64(part * float64(c.Tokens
 func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.share(t.usable) }
 
 // takes reports whether the pod can start a turn that is in line for it.
-func (c *cache) takes(t *Turn) bool {
+func (c *cache) takes(now time.Time, t *Turn) bool {
 	if c.first != nil {
 		return false
 	}
-	return c.busy.tokens <= c.share(idleShare) || c.fits(t)
+	return c.busy.tokens <= c.share(t.rising(now, idleShare, overdueIdleShare)) || c.fits(t)
 }
 
 // spares reports whether the pod can take a turn from another pod.

@@ -73,10 +73,11 @@ func (f *findings) addCaches(of scope, m *adminapi.Model) {
 	}
 	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/advisedFill)))
 	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
-	advice := "If you cannot add pods, set cache_overflow: wait. Most turns then stay cached, " +
+	advice := "If you cannot add pods, set cache_overflow: wait in the agent's file, or pass --cache-overflow wait to rhumb serve. " +
+		"Most turns then stay cached, " +
 		"but prompts of 32,000 tokens or more may wait up to five minutes."
 	if c.HoldsBack {
-		advice = fmt.Sprintf("Long conversations take turns, with %s held back now.", plural(int(c.HeldBack), "request"))
+		advice = fmt.Sprintf("Some long conversations wait for room, with %s held back now.", plural(int(c.HeldBack), "request"))
 	}
 	f.add(cachesOverflow, adminapi.Warning, of, fmt.Sprintf("Contexts for %s no longer fit in %s's caches", m.Name, of.region), need, advice)
 }
