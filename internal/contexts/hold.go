@@ -19,7 +19,7 @@ const (
 	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
 	// it would stand idle for conversations that pause or have ended. The share rises to overdueIdleShare as the turn waits.
 	idleShare        = 0.1
-	overdueIdleShare = 0.25
+	overdueIdleShare = 0.3
 
 	// A pod with spareShare of its cache free takes conversations from other pods.
 	spareShare = 0.25

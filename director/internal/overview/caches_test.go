@@ -60,7 +60,7 @@ func TestOverflowFinding(t *testing.T) {
 		{"the onset", 10, 130, false, ""},
 		{"overflow", 5, 130, false, "130% of the caches of 4 pods; 6 pods would hold them.\nIf you cannot add pods, set cache_overflow: wait"},
 		{"a dip", 20, 95, false, "5 pods"},
-		{"with the setting", 1, 130, true, "hold them.\nLong conversations take turns"},
+		{"with the setting", 1, 130, true, "hold them.\nSome long conversations wait for room"},
 		{"a close fit", 59, 95, false, "5 pods"},
 		{"a lasting fit", 5, 95, false, ""},
 		{"another onset", 10, 200, false, ""},
