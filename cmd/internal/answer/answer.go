@@ -19,6 +19,8 @@ const (
 	Survives Verdict = "survives"
 	Unproven Verdict = "unproven"
 	Fails    Verdict = "fails"
+	// Accepted is the verdict of a model whose single copy the operator has accepted. It is never that of a fleet.
+	Accepted Verdict = "accepted"
 )
 
 // Worse returns the worse of two verdicts.
@@ -39,12 +41,37 @@ type Answer struct {
 	Reasons     []string `json:"reasons,omitempty"`
 	Models      []Model  `json:"models"`
 	Assumptions []string `json:"assumptions,omitempty"`
+	// SingleCopies lists what clients used and only one region can serve. Those that are not accepted decide the verdict.
+	SingleCopies []SingleCopy `json:"single_copies,omitempty"`
+	// Advice says what to do next.
+	Advice []Advice `json:"advice,omitempty"`
+	// Differences say how the inputs of this verdict differ from those of the dashboard's What if.
+	Differences []string `json:"differences,omitempty"`
+}
+
+// SingleCopy is a model, adapter, version, context size or geography that depends on one region.
+type SingleCopy struct {
+	Name     string `json:"name"`  // as --accept takes it
+	What     string `json:"what"`  // for people, such as "the adapter legal"
+	Model    string `json:"model"` // whose pods serve it
+	Region   string `json:"region"`
+	Accepted bool   `json:"accepted,omitempty"`
+}
+
+// Advice is a next step, with the shell commands that take it.
+type Advice struct {
+	Text     string   `json:"text"`
+	Commands []string `json:"commands,omitempty"`
 }
 
 // Model is the part of an answer for one model.
 type Model struct {
 	Name    string  `json:"model"`
 	Verdict Verdict `json:"verdict"`
+	// Reason is the main reason for the verdict: a sentence without its period, whose first word may be a name.
+	Reason string `json:"reason,omitempty"`
+	// CacheFill is the share of the remaining caches that conversations need after the loss, or 0 if that is unknown.
+	CacheFill float64 `json:"cache_fill,omitempty"`
 	// Rate is the load that was tested, and PeakRate the recorded peak. Each is 0 if unknown.
 	Rate     float64 `json:"requests_per_second,omitempty"`
 	PeakRate float64 `json:"peak_requests_per_second,omitempty"`
@@ -73,6 +100,9 @@ type Latency struct {
 
 // Add adds a model, and the reasons for its verdict.
 func (a *Answer) Add(m Model, reasons ...string) {
+	if len(reasons) > 0 {
+		m.Reason = reasons[0]
+	}
 	a.Models = append(a.Models, m)
 	a.Verdict = Worse(a.Verdict, m.Verdict)
 	a.Reasons = append(a.Reasons, reasons...)
