@@ -238,7 +238,7 @@ func (l *Ledger) Start(now time.Time, t *Turn, pod Name) {
 // End records that a turn has ended, whether or not it has started.
 func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
 	if t.Phase != running {
-		t.Placed = t.Placed && t.resident
+		t.releaseRoom()
 		l.enter(now, t, dropped)
 		return
 	}

@@ -291,3 +291,26 @@ func FuzzMerge(f *testing.F) {
 		}
 	})
 }
+
+func TestWaitingForAPodDoesNotMakeItHome(t *testing.T) {
+	for name, leave := range map[string]func(*region, *Turn){
+		"refused": func(r *region, turn *Turn) { r.a.End(r.now, turn, &regions.Outcome{End: regions.EndNotStarted}) },
+		"moved":   func(r *region, turn *Turn) { r.a.Move(r.now, turn, "eu") },
+	} {
+		r := newRegion(Wait)
+		running := r.converse(9, 0)
+		first := r.arrive(r.a, prompt(99, 100*k, 0))
+		if !first.IsHeld() {
+			t.Fatal("the new conversation has found room")
+		}
+		leave(r, first)
+		r.end(r.a, running[0])
+		r.pass(time.Second)
+		if r.arrive(r.b, prompt(99, 100*k, 0)).IsReturning() {
+			t.Errorf("the retry of a %s turn counts as returning", name)
+		}
+		if !r.arrive(r.b, prompt(0, 101*k, 0)).IsReturning() {
+			t.Error("a conversation that was served here counts as new")
+		}
+	}
+}

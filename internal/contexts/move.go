@@ -78,7 +78,8 @@ func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
 	}
 	t.Moving = t.Region != NameOf(to)
 	t.Region = NameOf(to)
-	t.Placed = t.Placed && t.resident && t.Moving // the region may yet refuse the turn
+	t.releaseRoom()
+	t.Placed = t.Placed && t.Moving // the region may yet refuse the turn
 	t.since = now
 	l.enter(now, t, away)
 	l.countMove(now, t)

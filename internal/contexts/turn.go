@@ -151,4 +151,12 @@ func (t *Turn) follow(now time.Time, last *Turn) {
 	}
 }
 
+// releaseRoom gives up what was reserved or awaited for a turn that will not start here.
+func (t *Turn) releaseRoom() {
+	t.Placed = t.Placed && t.resident
+	if t.homeless {
+		t.Pod = 0
+	}
+}
+
 func clampTokens(tokens int64) uint32 { return uint32(min(max(1, tokens), 1<<30)) }
