@@ -2,7 +2,6 @@ package trace
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,8 +13,8 @@ import (
 type builder struct {
 	line     int // line number of the current record
 	requests []Request
-	dates    bool // the times are dates instead of numbers
-	unsorted int  // line of the first request that is earlier than its predecessor, or 0
+	times    timeColumn
+	unsorted int // line of the first request that is earlier than its predecessor, or 0
 	blocks   blocks
 }
 
@@ -25,12 +24,14 @@ func (b *builder) add(r record) error {
 	if n == maxRequests {
 		return fmt.Errorf("the trace has more than the limit of %d requests; use a part of it", maxRequests)
 	}
-	at, isDate, err := r.arrival()
+	at, how, err := r.arrival()
 	if err != nil {
 		return err
 	}
-	if n > 0 && isDate != b.dates {
-		return errors.New("the times mix dates and numbers; use one form")
+	if n == 0 {
+		b.times = timeColumn{how, r.name(timeField), b.line}
+	} else if err := b.times.add(how); err != nil {
+		return err
 	}
 	prompt, err := r.count(promptField, maxTokens)
 	if err != nil {
@@ -43,7 +44,7 @@ func (b *builder) add(r record) error {
 	if n > 0 && b.unsorted == 0 && at < b.requests[n-1].At {
 		b.unsorted = b.line
 	}
-	b.requests, b.dates = append(b.requests, Request{at, max(1, prompt), max(1, answer)}), isDate
+	b.requests = append(b.requests, Request{at, max(1, prompt), max(1, answer)})
 	return b.blocks.add(r, n, max(1, prompt))
 }
 
@@ -60,6 +61,11 @@ func (b *builder) finish() (*Trace, error) {
 	}
 	if len(t.Requests) < 2 || t.Every() == 0 {
 		return nil, table.Errorf(b.line, "trace must have at least two requests with different timestamps")
+	}
+	if warning, err := b.times.check(t); err != nil {
+		return nil, table.Errorf(b.times.line, "%s: %w", b.times.name, err)
+	} else if warning != "" {
+		t.warnings = append(t.warnings, warning)
 	}
 	if first := t.Requests[0].At; first >= unixTimes {
 		for i := range t.Requests {

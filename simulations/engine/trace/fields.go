@@ -1,8 +1,6 @@
 package trace
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -44,7 +42,7 @@ type layout struct {
 	names  []string        // names of all columns, as written
 	unit   time.Duration   // unit of the time column; 0 if the column's name gives none
 	// mooncake means that the columns are named as in the published Mooncake traces, whose "timestamp" is
-	// in milliseconds.
+	// in milliseconds. Other traces use the same names with other units.
 	mooncake bool
 }
 
@@ -142,47 +140,32 @@ const maxTime = 2_000_000 * time.Hour
 
 // arrival parses the time field. A date is returned as the time since the Unix epoch, in UTC unless
 // it has an offset.
-func (r record) arrival() (at time.Duration, isDate bool, err error) {
+func (r record) arrival() (at time.Duration, how reading, err error) {
 	cell, name := r.cell(timeField), r.name(timeField)
 	if strings.Contains(cell, ":") {
 		for _, form := range dateLayouts {
 			if t, err := time.Parse(form, cell); err == nil && t.Unix() >= 0 && t.Sub(time.Unix(0, 0)) <= maxTime {
-				return time.Duration(t.UnixNano()), true, nil
+				return time.Duration(t.UnixNano()), reading{source: fromDate}, nil
 			}
 		}
-		return 0, false, fmt.Errorf("%s: %.40q is not an unambiguous date and time; write it like 2024-01-31 10:00:00.123", name, cell)
+		return 0, how, fmt.Errorf("%s: %.40q is not an unambiguous date and time; write it like 2024-01-31 10:00:00.123", name, cell)
 	}
 	n, err := r.number(cell)
 	if err != nil {
-		return 0, false, fmt.Errorf("%s: %w", name, err)
+		return 0, how, fmt.Errorf("%s: %w", name, err)
 	}
 	// A spreadsheet saves a Unix time in the rounded form that it displays, such as 1.70001E+12. Such a
 	// value can be hours off, so reject it.
 	if digits, _, ok := strings.Cut(cell, "E+"); ok && len(digits) <= len("1.70001") && unixUnit(n.Value) != 0 {
-		return 0, false, fmt.Errorf("%s: %q is a Unix time rounded by a spreadsheet; format the column to show all digits, and save it again", name, cell)
+		return 0, how, fmt.Errorf("%s: %q is a Unix time rounded by a spreadsheet; format the column to show all digits, and save it again", name, cell)
 	}
-	unit := cmp.Or(n.Unit, r.unit, unixUnit(n.Value))
-	if unit == 0 && r.mooncake {
-		unit = time.Millisecond
+	how, ok := r.readingOf(n)
+	if !ok {
+		return 0, how, fmt.Errorf("%s: the unit of %q is unknown; %w", name, cell, errNameUnit)
 	}
-	if unit == 0 {
-		return 0, false, fmt.Errorf("%s: the unit of %q is unknown; %w", name, cell, errNameUnit)
-	}
-	if n.Value < 0 || n.Value*float64(unit) > float64(maxTime) {
-		return 0, false, fmt.Errorf("%s: %q is negative or too large for its unit; %w", name, cell, errNameUnit)
+	if n.Value < 0 || n.Value*float64(how.unit) > float64(maxTime) {
+		return 0, how, fmt.Errorf("%s: %q is negative or too large for its unit; %w", name, cell, errNameUnit)
 	}
 	// Rounding to microseconds hides the error of a float64 that holds a Unix time.
-	return time.Duration(math.Round(n.Value*(float64(unit)/float64(time.Microsecond)))) * time.Microsecond, false, nil
-}
-
-var errNameUnit = errors.New("name the column t_ms for milliseconds, t_s for seconds or t_us for microseconds")
-
-// unixUnit returns the unit in which a number is a Unix time between the years 2014 and 2049, or 0.
-func unixUnit(value float64) time.Duration {
-	for _, unit := range [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond} {
-		if seconds := value * unit.Seconds(); seconds >= 1.4e9 && seconds < 2.5e9 {
-			return unit
-		}
-	}
-	return 0
+	return time.Duration(math.Round(n.Value*(float64(how.unit)/float64(time.Microsecond)))) * time.Microsecond, how, nil
 }
