@@ -1,14 +1,13 @@
 package report
 
 import (
-	"cmp"
 	_ "embed" // for the files of the page
 	"fmt"
 	"html/template"
 	"io"
-	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -36,6 +35,7 @@ type view struct {
 	Opening      template.HTML
 	Drills       []*drillView
 	Data         []plot
+	Compares     bool // some runs are baselines
 }
 
 type drillView struct {
@@ -44,46 +44,53 @@ type drillView struct {
 	Runs               []runView
 }
 
-// span is the interval of a fault, in seconds.
-type span struct {
-	From float64 `json:"from"`
-	To   float64 `json:"to"`
-	What string  `json:"what"`
-}
-
 type runView struct {
-	Index                               int
-	Policy, Verdict, Class, How, Totals string
-	Checks                              []checkView
-	Regions                             []regions.ID
-	Rows                                []rowView
-	Events                              []simulations.Event
+	Index                              int
+	Policy, Verdict, Tone, How, Totals string
+	Checks                             []checkView
+	Regions                            []regions.ID
+	Rows                               []rowView
+	Events                             []string
+	Charts                             []chart
+	MixesModels                        bool
 }
 
-type checkView struct{ What, Was, Held, Class string }
+type checkView struct{ What, Note, Was, Outcome, Tone string }
 
 type rowView struct {
 	From  int
 	Cells []string
 }
 
-// plot is a run's chart data. Seconds without a value are null.
-type plot struct {
-	Drill   string       `json:"drill"`
-	Regions []regions.ID `json:"regions"`
-	Faults  []span       `json:"faults"`
-	Second  []int        `json:"second"`
-	P50     []*float64   `json:"p50"`
-	P99     []*float64   `json:"p99"`
-	Errors  []int        `json:"errors"`
-	Cut     []int        `json:"cut"`
-	Shares  [][]*float64 `json:"shares"` // each region's percentage of responses in the last five seconds
-	Full    [][]*float64 `json:"full"`   // ratio of load to slots, by region
-}
-
 // HTML writes a self-contained page that charts each run against its drill's faults, with runs
 // of the same drill side by side.
-func HTML(w io.Writer, runs []Run) error { return HTMLAfter(w, "<h1>Drills</h1>", runs) }
+func HTML(w io.Writer, runs []Run) error {
+	return HTMLAfter(w, template.HTML("<h1>"+headline(runs)+"</h1>"), runs) // the headline has no names
+}
+
+// headline says how Rhumb did in the runs that have objectives.
+func headline(runs []Run) string {
+	var met, all int
+	for _, r := range runsOf(Rhumb, runs) {
+		if len(r.Result.Checks) == 0 {
+			continue
+		}
+		all++
+		if r.Result.Held() {
+			met++
+		}
+	}
+	switch {
+	case all == 0:
+		return "Drills"
+	case all > 1:
+		return fmt.Sprintf("Rhumb met the objectives in %d of %d runs", met, all)
+	case met == 1:
+		return "Rhumb met the objectives"
+	default:
+		return "Rhumb did not meet the objectives"
+	}
+}
 
 // HTMLAfter is like [HTML], but the page begins with the given markup in place of its heading.
 func HTMLAfter(w io.Writer, opening template.HTML, runs []Run) error {
@@ -98,8 +105,9 @@ func HTMLAfter(w io.Writer, opening template.HTML, runs []Run) error {
 			at = len(v.Drills)
 			v.Drills = append(v.Drills, &drillView{Name: r.Drill.Name, About: r.Drill.About, Rival: r.Drill.Rival, Faults: spans(r.Drill)})
 		}
-		v.Drills[at].Runs = append(v.Drills[at].Runs, r.view(i))
 		v.Data = append(v.Data, r.plot())
+		v.Drills[at].Runs = append(v.Drills[at].Runs, r.view(i, v.Data[i].Charts))
+		v.Compares = v.Compares || !r.canFail()
 	}
 	if err := page.Execute(w, v); err != nil {
 		return fmt.Errorf("write results as HTML: %w", err)
@@ -107,46 +115,76 @@ func HTMLAfter(w io.Writer, opening template.HTML, runs []Run) error {
 	return nil
 }
 
-// spans returns the interval of each fault in the timeline.
-func spans(d *simulations.Drill) []span {
-	all := []span{}
-	for _, f := range d.Timeline {
-		end := f.At + cmp.Or(f.For, d.For-f.At)
-		all = append(all, span{f.At.Seconds(), end.Seconds(), f.String()})
-	}
-	return all
-}
-
-func (r Run) view(index int) runView {
-	res, total := r.Result, r.Result.Totals
+func (r Run) view(index int, charts []chart) runView {
+	res := r.Result
 	v := runView{
-		Index: index, Policy: res.Policy, Verdict: r.verdict(), Class: r.class(), Regions: res.Regions, Events: res.Events,
-		How: fmt.Sprintf("%s, seed %d", r.mode(), res.Seed),
-		Totals: fmt.Sprintf("%s. TTFT p50 %s, p99 %s, p99.9 %s. Served by %s.",
-			r.counts(), roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999), shares(res)),
+		Index: index, Policy: res.Policy, Regions: res.Regions, Charts: charts,
+		How:         fmt.Sprintf("Simulated with random seed %d", res.Seed),
+		Totals:      fmt.Sprintf("%s. %s. Served by %s.", r.counts(), capitalized(r.waits()), shares(res)),
+		MixesModels: r.mixesModels(),
 	}
+	if res.Live {
+		v.How = "Measured live"
+	}
+	v.Verdict, v.Tone = r.badge()
 	for _, c := range res.Checks {
-		class := "bad"
-		if c.Held {
-			class = "good"
-		}
-		v.Checks = append(v.Checks, checkView{c.What, checkValue(c), checkOutcome(c), class})
+		v.Checks = append(v.Checks, newCheckView(c))
 	}
 	for from := 0; from < len(res.Seconds); from += step {
 		v.Rows = append(v.Rows, row(res, from))
 	}
+	for _, e := range res.Events {
+		v.Events = append(v.Events, fmt.Sprintf("%.1f s: %s", e.At.Seconds(), eventText(r.Drill, e.What)))
+	}
 	return v
 }
 
-// class returns the CSS class for the run's verdict.
-func (r Run) class() string {
-	switch v := r.Result.Verdict(r.Drill); {
-	case v == simulations.Held:
-		return "good"
-	case v == simulations.Awaited:
-		return "wait"
+// mixesModels reports whether the run's fleet has several models.
+func (r Run) mixesModels() bool {
+	names := map[regions.ModelName]bool{}
+	for _, region := range r.Drill.World.Regions {
+		for _, m := range region.Models {
+			if m.Pods > 0 {
+				names[m.Name] = true
+			}
+		}
+	}
+	return len(names) > 1
+}
+
+func newCheckView(c simulations.Check) checkView {
+	words := inWords(c)
+	v := checkView{What: words.Objective(), Note: c.Note, Was: measured(c)}
+	if words.Measure != "" { // any other text may begin with a name
+		v.What = capitalized(v.What)
+	}
+	switch {
+	case c.Held:
+		v.Outcome, v.Tone = "Met", "good"
+	case c.Note != "":
+		v.Outcome, v.Tone = "Not met", "warning"
 	default:
-		return "bad"
+		v.Outcome, v.Tone = "Missed", "critical"
+	}
+	return v
+}
+
+// capitalized returns a text that begins with an English word, with a capital letter.
+func capitalized(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
+
+// badge returns the run's outcome and its CSS class.
+func (r Run) badge() (label, tone string) {
+	switch v := r.Result.Verdict(r.Drill); {
+	case r.canFail() && v == simulations.Awaited:
+		return "Expected to fail; awaits " + r.Drill.Awaits, "warning"
+	case r.canFail() && v == simulations.Stale:
+		return capitalized(r.verdict()), "critical"
+	case len(r.Result.Checks) == 0:
+		return "No objectives", "neutral"
+	case r.Result.Held():
+		return "Objectives met", "good"
+	default:
+		return "Objectives not met", "critical"
 	}
 }
 
@@ -169,33 +207,4 @@ func percent(part, whole float64) string {
 		return "-"
 	}
 	return fmt.Sprintf("%.0f %%", 100*part/whole)
-}
-
-func (r Run) plot() plot {
-	res := r.Result
-	n := len(res.Regions)
-	p := plot{Drill: res.Drill, Regions: res.Regions, Faults: spans(r.Drill), Shares: make([][]*float64, n), Full: make([][]*float64, n)}
-	for i, s := range res.Seconds {
-		p.Second = append(p.Second, i)
-		p.Errors, p.Cut = append(p.Errors, s.Errors), append(p.Cut, s.Cut)
-		p.P50, p.P99 = append(p.P50, rounded(s.P50, s.P50 > 0)), append(p.P99, rounded(s.P99, s.P50 > 0))
-		recent, responses := sumSeconds(res, i+1-step, i+1)
-		for region := range n {
-			p.Shares[region] = append(p.Shares[region], rounded(percentOf(recent.Served[region], responses), responses > 0))
-			p.Full[region] = append(p.Full[region], rounded(s.Load[region]/max(s.Slots[region], 1e-9), s.Slots[region] > 0))
-		}
-	}
-	return p
-}
-
-// rounded returns x to four significant digits, enough for a chart, or nil if ok is false.
-func rounded(x float64, ok bool) *float64 {
-	if !ok {
-		return nil
-	}
-	if x != 0 {
-		scale := math.Pow(10, 3-math.Floor(math.Log10(math.Abs(x))))
-		x = math.Round(x*scale) / scale
-	}
-	return &x
 }

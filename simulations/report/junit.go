@@ -4,6 +4,8 @@ import (
 	"encoding/xml"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -74,4 +76,16 @@ func (r Run) suite() suite {
 	}
 	s.Tests = len(s.Cases)
 	return s
+}
+
+// checkValue formats a check's value, inferring the unit from its bound.
+func checkValue(c simulations.Check) string {
+	if c.Note != "" && c.Value == 0 {
+		return "-"
+	}
+	number := strconv.FormatFloat(c.Value, 'g', 4, 64)
+	if strings.HasSuffix(c.What, "s") {
+		number += "s"
+	}
+	return number
 }

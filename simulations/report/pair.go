@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -28,6 +29,7 @@ const (
 // figure is one measure, with its value in the virtual and the live run.
 type figure struct {
 	what                  string
+	objective             string // a check in words; empty for a total
 	virtual, live         float64
 	time, count           bool   // the kind of value; if neither, it is a fraction
 	virtualMark, liveMark string // " !" if the run missed the bound
@@ -42,7 +44,7 @@ func Pairs(w io.Writer, pairs []Pair) error {
 		t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(t, "  WHAT\tVIRTUAL\tLIVE\tDIFFERENCE\tNEAR") // writing to a strings.Builder cannot fail
 		for _, r := range p.rows() {
-			fmt.Fprintf(t, "  %s\t%s\t%s\t%s\t%s\n", r.what, r.number(r.virtual)+r.virtualMark, r.number(r.live)+r.liveMark, r.difference(), r.near())
+			fmt.Fprintf(t, "  %s\t%s\t%s\t%s\t%s\n", cmp.Or(r.objective, r.what), r.number(r.virtual)+r.virtualMark, r.number(r.live)+r.liveMark, r.difference(), r.near())
 		}
 		_ = t.Flush()
 		for _, n := range p.Live.Notes {
@@ -64,12 +66,9 @@ func (p Pair) rows() []figure {
 	}
 	for i, c := range p.Virtual.Checks {
 		l := p.Live.Checks[i]
-		key := strings.Fields(c.What)
-		kind := key[len(key)-2]
-		if len(key) > 2 && strings.ContainsAny(kind, "<>=") {
-			kind = key[len(key)-3]
-		}
-		r := figure{what: c.What, virtual: c.Value, live: l.Value, virtualMark: mark(c), liveMark: mark(l)}
+		words := inWords(c)
+		kind := words.Measure
+		r := figure{what: c.What, objective: words.Objective(), virtual: c.Value, live: l.Value, virtualMark: mark(c), liveMark: mark(l)}
 		r.time = strings.HasPrefix(kind, "ttft") || kind == "recovered_within"
 		r.count = kind == "errors" || kind == "cut_streams" || kind == "turns"
 		out = append(out, r)

@@ -34,9 +34,9 @@ func TestPairs(t *testing.T) {
 	words := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
 		"virtual held, live failed",
-		"1s-2s ttft_p99 < 3s 1s 1.25s +250 ms (+25 %) yes", // within 300 ms
-		"1s-2s errors = 0 0 3 ! +3 NO",
-		"1s-2s overshoot <= 1.1 90.0 % 109.0 % +19.0 points (+21 %) NO",
+		"responses begin is under 3 s 1s 1.25s +250 ms (+25 %) yes", // within 300 ms
+		"failed requests is 0 0 3 ! +3 NO",
+		"any region is at most 110% 90.0 % 109.0 % +19.0 points (+21 %) NO",
 		"TTFT p50 200ms 600ms +400 ms (+200 %) NO",
 		"failed 0.0 % 3.0 % +3.0 points yes", // three points
 		"(scale 0.5)",

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/checktext"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -65,12 +65,12 @@ func (r Run) text(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "  EXPECTED\tACTUAL\tVERDICT") // writing to a strings.Builder cannot fail
 	for _, c := range res.Checks {
-		fmt.Fprintf(t, "  %s\t%s\t%s\n", c.What, checkValue(c), checkOutcome(c))
+		fmt.Fprintf(t, "  %s\t%s\t%s\n", inWords(c).Objective(), measured(c), checkOutcome(c))
 	}
 	_ = t.Flush()
-	total := res.Totals
 	fmt.Fprintf(b, "\n  %s\n", r.counts())
-	fmt.Fprintf(b, "  TTFT p50 %s, p99 %s, p99.9 %s; peak load/slots %.2f\n", roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999), total.Overshoot)
+	fmt.Fprintf(b, "  %s\n", r.waits())
+	fmt.Fprintf(b, "  the fullest region's load reached %.0f%% of its slots\n", 100*res.Totals.Overshoot)
 	fmt.Fprintf(b, "  served by %s\n", shares(res))
 }
 
@@ -84,6 +84,16 @@ func (r Run) counts() string {
 	return text
 }
 
+// waits says how soon the responses began.
+func (r Run) waits() string {
+	total := r.Result.Totals
+	if total.P999 == 0 {
+		return "no response began"
+	}
+	return fmt.Sprintf("half of the responses began within %s, 99%% within %s and 99.9%% within %s",
+		roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999))
+}
+
 // mode says whether the run was live or virtual.
 func (r Run) mode() string {
 	if r.Result.Live {
@@ -92,16 +102,14 @@ func (r Run) mode() string {
 	return "in virtual time"
 }
 
-// checkValue formats a check's value, inferring the unit from its bound.
-func checkValue(c simulations.Check) string {
+func inWords(c simulations.Check) checktext.Check { return checktext.Parse(c.What, string(c.Model)) }
+
+// measured formats a check's value for people.
+func measured(c simulations.Check) string {
 	if c.Note != "" && c.Value == 0 {
 		return "-"
 	}
-	number := strconv.FormatFloat(c.Value, 'g', 4, 64)
-	if strings.HasSuffix(c.What, "s") {
-		number += "s"
-	}
-	return number
+	return inWords(c).Value(c.Value)
 }
 
 func checkOutcome(c simulations.Check) string {

@@ -128,8 +128,9 @@ func TestPage(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		"A region is lost.", "Others &lt;wait&gt;.", "6 s to 10 s: lose-region region us for 4s", "us is back &lt;/script&gt;",
-		"2s-14s errors = 0", "NOT HELD", "awaited: a faster detection", "would fail", `<th scope="row">5 s</th>`, "prefers-color-scheme: dark", "uPlot (v1.6.32)",
+		"A region is lost.", "Others &lt;wait&gt;.", "6 s to 10 s:</span> Loss of us", "us is back &lt;/script&gt;",
+		"in 2 of 4 runs", "From 2 s to 14 s, the number of failed requests is 0", "Missed", "awaits a faster detection",
+		"nearest: Objectives not met", `<th scope="row">5 s</th>`, "prefers-color-scheme: dark", "uPlot (v1.6.32)",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)
@@ -143,14 +144,13 @@ func TestPage(t *testing.T) {
 	if len(data) != 2 || json.Unmarshal([]byte(data[1]), &plots) != nil || len(plots) != len(runs) {
 		t.Fatalf("the page's data can't be read")
 	}
-	p := plots[1]
-	if len(p.Second) != 14 || p.Errors[6] != 10 || p.P50[0] == nil || *p.Shares[0][0] != 50 || p.Full[1][6] != nil || *p.Full[1][0] != 0.5 {
-		t.Errorf("data: %+v", p)
+	charts := plots[1].Charts
+	waits, failed, served, load := charts[0].Series[0].Values, charts[1].Series[0].Values, charts[2].Series[0].Values, charts[3].Series[1].Values
+	if len(waits) != 14 || *waits[0] < 0.11 || *waits[0] > 0.13 || *failed[6] != 50 || *served[0] != 50 || load[6] != nil || *load[0] != 50 {
+		t.Errorf("data: %s", data[1])
 	}
-	for _, kind := range []string{"ttft", "errors", "shares", "heat"} {
-		if n := strings.Count(text, `data-kind="`+kind+`"`); n != len(runs) {
-			t.Errorf("%d charts of %s", n, kind)
-		}
+	if n := strings.Count(text, `data-chart="`); n != len(charts)*len(runs) {
+		t.Errorf("the page has %d charts", n)
 	}
 }
 

@@ -2,12 +2,11 @@
 package answer
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/checktext"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -155,7 +154,7 @@ func BoundOf(d *simulations.Drill, model string) (seconds float64) {
 func Missed(r *simulations.Result, model string) string {
 	for _, c := range r.Checks {
 		if concerns := c.Model == "" || string(c.Model) == model; concerns && !c.Held {
-			return fmt.Sprintf("%s misses the expectation %q: %s", model, c.What, cmp.Or(c.Note, fmt.Sprintf("it was %.3g", c.Value)))
+			return checktext.Parse(c.What, string(c.Model)).Miss(model, c.Value, c.Note)
 		}
 	}
 	return ""

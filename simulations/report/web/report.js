@@ -1,123 +1,134 @@
 "use strict";
-// Draws the charts of each run. The page's tables hold the same data for
-// screen readers, which skip the charts; without this script only the pictures are missing.
+// Draws the charts of each run, and adds a button to each command. The page's tables hold the
+// charts' data for screen readers, and for browsers without scripts.
 (() => {
   const runs = JSON.parse(document.getElementById("runs").textContent);
-  const css = name => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  const region = i => css("--r" + (i % 8));
-  const height = 170;
-  const axisSize = 64, right = 14;
+  const css = name => getComputedStyle(document.body).getPropertyValue(name).trim();
+  const font = size => `${size}px ${css("font-family")}`;
+  const px = length => length * devicePixelRatio;
 
-  // Shades the spans of the faults behind a chart.
-  const faults = run => ({
-    hooks: {
-      drawClear: u => {
-        u.ctx.save();
-        u.ctx.fillStyle = css("--fault");
-        for (const f of run.faults) {
-          const from = Math.max(u.valToPos(f.from, "x", true), u.bbox.left);
-          const to = Math.min(u.valToPos(f.to, "x", true), u.bbox.left + u.bbox.width);
-          u.ctx.fillRect(from, u.bbox.top, Math.max(to - from, 2), u.bbox.height);
-        }
-        u.ctx.restore();
-      },
-    },
+  const drawLine = (ctx, color, dashes, from, to) => {
+    ctx.strokeStyle = css(color);
+    ctx.lineWidth = px(1.25);
+    ctx.setLineDash(dashes.map(px));
+    ctx.beginPath();
+    ctx.moveTo(...from);
+    ctx.lineTo(...to);
+    ctx.stroke();
+  };
+
+  // Returns a function that writes a label within the chart, unless it would cover an earlier one.
+  // The page lists every fault and objective above the charts.
+  const labeler = ({ ctx, bbox }) => {
+    const taken = [];
+    return (text, color, x, y) => {
+      while (text.length > 2 && ctx.measureText(text).width > bbox.width) text = text.slice(0, -2) + "…";
+      const { width } = ctx.measureText(text);
+      const left = Math.min(x, bbox.left + bbox.width - width);
+      if (taken.some(other => Math.abs(other.y - y) < px(13) && left < other.right && other.left < left + width)) return;
+      taken.push({ left, right: left + width + px(6), y });
+      ctx.fillStyle = css("--surface");
+      ctx.globalAlpha = 0.75;
+      ctx.fillRect(left - px(2), y - px(15), width + px(4), px(13));
+      ctx.globalAlpha = 1;
+      ctx.fillStyle = css(color);
+      ctx.fillText(text, left, y - px(3));
+    };
+  };
+
+  // Returns the spans that the chart shows at its zoom, with their edges on the canvas.
+  const visible = (u, spans) => {
+    const { min, max } = u.scales.x;
+    return spans.filter(span => span.to >= min && span.from <= max).map(span => ({
+      ...span,
+      left: u.valToPos(Math.max(span.from, min), "x", true),
+      right: u.valToPos(Math.min(span.to, max), "x", true),
+    }));
+  };
+
+  const annotate = (u, faults, objectives) => {
+    const { ctx, bbox } = u;
+    const label = labeler(u);
+    ctx.save();
+    Object.assign(ctx, { font: font(px(11)), textAlign: "left", textBaseline: "bottom" });
+    for (const { left, right, what, from } of visible(u, faults)) {
+      ctx.fillStyle = css("--critical") + "10";
+      ctx.fillRect(left, bbox.top, right - left, bbox.height);
+      drawLine(ctx, "--critical", [], [left, bbox.top], [left, bbox.top + bbox.height]);
+      label(`${from} s: ${what}`, "--critical-text", left, bbox.top);
+    }
+    const lines = visible(u, objectives).map(objective => ({ ...objective, y: u.valToPos(objective.value, "y", true) }));
+    for (const { left, right, y } of lines) drawLine(ctx, "--text", [5, 4], [left, y], [right, y]);
+    for (const { left, right, y, what } of lines) label(what, "--text", Math.max(left, right - ctx.measureText(what).width), y);
+    ctx.restore();
+  };
+
+  // Returns the top of a chart's axis. It is the same for all runs of a drill, and leaves room for a label.
+  const axisTop = (drill, index) => 1.15 * runs
+    .filter(run => run.drill === drill)
+    .map(run => run.charts[index])
+    .flatMap(chart => [chart.minTop, chart.series.map(s => s.values), (chart.objectives ?? []).map(o => o.value)].flat(2))
+    .reduce((a, b) => Math.max(a, b ?? 0));
+
+  const axis = (label, size, hasGrid) => ({
+    label, size, labelSize: 18, font: font(11), labelFont: font(11), stroke: css("--muted"),
+    grid: { show: hasGrid, stroke: css("--line"), width: 1 },
+    ticks: { show: false },
   });
 
-  const axes = unit => [
-    { stroke: css("--soft"), grid: { stroke: css("--line"), width: 1 }, values: (_, all) => all.map(v => v + " s") },
-    { stroke: css("--soft"), grid: { stroke: css("--line"), width: 1 }, size: axisSize, values: (_, all) => all.map(v => v == null ? "" : unit(v)) },
-  ];
+  // A value between two gaps has no line, so it gets a dot.
+  const isolated = values => [...values.keys()].filter(i => values[i] != null && values[i - 1] == null && values[i + 1] == null);
 
-  const draw = (at, run, series, data, unit, more) => {
-    const u = new uPlot({
-      width: at.clientWidth, height, padding: [8, right, 0, 0],
-      cursor: { sync: { key: run.drill }, drag: { x: true, y: false } },
-      scales: { x: { time: false }, y: { range: (_, low, high) => [0, Math.max(high, more.least) * 1.05] } },
-      axes: axes(unit), plugins: [faults(run)], ...more.options,
-      series: [{ label: "second" }, ...series],
-    }, [run.second, ...data], at);
-    return () => u.destroy();
+  const draw = (element, width) => {
+    const run = runs[element.dataset.run];
+    const chart = run.charts[element.dataset.chart];
+    const values = chart.series.map(s => s.values);
+    const withUnit = unit => (_, value) => value == null ? "–" : value + unit;
+    return new uPlot({
+      width, height: 210, padding: [22, 14, 0, 0],
+      cursor: { sync: { key: run.drill }, y: false },
+      scales: { x: { time: false }, y: { range: [0, axisTop(run.drill, element.dataset.chart)] } },
+      axes: [axis("Seconds since the drill began", 22, false), axis(chart.axis, 44, true)],
+      hooks: { draw: [u => annotate(u, run.faults, chart.objectives ?? [])] },
+      series: [{ label: "At", value: withUnit(" s") }, ...chart.series.map(s => ({
+        label: s.label, stroke: css(s.color), width: 1.5, value: withUnit(chart.unit),
+        points: { show: false, size: 3, fill: css(s.color), filter: () => isolated(s.values) },
+      }))],
+    }, [[...(values[0] ?? []).keys()], ...values], element);
   };
 
-  // The maximum over all runs of a drill, so that their charts share a scale.
-  const top = (run, lists) => Math.max(...runs.filter(r => r.drill === run.drill).flatMap(r => lists(r).flat()).map(v => v ?? 0));
-
-  const ttft = (at, run) => {
-    const value = (_, v) => v == null ? "-" : v + " ms";
-    return draw(at, run, [
-      { label: "p50", stroke: css("--p50"), width: 2, value },
-      { label: "p99", stroke: css("--p99"), width: 2, value },
-    ], [run.p50, run.p99], v => v >= 1000 ? v / 1000 + " s" : v + " ms", { least: Math.max(10, top(run, r => [r.p99])) });
-  };
-
-  const errors = (at, run) => {
-    const bars = uPlot.paths.bars({ size: [0.9, 20] });
-    return draw(at, run, [
-      { label: "failed", stroke: css("--bad"), fill: css("--bad"), paths: bars, points: { show: false } },
-      { label: "cut", stroke: css("--cut"), width: 2 },
-    ], [run.errors, run.cut], v => v, { least: Math.max(4, top(run, r => [r.errors, r.cut])) });
-  };
-
-  // Stacked traffic shares by region.
-  const shares = (at, run) => {
-    const stacked = [];
-    for (const share of run.shares) {
-      const below = stacked[stacked.length - 1];
-      stacked.push(share.map((v, i) => v == null ? null : v + (below ? below[i] : 0)));
-    }
-    const series = run.regions.map((name, i) => ({
-      label: name, stroke: region(i), fill: region(i) + "b0", width: 1,
-      value: (_u, _v, _s, at) => at == null || run.shares[i][at] == null ? "-" : run.shares[i][at].toFixed(0) + " %",
-    }));
-    const bands = run.regions.slice(1).map((_, i) => ({ series: [i + 2, i + 1] }));
-    return draw(at, run, series, stacked, v => v + " %", { least: 95, options: { bands } });
-  };
-
-  // Heat map with one row per region: colour deepens with load and turns red on overload.
-  const heat = (at, run) => {
-    const canvas = document.createElement("canvas"), row = 22, wide = at.clientWidth, ratio = devicePixelRatio || 1;
-    canvas.width = wide * ratio;
-    canvas.height = row * run.regions.length * ratio;
-    canvas.className = "heat";
-    canvas.style.height = row * run.regions.length + "px";
-    at.append(canvas);
-    const ctx = canvas.getContext("2d");
-    ctx.scale(ratio, ratio);
-    const cell = (wide - axisSize - right) / run.second.length;
-    run.full.forEach((list, r) => {
-      list.forEach((v, i) => {
-        if (v != null) {
-          ctx.globalAlpha = v > 1.1 ? 1 : Math.min(v, 1) * 0.85;
-          ctx.fillStyle = css(v > 1.1 ? "--bad" : "--p50");
-          ctx.fillRect(axisSize + i * cell, r * row, cell + 0.5, row - 2);
-        }
-      });
-      ctx.globalAlpha = 1;
-      ctx.fillStyle = css("--soft");
-      ctx.font = "11px system-ui, sans-serif";
-      ctx.fillText(run.regions[r], 0, r * row + row / 2 + 3, axisSize - 6);
-    });
-    return () => canvas.remove();
-  };
-
-  const kinds = { ttft, errors, shares, heat };
   let drawn = [];
-  const all = () => {
-    drawn.forEach(clear => clear());
-    drawn = [];
-    for (const at of document.querySelectorAll(".chart")) {
-      drawn.push(kinds[at.dataset.kind](at, runs[at.dataset.run]));
-    }
+  const drawAll = () => {
+    const elements = [...document.querySelectorAll(".chart")];
+    const widths = elements.map(element => element.clientWidth);
+    drawn.forEach(u => u.destroy());
+    drawn = elements.map((element, i) => draw(element, widths[i]));
   };
-  let width = 0;
+  let pageWidth = 0;
   const resized = () => {
-    if (width !== document.body.clientWidth) {
-      width = document.body.clientWidth;
-      all();
-    }
+    if (pageWidth === document.body.clientWidth) return;
+    pageWidth = document.body.clientWidth;
+    drawAll();
   };
-  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", all);
+
+  const addCopyButton = command => {
+    const button = document.createElement("button");
+    button.textContent = "Copy";
+    button.addEventListener("blur", () => { button.textContent = "Copy"; });
+    button.addEventListener("click", async () => {
+      try {
+        await navigator.clipboard.writeText(command.textContent);
+        button.textContent = "Copied";
+      } catch { // a page served over plain HTTP has no clipboard
+        getSelection().selectAllChildren(command);
+        button.textContent = "Selected";
+      }
+    });
+    command.after(button);
+  };
+
+  document.querySelectorAll(".command pre").forEach(addCopyButton);
+  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawAll);
   addEventListener("resize", resized);
   resized();
 })();
