@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/internal/sizing"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -29,6 +29,8 @@ type Drill struct {
 	// needs in order to pass. If a marked drill meets its expectations, the run fails as a reminder to
 	// remove the mark.
 	Awaits string `yaml:"awaits"`
+	// Accept names the single copies whose loss the operator accepts, so that they do not decide the verdict.
+	Accept []string `yaml:"accept"`
 	// Recorded is set in a drill that was exported from a fleet.
 	Recorded *Recorded `yaml:"recorded"`
 }

@@ -2,13 +2,28 @@ package simulations
 
 import "time"
 
-// Recorded describes the fleet that a drill was exported from. Reports show it, and simulations ignore it.
+// Recorded describes the fleet that a drill was exported from. Verdicts and reports use it, and simulations ignore it.
 type Recorded struct {
 	Fleet string `yaml:"fleet"`
 	Date  string `yaml:"date"`
 	// Assumptions say what the drill leaves out or simplifies.
 	Assumptions []string       `yaml:"assumptions"`
 	Peaks       []RecordedPeak `yaml:"peaks"`
+	Uses        []RecordedUse  `yaml:"uses"`
+	// LeftOut describes traffic that the export lacks. It makes a verdict unproven.
+	LeftOut []string `yaml:"left_out"`
+}
+
+// RecordedUse is a model, adapter, version, context size or geography that clients have used.
+type RecordedUse struct {
+	// Name is for [Drill.Accept], and What for people.
+	Name string `yaml:"name"`
+	What string `yaml:"what"`
+	// Model is the model whose pods serve it, in any of Regions.
+	Model   string   `yaml:"model"`
+	Regions []string `yaml:"regions"`
+	// Share is its own peak, as a fraction of the model's.
+	Share float64 `yaml:"share"`
 }
 
 // RecordedPeak is what was measured of one model.
@@ -23,6 +38,19 @@ type RecordedPeak struct {
 	// Guesses say why the pods may also carry less.
 	Guesses []string         `yaml:"guesses"`
 	Regions []RecordedRegion `yaml:"regions"`
+	// RateAtExport is the load that What if judged at that time.
+	RateAtExport float64 `yaml:"rate_at_export"`
+	// ContextTokens is the most cache that conversations have needed. A cache of unknown size has 0 tokens.
+	ContextTokens float64         `yaml:"context_tokens"`
+	Caches        []RecordedCache `yaml:"caches"`
+	// CachedPrompt is the mean number of a prompt's tokens that were cached.
+	CachedPrompt float64 `yaml:"cached_prompt"`
+}
+
+// RecordedCache is the size of one pod's cache in a region.
+type RecordedCache struct {
+	Region string  `yaml:"region"`
+	Tokens float64 `yaml:"tokens"`
 }
 
 // RecordedRegion is a region during a peak.

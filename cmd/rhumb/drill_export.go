@@ -27,10 +27,13 @@ func newDrillExport() *cobra.Command {
 		Long: `Print a drill in which the running fleet loses its largest region, or a pod of
 each model if it has one region. Each model has the load of its busiest minute,
 the speed and size that its pods have proven, and a bound on its latency.
-The command only reads the admin API, and warns about what it had to assume.`,
+The command only reads the admin API. It lists the busiest days with their main
+keys, and warns about what it had to assume.`,
 		Example: "  rhumb drill export --since 7d > fleet.yaml\n  rhumb drill run fleet.yaml --size --html plan.html",
 	}
 	cmd.Flags().String("since", "1h", "use the peaks from the day (UTC) of this `time` on: "+pastSyntax)
+	var without exportExclusion
+	without.flags(cmd)
 	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		if wantsJSON(cmd) {
 			return badInput{errors.New("rhumb drill export: a drill is YAML; remove --output")}
@@ -42,7 +45,7 @@ The command only reads the admin API, and warns about what it had to assume.`,
 		if since.After(time.Now()) {
 			return badInput{fmt.Errorf("--since %s is in the future; write %s", cmd.Flag("since").Value, pastSyntax)}
 		}
-		fleet, err := fetchFleetLayout(cmd.Context(), c, since)
+		fleet, err := fetchFleetWithout(cmd.Context(), c, since, without)
 		if err != nil {
 			return err
 		}
@@ -53,6 +56,9 @@ The command only reads the admin API, and warns about what it had to assume.`,
 		if err != nil {
 			return err
 		}
+		if err := printBusiestDays(cmd, fleet.BusiestDays()); err != nil {
+			return err
+		}
 		cmd.PrintErr(terminalWarnings(warnings))
 		_, err = cmd.OutOrStdout().Write(drill)
 		return err
@@ -60,8 +66,21 @@ The command only reads the admin API, and warns about what it had to assume.`,
 	return cmd
 }
 
+// fetchFleetWithout is like fetchFleetLayout, and fails unless the daemon has applied the exclusion.
+func fetchFleetWithout(ctx context.Context, c *adminclient.Client, since time.Time, without exportExclusion) (*fleetdrill.Fleet, error) {
+	query, err := without.query(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	f, err := fetchFleetLayout(ctx, c, since, query)
+	if err == nil && without.isSet() && !f.Peaks.RecordsUses {
+		return nil, errors.New("--without-key and --without-time need a director that is newer than release 0.6.0; upgrade it, or choose one with --admin")
+	}
+	return f, err
+}
+
 // fetchFleetLayout reads a fleet's regions, members, TTL and peaks.
-func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Time) (*fleetdrill.Fleet, error) {
+func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Time, peakQuery url.Values) (*fleetdrill.Fleet, error) {
 	f := &fleetdrill.Fleet{Since: since, Histories: map[string]adminapi.History{}, Requests: map[string][]usage.Request{}}
 	if err := c.Get(ctx, "/api/v1/overview", &f.Overview); err != nil || f.Overview.Standalone {
 		return f, err
@@ -71,7 +90,7 @@ func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Tim
 		return nil, err
 	}
 	f.TTL = time.Duration(plan.TTL) * time.Millisecond
-	err = c.Get(ctx, "/api/v1/peaks?since="+since.Format(time.RFC3339), &f.Peaks)
+	err = c.Get(ctx, "/api/v1/peaks?since="+since.Format(time.RFC3339)+"&"+peakQuery.Encode(), &f.Peaks)
 	if err != nil && !adminclient.HasStatus(err, http.StatusNotFound) { // release 0.5.0 lacks the route
 		return nil, err
 	}
@@ -98,7 +117,7 @@ func fetchLastHour(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fle
 		for _, r := range f.Overview.Regions {
 			g.Go(func() error {
 				var sample usage.Requests
-				query := url.Values{"region": {r.ID}, "model": {m.Model}, "limit": {strconv.Itoa(records.MaxListed)}}
+				query := url.Values{"region": {r.ID}, "model": {m.Model}, "adapters": {"true"}, "limit": {strconv.Itoa(records.MaxListed)}}
 				if err := c.Get(ctx, "/api/v1/requests?"+query.Encode(), &sample); err != nil {
 					sample.Warnings = []string{"the lengths of requests are unknown: " + describeOldDaemon(err).Error()}
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/cmd/internal/fleetsize"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
@@ -44,6 +45,7 @@ type drillRun struct {
 	target targetRun
 
 	findsSize bool
+	accept    []string
 	answer    *answer.Answer // opens the report; may be nil
 }
 
@@ -116,6 +118,7 @@ func (d *drillRun) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.json, "record", "", "write the results as JSON to this `file`")
 	f.StringVar(&d.xml, "junit", "", "write the checks as JUnit XML to this `file`")
 	f.BoolVar(&d.findsSize, "size", false, "find the pods that each region needs to survive the loss of any one region")
+	f.StringArrayVar(&d.accept, "accept", nil, "accept that this `name` from the report depends on one region, and judge the rest; may be repeated")
 	f.BoolVar(&d.isLive, "live", false, "run on local processes in real time, one drill at a time")
 	f.StringVar(&d.stage.Net, "net", d.stage.Net, "network `backend` for live runs: loopback, wan (Linux, root) or auto")
 	f.StringVar(&d.stage.Resolvers, "resolvers", d.stage.Resolvers, "resolver `type` for live clients: \"played\" for simulated resolvers, or \"unbound\"")
@@ -144,6 +147,10 @@ func (d *drillRun) complete(cmd *cobra.Command, args []string) (err error) {
 			x.Seed = d.seed
 		}
 		d.applyDataFiles(cmd, x)
+		x.Accept = append(x.Accept, d.accept...)
+		if err := fleetsize.CheckAccepted(x); err != nil && d.target.op.daemon.Address == "" { // a game day finds the fleet's copies itself
+			return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
+		}
 	}
 	if err := d.scale(); err != nil {
 		return badInput{err}

@@ -115,15 +115,20 @@ const pastSyntax = "an age like 30m or 7d, a date like 2026-12-01, or an RFC 333
 
 // pastTime returns the time that a string flag names. A date stands for the start of that day in UTC.
 func pastTime(f *pflag.Flag, now time.Time) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if t, err := time.Parse(layout, f.Value.String()); err == nil {
-			return t.UTC(), nil
-		}
-	}
-	if age, ok := userfile.ParseDuration(f.Value.String()); ok && age >= 0 {
-		return now.Add(-age).UTC(), nil
+	if t, ok := parsePast(f.Value.String(), now); ok {
+		return t, nil
 	}
 	return time.Time{}, badInput{fmt.Errorf("--%s %s: write %s", f.Name, f.Value, pastSyntax)}
+}
+
+func parsePast(text string, now time.Time) (time.Time, bool) {
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t.UTC(), true
+		}
+	}
+	age, ok := userfile.ParseDuration(text)
+	return now.Add(-age).UTC(), ok && age >= 0
 }
 
 // absolute returns a path that is valid in any working directory. It leaves an empty one as it is.

@@ -163,6 +163,10 @@ type Loss struct {
 	// help most. AddIn is absent if the model needs a region that it does not have yet.
 	AddPods int    `json:"add_pods,omitempty"`
 	AddIn   string `json:"add_in,omitempty"`
+	// Reason is the main reason for the verdict. Basis says which load it is for, and how a drill differs. Both are absent if
+	// Unavailable is set.
+	Reason string `json:"reason,omitempty"`
+	Basis  string `json:"basis,omitempty"`
 }
 
 // WhatIf is the response to GET /api/v1/whatif: the plan that would apply without one region.

@@ -29,19 +29,19 @@ type metrics struct {
 	shortfall shortfallGauge
 }
 
-// shortfallGauge exports [director.Headroom.Shortfall] by model, or the lack of throughput if that is more.
+// shortfallGauge exports each model's load for which there is no room after a loss.
 type shortfallGauge struct {
 	gauge  *prometheus.GaugeVec
 	models []regions.ModelName
 }
 
-func (s *shortfallGauge) set(t *director.Table, h *director.Headroom, byThroughput map[regions.ModelName]float64) {
+func (s *shortfallGauge) set(t *director.Table, shortfalls map[regions.ModelName]float64) {
 	if models := t.Models(); !slices.Equal(models, s.models) { // drop the series of removed models
 		s.models = models
 		s.gauge.Reset()
 	}
 	for _, m := range s.models {
-		s.gauge.WithLabelValues(string(m)).Set(max(slots(h.Shortfall(m)), byThroughput[m]))
+		s.gauge.WithLabelValues(string(m)).Set(shortfalls[m])
 	}
 }
 
@@ -69,7 +69,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	}
 	m.shortfall.gauge = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_failover_shortfall_slots",
-		Help: "Load that would not fit after the worst loss of one region, in slots. It leaves out load that only one region may serve, and is 0 while capacity is unproven.",
+		Help: "Present load for which slots, throughput or caches would be lacking after the worst loss of one region, in slots. It leaves out load that only one region may serve, and is 0 while capacity is unproven.",
 	}, []string{"model"})
 	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})

@@ -73,7 +73,11 @@ var operations = []operation{
 	{pattern: "GET /api/v1/history", id: "getHistory", summary: "Get the last hour of a model in a region", response: adminapi.History{},
 		params: []string{"region!: The region's name, or * for the sum of all", "model!: The model's name; in a sum also *"}},
 	{pattern: "GET /api/v1/peaks", id: "getPeaks", summary: "Get each model's busiest minute and its pods' measured speed", response: peaks.Report{},
-		params: []string{"since: An RFC 3339 time on the first day to include; by default all days"}},
+		params: []string{
+			"since: An RFC 3339 time on the first day to include; by default all days",
+			"without_key: Leave out this key's requests; may be repeated",
+			"without_time: Leave out the period between two RFC 3339 times, as FROM/TO; may be repeated",
+		}},
 	{pattern: "GET /api/v1/events", id: "listEvents", summary: "List recent events, newest first", response: []adminapi.Event{},
 		params: []string{"region: List only this region's events"}},
 	{pattern: "GET /api/v1/whatif", id: "getWhatIf", summary: "Plan without a region", response: adminapi.WhatIf{},
@@ -95,6 +99,7 @@ var operations = []operation{
 		params: []string{"correction: The correction in JSON, as rhumb prices set sends it"}},
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
+		"adapters: true to include the requests for the model's adapters",
 		onlyRegion, onlyModel, onlyKey, listLimit,
 	}},
 	{pattern: "GET /api/v1/activity", id: "getActivity", summary: "Get latency percentiles and errors by cause", response: usage.Activity{},

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,7 +73,14 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 	for _, model := range due {
 		book.Learn(now, model, n.latestRequests(ctx, snapshot, model))
 	}
+	if period := book.UsesDue(now, len(due) > 0); period > 0 {
+		n.readUses(ctx, period)
+	}
 	w := n.loop.state.Load()
+	book.SetNames(w.directory)
+	for _, o := range w.table.Orders.Holds {
+		book.NoteOverride(now, o.Reason)
+	}
 	figures := loadFigures{book.Loads(), map[regions.ModelName]float64{}}
 	for _, m := range w.table.Models() {
 		figures.shortfalls[m] = survival.Shortfall(w.table, &w.inputs, figures.loads, m)
@@ -79,6 +88,13 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 	n.peaks.latest.Store(&figures)
 	isPeak := book.NotePeaks(now, func(m regions.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
 	return isPeak || len(due) > 0
+}
+
+// readUses asks the agents what their clients have needed, and returns a warning for each agent that is missing.
+func (n *Node) readUses(ctx context.Context, period time.Duration) []string {
+	latest, warnings := n.usage.Uses(ctx, period)
+	n.peaks.book.LearnUses(n.opts.Now(), latest)
+	return warnings
 }
 
 // latestRequests returns every region's latest records of a model. It leaves out a region of which an agent is missing,
@@ -94,7 +110,7 @@ func (n *Node) latestRequests(ctx context.Context, s regions.Snapshot, model reg
 	var queries sync.WaitGroup
 	for i, r := range s.Regions() {
 		queries.Go(func() {
-			latest := n.usage.Requests(ctx, usage.Filter{Region: string(r.ID), Model: string(model), Limit: records.MaxListed, Minutes: 1})
+			latest := n.usage.Requests(ctx, usage.Filter{Region: string(r.ID), Model: string(model), Limit: records.MaxListed, Minutes: 1, Adapters: true})
 			if len(latest.Warnings) <= lost[r.ID] {
 				all[i] = latest.Requests
 			}
@@ -132,11 +148,40 @@ func (n *Node) savePeaks() int {
 	return len(data)
 }
 
-// adminPeaks serves ?since=TIME.
+// adminPeaks serves ?since=TIME&without_key=ID&without_time=FROM/TO.
 func (n *Node) adminPeaks(r *http.Request) (any, error) {
 	var since time.Time
 	if text := r.URL.Query().Get("since"); text != "" && since.UnmarshalText([]byte(text)) != nil {
 		return nil, admin.Invalid("since is %q; use an RFC 3339 time, like 2026-12-01T00:00:00Z", text)
 	}
-	return n.peaks.book.Report(since), nil
+	exclusion, err := parseExclusion(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	unread := n.readUses(r.Context(), time.Hour)
+	w := n.loop.state.Load()
+	n.peaks.book.SetNames(w.directory)
+	out := n.peaks.book.ReportWithout(since, exclusion)
+	out.Warnings = append(out.Warnings, unread...)
+	for _, m := range out.Models {
+		out.Uses = survival.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))
+	}
+	return out, nil
+}
+
+func parseExclusion(query url.Values) (peaks.Exclusion, error) {
+	const most = 100
+	out := peaks.Exclusion{Keys: query["without_key"]}
+	if len(out.Keys)+len(query["without_time"]) > most || slices.Contains(out.Keys, "") {
+		return out, admin.Invalid("leave out at most %d keys and times, and give each key its name", most)
+	}
+	for _, text := range query["without_time"] {
+		var p peaks.Period
+		from, to, _ := strings.Cut(text, "/")
+		if p.From.UnmarshalText([]byte(from)) != nil || p.To.UnmarshalText([]byte(to)) != nil || p.To.Before(p.From) {
+			return out, admin.Invalid("without_time is %q; use two RFC 3339 times, like 2026-12-01T09:00:00Z/2026-12-01T10:00:00Z", text)
+		}
+		out.Times = append(out.Times, p)
+	}
+	return out, nil
 }

@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -34,19 +36,26 @@ type Book struct {
 	kept     stored
 	meter    meter
 	snapshot regions.Snapshot
-	isFull   bool // a model was left out
+	names    *names.Table
+	gameDay  Period // the latest
+	isFull   bool   // a model was left out
 }
 
 type modelRecord struct {
-	Used  time.Time                  `json:"used"`
-	Shape Shape                      `json:"shape"` // of the latest requests
-	Days  []Peak                     `json:"days"`
-	Pools map[regions.ID]*poolRecord `json:"regions"`
+	Used    time.Time                  `json:"used"`
+	Shape   Shape                      `json:"shape"` // of the latest requests
+	Minutes []Peak                     `json:"days"`  // see thin
+	Pools   map[regions.ID]*poolRecord `json:"regions"`
 
 	hasUnread bool
 	read      time.Time
 	reads     int
 	readPace  pace
+	keys      []KeyLoad
+	hasKeys   bool // keys covers every region
+	mix       uses.Mix
+	places    []Place
+	located   time.Time // when places was set
 }
 
 type poolRecord struct {
@@ -84,13 +93,14 @@ func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelNam
 }
 
 // pace tells whether a model's requests may have changed.
-type pace struct{ rate, serviceTime float64 }
+type pace struct{ rate, serviceTime, batchWork float64 }
 
 func (b *Book) paceLocked(name regions.ModelName) pace {
 	p := pace{rate: b.meter.current(name)}
 	for _, r := range b.snapshot.Regions() {
 		if m := r.Model(name); m != nil {
 			p.serviceTime += float64(m.Residence)
+			p.batchWork += float64(m.LowInFlight)
 		}
 	}
 	return p
@@ -114,7 +124,8 @@ func (b *Book) makeRoomLocked(now time.Time) bool {
 func (m *modelRecord) isDue(now time.Time, p pace) bool {
 	hasMoved := func(from, to float64) bool { return math.Abs(to-from) > from/10 }
 	age := now.Sub(m.read).Abs()
-	if m.reads < firstReads || hasMoved(m.readPace.rate, p.rate) || hasMoved(m.readPace.serviceTime, p.serviceTime) {
+	was := m.readPace
+	if m.reads < firstReads || hasMoved(was.rate, p.rate) || hasMoved(was.serviceTime, p.serviceTime) || hasMoved(was.batchWork, p.batchWork) {
 		return age > readSoon-Step/2
 	}
 	return age >= readLate
@@ -136,6 +147,11 @@ func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Reque
 	} else if shape, ok := ShapeOf(latest); ok {
 		m.Shape = shape
 	}
+	m.keys = nil
+	m.hasKeys = b.coversLocked(name, latest)
+	if m.hasKeys {
+		m.keys = keysOf(now, recent, &m.Shape)
+	}
 	for _, p := range b.statedPoolsLocked(name) {
 		id := regions.ID(p.Region)
 		record := cmp.Or(m.Pools[id], new(poolRecord))
@@ -151,6 +167,17 @@ func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Reque
 	}
 }
 
+// coversLocked reports whether there are records from each region that has a tenth of a model's requests.
+func (b *Book) coversLocked(name regions.ModelName, latest []usage.Request) bool {
+	byRegion, total := b.meter.rates(name)
+	for region, rate := range byRegion {
+		if rate > total/10 && !slices.ContainsFunc(latest, func(r usage.Request) bool { return r.Region == string(region) }) {
+			return false
+		}
+	}
+	return true
+}
+
 // Runs returns how the pool's own requests among the latest ones ran. inFlight is the number on its pods now.
 func (p *Pool) Runs(latest []usage.Request, inFlight uint32) []podspeed.Run {
 	own := slices.DeleteFunc(slices.Clone(latest), func(r usage.Request) bool { return r.Region != p.Region })
@@ -159,55 +186,4 @@ func (p *Pool) Runs(latest []usage.Request, inFlight uint32) []podspeed.Run {
 		limit = 0
 	}
 	return podspeed.Runs(own, limit, min(p.Slots, float64(inFlight)/float64(p.Pods)))
-}
-
-// NotePeaks keeps the last minute of each model for which it is the day's busiest, and reports whether there is any.
-func (b *Book) NotePeaks(now time.Time, clients func(regions.ModelName) []Place) (found bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.meter.steps) < int(window/Step) {
-		return false
-	}
-	for name, m := range b.kept.Models {
-		byRegion, rate := b.meter.rates(name)
-		peak := Peak{At: now.UTC(), Rate: rate / (1 - m.Shape.Unserved), Shape: m.Shape}
-		isToday := func(p Peak) bool { return p.At.Truncate(day).Equal(now.Truncate(day)) }
-		isHigher := func(p Peak) bool { return isToday(p) && p.work() >= peak.work() }
-		if peak.work() == 0 || slices.ContainsFunc(m.Days, isHigher) {
-			continue
-		}
-		peak.Places = clients(name)
-		for _, p := range b.statedPoolsLocked(name) {
-			if served := byRegion[regions.ID(p.Region)]; served > 0 {
-				peak.Regions = append(peak.Regions, Part{p.Region, p.Pods, served})
-			}
-		}
-		m.Days = append(slices.DeleteFunc(m.Days, isToday), peak)
-		found = true
-	}
-	return found
-}
-
-// Report returns each model's highest peak from the day of since on, in UTC.
-func (b *Book) Report(since time.Time) Report {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	since = since.Truncate(day)
-	out := Report{Since: b.kept.Since, Models: []Model{}}
-	for start, seconds := range b.kept.Seconds {
-		if start >= since.Unix() {
-			out.Hours += seconds / time.Hour.Seconds()
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
-		days := slices.DeleteFunc(slices.Clone(b.kept.Models[name].Days), func(p Peak) bool { return p.At.Before(since) })
-		if len(days) > 0 {
-			peak := slices.MaxFunc(days, func(x, y Peak) int { return cmp.Compare(x.work(), y.work()) })
-			out.Models = append(out.Models, Model{string(name), peak, b.poolsLocked(name, peak.Shape, since)})
-		}
-	}
-	if b.isFull {
-		out.Warnings = append(out.Warnings, "more models are in use than the director records peaks for")
-	}
-	return out
 }

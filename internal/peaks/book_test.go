@@ -19,6 +19,7 @@ type rig struct {
 	status regions.ModelStatus
 	answer int64
 	reads  int
+	flood  int // how many of each second's requests are from the key "flood"
 }
 
 func newRig() *rig {
@@ -38,9 +39,14 @@ func (r *rig) run(d time.Duration, completed, queued int) {
 		r.status.Queued += uint32(5 * queued)
 		for _, name := range r.sample(r.status) {
 			var latest []usage.Request
-			for i := range 20 {
+			count := max(20, 4*completed)
+			for i := range count {
+				key := "users"
+				if completed > 0 && i%completed < r.flood {
+					key = "flood"
+				}
 				latest = append(latest, usage.Request{Steps: []usage.Step{{Kind: "first-output", Pod: "p", Took: took}}, Record: usage.Record{
-					Time: r.now.Add(-time.Duration(i) * time.Second / 10), Model: "m", Region: "eu", Pod: "p", Outcome: usage.Served, Took: took, Tokens: usage.Tokens{Output: r.answer},
+					Time: r.now.Add(-time.Duration(i+1) * time.Second / time.Duration(max(1, completed))), Key: key, Model: "m", Region: "eu", Pod: "p", Outcome: usage.Served, Took: took, Tokens: usage.Tokens{Output: r.answer},
 				}})
 			}
 			r.Learn(r.now, name, latest)
@@ -123,10 +129,10 @@ func TestSpaceAndReadsAreBounded(t *testing.T) {
 	}
 	for range 120 {
 		r.now = r.now.Add(day)
-		r.run(70*time.Second, 5, 0)
+		r.run(window+Step, 5, 0)
 	}
-	if data, _ := r.Encode(); len(r.kept.Models["m"].Days) != 101 || len(data) > 50_000 {
-		t.Errorf("%d days in %d bytes", len(r.kept.Models["m"].Days), len(data))
+	if data, _ := r.Encode(); len(r.kept.Models["m"].Minutes) != 101 || len(data) > 50_000 {
+		t.Errorf("%d days in %d bytes", len(r.kept.Models["m"].Minutes), len(data))
 	}
 }
 

@@ -4,13 +4,21 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+// lookback is how long a use or a peak counts for a [Load].
+const lookback = 7 * day
+
 // Load is a model's present demand and throughput.
 type Load struct {
-	Rate  float64 // requests per second
-	Pools []Pool  // by region; nil without demand
+	Rate          float64 // requests per second
+	Pools         []Pool  // by region; nil without demand
+	ContextTokens float64
+	// Uses and PeakRate cover the last seven days. The uses have their present shares.
+	Uses     []uses.Use
+	PeakRate float64
 }
 
 // Loads returns the load of every model, or nil until rates are known. An alias or adapter has that of its model.
@@ -21,12 +29,13 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 		return nil
 	}
 	out := map[regions.ModelName]Load{}
+	rows := b.kept.Uses.ByModel(b.meter.at.Add(-lookback))
 	for _, r := range b.snapshot.Regions() {
 		for i := range r.Models {
 			m := &r.Models[i]
 			owner := cmp.Or(m.AliasOf, m.Follows, m.Name)
 			if _, known := out[owner]; !known {
-				out[owner] = b.loadLocked(owner)
+				out[owner] = b.loadLocked(owner, rows[owner])
 			}
 			out[m.Name] = out[owner]
 		}
@@ -34,11 +43,15 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 	return out
 }
 
-func (b *Book) loadLocked(name regions.ModelName) Load {
+func (b *Book) loadLocked(name regions.ModelName, rows []uses.Row) Load {
 	const implausible = 1.3 // times the fitted throughput
-	shape := cmp.Or(b.kept.Models[name], new(modelRecord)).Shape
+	record := cmp.Or(b.kept.Models[name], new(modelRecord))
+	shape := record.Shape
 	served, _ := b.meter.rates(name)
-	out := Load{Rate: b.meter.current(name) / (1 - shape.Unserved)}
+	out := Load{Rate: b.meter.current(name) / (1 - shape.Unserved), ContextTokens: b.meter.contexts(name), PeakRate: record.peakRate(b.meter.at.Add(-lookback))}
+	if len(rows) > 0 {
+		out.Uses = b.fleetLocked().Of(name, rows, []uses.Minute{{Size: 1, Mix: record.mix}})
+	}
 	if out.Rate > 0 {
 		out.Pools = b.poolsLocked(name, shape, b.meter.at.Add(-window))
 	}
@@ -59,6 +72,16 @@ func (b *Book) loadLocked(name regions.ModelName) Load {
 		}
 	}
 	return out
+}
+
+func (m *modelRecord) peakRate(since time.Time) float64 {
+	highest := new(Peak)
+	for i := range m.Minutes {
+		if p := &m.Minutes[i]; p.At.After(since) && p.work() > highest.work() {
+			highest = p
+		}
+	}
+	return highest.Rate
 }
 
 // timeShareLocked returns a model's part of the time that requests spend on its pods.
@@ -85,7 +108,7 @@ func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
 			pods := m.Pods.Taking()
 			out = append(out, Pool{
 				Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(regions.Slots(pods))),
-				Unproven: !isLimit, NextBatch: isLimit && m.Slots >= 2*slots,
+				Unproven: !isLimit, NextBatch: isLimit && m.Slots >= 2*slots, CacheTokens: float64(m.CacheTokens / uint64(pods)),
 			})
 		}
 	}

@@ -34,8 +34,10 @@ type counterKey struct {
 type counter struct{ completed, open, inFlight, low float64 }
 
 type step struct {
-	seconds  float64
-	requests map[regions.ModelName]map[regions.ID]float64
+	seconds   float64
+	requests  map[regions.ModelName]map[regions.ID]float64
+	contexts  map[regions.ModelName]float64 // tokens
+	batchWork map[regions.ModelName]bool
 }
 
 // hasOwnPods reports whether a status counts requests that no other does.
@@ -44,7 +46,7 @@ func hasOwnPods(m *regions.ModelStatus) bool { return m.AliasOf == "" && m.Follo
 // sample adds a step, and returns its length.
 func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
 	passed := now.Sub(m.at)
-	next := step{passed.Seconds(), map[regions.ModelName]map[regions.ID]float64{}}
+	next := step{passed.Seconds(), map[regions.ModelName]map[regions.ID]float64{}, contextsOf(now, s), map[regions.ModelName]bool{}}
 	counters := make(map[counterKey]counter, len(m.counters))
 	for _, r := range s.Reports {
 		for i := range r.Status.Models {
@@ -61,6 +63,7 @@ func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
 					next.requests[key.model] = map[regions.ID]float64{}
 				}
 				lowShare := min(1, (c.low+old.low)/max(1, c.inFlight+old.inFlight))
+				next.batchWork[key.model] = next.batchWork[key.model] || lowShare > 0
 				next.requests[key.model][r.Status.Region] += max(0, c.completed-old.completed)*(1-lowShare) + c.open - old.open
 			}
 		}
@@ -75,6 +78,30 @@ func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
 	m.steps = append(m.steps, next)
 	m.steps = m.steps[max(0, len(m.steps)-int(window/Step)):]
 	return passed
+}
+
+func contextsOf(now time.Time, s regions.Snapshot) map[regions.ModelName]float64 {
+	out := map[regions.ModelName]float64{}
+	for _, r := range s.Regions() {
+		for i := range r.Models {
+			if m := &r.Models[i]; m.ContextTokens > 0 && hasOwnPods(m) && now.Sub(r.Heard) <= maxStatusAge {
+				out[m.Name] += float64(m.ContextTokens)
+			}
+		}
+	}
+	return out
+}
+
+// contexts returns the mean tokens that a model's conversations have needed in the last window.
+func (m *meter) contexts(model regions.ModelName) (tokens float64) {
+	for _, s := range m.steps {
+		tokens += s.contexts[model] / float64(len(m.steps))
+	}
+	return math.Round(tokens)
+}
+
+func (m *meter) hadBatchWork(model regions.ModelName) bool {
+	return slices.ContainsFunc(m.steps, func(s step) bool { return s.batchWork[model] })
 }
 
 // rates returns a model's requests per second in the last window, by region and in all.

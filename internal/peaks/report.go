@@ -1,4 +1,4 @@
-// Package peaks measures each model's load and its pods' throughput, and remembers each day's busiest minute. Verdicts on
+// Package peaks measures each model's load and its pods' throughput, and remembers the busiest minutes. Verdicts on
 // the loss of a region and exported drills rest on it. It performs no I/O and reads no clock.
 package peaks
 
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Report is the response to GET /api/v1/peaks.
@@ -14,8 +16,15 @@ type Report struct {
 	Since  time.Time `json:"since"`
 	Hours  float64   `json:"recorded_hours"`
 	Models []Model   `json:"models"`
-	// Warnings say what the director could not record.
+	// Warnings say what the director could not record, and what it was asked to leave out.
 	Warnings []string `json:"warnings,omitempty"`
+	// Excluded lists the models of which all load was left out on request.
+	Excluded []string `json:"excluded,omitempty"`
+	// Uses lists what clients have used. A director up to release 0.6.0 does not set RecordsUses, and leaves nothing out on request.
+	Uses        []uses.Use `json:"uses,omitempty"`
+	RecordsUses bool       `json:"records_uses,omitempty"`
+	// LeftOut describes traffic that may depend on one region, but is not recorded.
+	LeftOut []string `json:"left_out,omitempty"`
 }
 
 // Model is a model's highest peak, and its present pods.
@@ -23,6 +32,20 @@ type Model struct {
 	Name  string `json:"model"`
 	Peak  Peak   `json:"peak"`
 	Pools []Pool `json:"regions"`
+	// Days lists the busiest days, beginning with that of Peak.
+	Days []Day `json:"busiest_days,omitempty"`
+	// ContextTokens is the most cache that conversations have needed in any minute.
+	ContextTokens float64 `json:"context_tokens,omitempty"`
+	// UsualTail is the median of [Peak.Tail] over the minutes, scaled up to the lengths of the peak's requests.
+	UsualTail usage.Duration `json:"usual_tail_ms,omitempty"`
+	RateNow   float64        `json:"requests_per_second_now,omitempty"`
+}
+
+// Day is the busiest minute of a day.
+type Day struct {
+	At   time.Time `json:"time"`
+	Rate float64   `json:"requests_per_second"`
+	Keys []KeyLoad `json:"keys,omitempty"`
 }
 
 // Peak is a model's load in one minute, without the requests of low priority.
@@ -30,15 +53,25 @@ type Peak struct {
 	At   time.Time `json:"time"` // its end
 	Rate float64   `json:"requests_per_second"`
 	Shape
-	Regions []Part  `json:"regions,omitempty"`
-	Places  []Place `json:"places,omitempty"` // the largest only
+	Regions []Part    `json:"regions,omitempty"`
+	Places  []Place   `json:"places,omitempty"` // the largest only
+	Keys    []KeyLoad `json:"keys,omitempty"`
+	Mix     uses.Mix  `json:"mix,omitempty"`
+	// ContextTokens is the cache that conversations needed, in the regions that know their caches' size.
+	ContextTokens float64 `json:"context_tokens,omitempty"`
+}
+
+// Tail returns how long the slow responses took to begin, without their time in the gateways' queues. About one turn of
+// a conversation in a hundred misses the cache, so a minute's p99 would include such a turn only by chance.
+func (p *Peak) Tail() usage.Duration {
+	if p.ContextTokens > 0 {
+		return p.Slowest
+	}
+	return p.Unqueued
 }
 
 // work ranks peaks by their tokens.
-func (p *Peak) work() float64 {
-	const promptCost = 0.05 // of a generated token
-	return p.Rate * (p.Answer.Mean + promptCost*p.Prompt.Mean)
-}
+func (p *Peak) work() float64 { return p.Rate * uses.Work(p.Prompt.Mean, p.Answer.Mean) }
 
 // Part is a region during a peak.
 type Part struct {
@@ -70,6 +103,8 @@ type Pool struct {
 	Unproven   bool    `json:"unproven,omitempty"`
 	// Shared is set if the same pods serve another model that is in use.
 	Shared bool `json:"shared,omitempty"`
+	// CacheTokens is the mean size of a pod's cache. It is absent if that is unknown.
+	CacheTokens float64 `json:"cache_tokens,omitempty"`
 }
 
 // Fit sets the speed and throughput for requests of the given shape, and lowers Slots to where they are known.

@@ -21,6 +21,10 @@ type Shape struct {
 	P50      usage.Duration `json:"ttft_p50_ms"`
 	P99      usage.Duration `json:"ttft_p99_ms"`
 	Unqueued usage.Duration `json:"unqueued_p99_ms"`
+	// Slowest is like Unqueued, for the slowest request.
+	Slowest usage.Duration `json:"unqueued_max_ms,omitempty"`
+	// Cached is the mean number of prompt tokens that engines reported as cached.
+	Cached float64 `json:"cached,omitempty"`
 }
 
 // Lengths describes token counts, of which each is at least 1.
@@ -33,7 +37,7 @@ type Lengths struct {
 func ShapeOf(all []usage.Request) (Shape, bool) {
 	var prompts, answers []float64
 	var delays, unqueued []usage.Duration
-	var streams, unserved float64
+	var streams, unserved, cached float64
 	for i := range all {
 		if all[i].LowPriority {
 			continue
@@ -43,6 +47,7 @@ func ShapeOf(all []usage.Request) (Shape, bool) {
 		case r.Outcome == usage.Served:
 			prompts = append(prompts, float64(max(1, r.Input)))
 			answers = append(answers, float64(max(1, r.Output)))
+			cached += float64(r.Cached)
 			delays = append(delays, r.Delay())
 			if r.Streamed {
 				streams++
@@ -60,7 +65,7 @@ func ShapeOf(all []usage.Request) (Shape, bool) {
 	served := float64(len(delays))
 	return Shape{
 		Sample: len(delays), Prompt: lengthsOf(prompts), Answer: lengthsOf(answers), Streams: streams / served, Unserved: unserved / (served + unserved),
-		P50: percentile(delays, 50), P99: percentile(delays, 99), Unqueued: percentile(unqueued, 99),
+		P50: percentile(delays, 50), P99: percentile(delays, 99), Unqueued: percentile(unqueued, 99), Slowest: slices.Max(unqueued), Cached: cached / served,
 	}, true
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -21,12 +22,13 @@ type stored struct {
 	Since   time.Time                          `json:"since"`
 	Seconds map[int64]float64                  `json:"seconds"` // recorded on the day that begins at a Unix time
 	Models  map[regions.ModelName]*modelRecord `json:"models"`
+	Uses    uses.History                       `json:"uses,omitzero"`
 }
 
 // advance counts recorded time, and forgets what is too old.
 func (s *stored) advance(now time.Time, recorded time.Duration) {
 	if s.Format == 0 {
-		*s = stored{format, now.UTC(), map[int64]float64{}, map[regions.ModelName]*modelRecord{}}
+		*s = stored{format, now.UTC(), map[int64]float64{}, map[regions.ModelName]*modelRecord{}, s.Uses}
 	}
 	today := now.Truncate(day)
 	_, isBegun := s.Seconds[today.Unix()]
@@ -40,9 +42,9 @@ func (s *stored) advance(now time.Time, recorded time.Duration) {
 	}
 	maps.DeleteFunc(s.Seconds, func(start int64, _ float64) bool { return start < oldest.Unix() })
 	for name, m := range s.Models {
-		m.Days = slices.DeleteFunc(m.Days, func(p Peak) bool { return p.At.Before(oldest) })
+		m.Minutes = thin(now, slices.DeleteFunc(m.Minutes, func(p Peak) bool { return p.At.Before(oldest) }))
 		maps.DeleteFunc(m.Pools, func(_ regions.ID, p *poolRecord) bool { return p.Until.Before(oldest) })
-		if len(m.Days) == 0 && now.Sub(m.Used) > day {
+		if len(m.Minutes) == 0 && now.Sub(m.Used) > day {
 			delete(s.Models, name)
 		}
 	}

@@ -2,6 +2,7 @@
 package records
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -23,10 +24,10 @@ func IsInference(r *usage.Request) bool {
 	return r.Model != "" && !slices.Contains(asideRoutes, r.Route)
 }
 
-// Inferences returns the requests for work by one model. Only one of the two records of a request that spilled over has
+// Inferences returns the requests for work by one model and its adapters. Only one of the two records of a request that spilled over has
 // its tokens. Both get them, and one that may lack them is marked [usage.Open], so that it is not measured.
 func Inferences(all []usage.Request, model string) []usage.Request {
-	all = slices.DeleteFunc(slices.Clone(all), func(r usage.Request) bool { return r.Model != model || !IsInference(&r) })
+	all = slices.DeleteFunc(slices.Clone(all), func(r usage.Request) bool { return cmp.Or(r.Base, r.Model) != model || !IsInference(&r) })
 	spilled := map[string]usage.Tokens{}
 	hasTokens := false
 	for i := range all {

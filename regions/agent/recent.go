@@ -28,6 +28,7 @@ func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
 	}
 	route("GET /api/v1/requests", a.recentRequests)
 	route("GET /api/v1/activity", func(f usage.Filter) any { return a.gateway.Activity(f) })
+	route("GET /api/v1/uses", a.gateway.Uses)
 	route("GET /api/v1/limits", a.keyLimits)
 	route("GET /api/v1/keys", a.listKeys)
 	route("GET /api/v1/verdicts", a.podVerdicts)

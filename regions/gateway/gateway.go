@@ -26,6 +26,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
@@ -259,6 +260,7 @@ type Gateway struct {
 	background    *backgroundSet
 	paces         meter.Paces
 	recent        recent.Log
+	uses          uses.Tally
 	limitedKeys   recent.Keys
 	limitedTeams  recent.Keys
 	accounts      accounts.Ledgers

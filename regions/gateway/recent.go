@@ -12,6 +12,7 @@ func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
 	inbound.rec.Aside = inbound.route.takesNoSlot()
 	inbound.rec.LowPriority = inbound.class == regions.ClassLow
 	g.recent.Add(&inbound.rec, model, keep)
+	g.countUse(inbound, &inbound.rec.Record)
 	if inbound.allowance == nil || inbound.allowance.By.User != "" { // a user at its limit says nothing about the key's
 		return
 	}
@@ -27,7 +28,9 @@ func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
 func isSubject(id string) bool { return strings.Contains(id, ":") }
 
 // Requests returns the recent requests that f selects.
-func (g *Gateway) Requests(f usage.Filter) []usage.Request { return g.recent.Requests(f) }
+func (g *Gateway) Requests(f usage.Filter) []usage.Request {
+	return g.recent.Requests(f, g.namesUnder(g.policy.Load()).BaseOf)
+}
 
 // Activity returns the counts, latencies and errors of the last f.Minutes.
 func (g *Gateway) Activity(f usage.Filter) usage.Activity {

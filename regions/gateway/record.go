@@ -76,6 +76,7 @@ func (g *Gateway) recordProgress(inbound *requestState, p meter.Progress) {
 	t := p.Tokens
 	rec := usage.Record{ID: inbound.id, TraceID: inbound.rec.TraceID, Outcome: usage.Open, Tokens: t}
 	g.describe(inbound, &rec)
+	g.countUse(inbound, &rec)
 	if rec.Total() > 0 {
 		g.charge(inbound, &rec, 0)
 		inbound.reported = inbound.reported.Plus(t)

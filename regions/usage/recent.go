@@ -20,11 +20,14 @@ type Filter struct {
 	Limit int
 	// Minutes is the period that an [Activity] covers.
 	Minutes int
+	// Adapters adds the requests for the adapters of Model to a list of requests.
+	Adapters bool
 }
 
-// ParseFilter reads the parameters id, region, model, key, show, limit and minutes.
+// ParseFilter reads the parameters id, region, model, key, show, limit, minutes and adapters.
 func ParseFilter(v url.Values) (Filter, error) {
 	f := Filter{ID: v.Get("id"), Region: v.Get("region"), Model: v.Get("model"), Key: v.Get("key"), Show: cmp.Or(v.Get("show"), "latest")}
+	f.Adapters = v.Get("adapters") == "true"
 	if len(f.ID) > maxID || strings.ContainsFunc(f.ID, notInID) {
 		return f, fmt.Errorf("%.140q is not a request ID; copy it from the response's %s header", f.ID, IDHeader)
 	}
@@ -71,7 +74,7 @@ func (f Filter) matches(r *Request) bool {
 	switch {
 	case f.ID != "" && r.ID != f.ID && r.TraceID != f.ID,
 		f.Region != "" && r.Region != f.Region,
-		f.Model != "" && r.Model != f.Model && r.RequestedModel != f.Model,
+		f.Model != "" && r.Model != f.Model && r.RequestedModel != f.Model && r.Base != f.Model,
 		f.Key != "" && r.Key != f.Key,
 		f.Show == "errors" && r.Outcome == Served:
 		return false
@@ -100,6 +103,8 @@ type Request struct {
 	Steps    []Step `json:"steps"`
 	// LowPriority marks batch work, which waits for spare capacity.
 	LowPriority bool `json:"low_priority,omitempty"`
+	// Base is the base model of an adapter. It is set only with [Filter.Adapters].
+	Base string `json:"base,omitempty"`
 }
 
 // Step is a part of a request's duration.

@@ -54,6 +54,9 @@ func Write(f *Fleet) (drill []byte, warnings []string, err error) {
 	w := &writer{Fleet: f, warnings: slices.Concat(f.Unread, f.Peaks.Warnings)}
 	w.checkHistory()
 	w.selectLoads()
+	if len(w.loads) == 0 && len(f.Peaks.Excluded) > 0 {
+		return nil, nil, errors.New("no recorded load is left; leave out fewer keys or times, or use an earlier --since")
+	}
 	if len(w.loads) == 0 {
 		return nil, nil, errors.New("no model has a pod in rotation, so there is nothing to drill; see rhumb status pods")
 	}
@@ -197,7 +200,14 @@ func (w *writer) timeline(serving []adminapi.Region) {
 		settle = max(settle, min(time.Hour, 2*l.serviceTime()))
 	}
 	moved := 2*settle + w.TTL.Round(time.Second)
-	w.line("for: %s", moved+4*settle)
+	from := func(l *load) time.Duration {
+		if l.ContextTokens > 0 {
+			return moved + rereading
+		}
+		return moved
+	}
+	latest := slices.MaxFunc(w.loads, func(a, b *load) int { return cmp.Compare(from(a), from(b)) })
+	w.line("for: %s", from(latest)+4*settle)
 	w.line("warm: %s", settle-10*time.Second)
 	switch len(serving) {
 	case 0:
@@ -218,7 +228,7 @@ func (w *writer) timeline(serving []adminapi.Region) {
 	}
 	w.line("want:")
 	for _, l := range w.loads {
-		w.line("  - {from: %s, model: %q, ttft_p99: <%s, error_share: <=0.1%%}", moved, l.Name, l.bound())
+		w.line("  - {from: %s, model: %q, ttft_p99: <%s, error_share: <=0.1%%}", from(l), l.Name, l.bound())
 	}
 }
 

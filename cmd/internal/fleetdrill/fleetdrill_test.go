@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
@@ -55,7 +56,7 @@ func recordedFleet(rate float64) *Fleet {
 			{ID: "eu", State: "ready", Lat: 53.35, Lon: -6.26, Share: 0.2, Models: []adminapi.Model{{Name: "other", Pods: 2, Slots: 20}}},
 			{ID: "us", State: "ready", Share: 0.3},
 		}},
-		Peaks: peaks.Report{Since: noon.AddDate(0, -1, 0), Hours: 7 * 24, Models: []peaks.Model{{Name: model, Peak: peak, Pools: []peaks.Pool{pool("ap"), pool("eu"), pool("us")}}}},
+		Peaks: peaks.Report{Since: noon.AddDate(0, -1, 0), Hours: 7 * 24, RecordsUses: true, Models: []peaks.Model{{Name: model, Peak: peak, Pools: []peaks.Pool{pool("ap"), pool("eu"), pool("us")}}}},
 	}
 }
 
@@ -176,5 +177,47 @@ func TestShortAnswersKeepTheirThroughput(t *testing.T) {
 	d := write(t, f)
 	if pace, err := engine.Pace(d.World.Regions[0].Models[0], &d.Load[0]); err != nil || math.Round(pace) != 50 {
 		t.Errorf("got %g requests a second, error %v; want ten in 0.2 s", pace, err)
+	}
+}
+
+func TestOverloadDoesNotLoosenTheObjective(t *testing.T) {
+	f := recordedFleet(1)
+	m := &f.Peaks.Models[0]
+	m.UsualTail = usage.Duration(time.Second)
+	m.Peak.Unqueued = usage.Duration(3350 * time.Millisecond)
+	if got := write(t, f, "much slower than usual").Want[0].TTFTp99.Value; got != 3 {
+		t.Errorf("after a flood: %g s", got)
+	}
+	m.Peak.Unqueued = usage.Duration(1500 * time.Millisecond)
+	if got := write(t, f).Want[0].TTFTp99.Value; got != 4 {
+		t.Errorf("after a busy hour: %g s", got)
+	}
+}
+
+func TestAdapterInOneRegion(t *testing.T) {
+	f := recordedFleet(1)
+	f.Overview.Models = []adminapi.Traffic{{Model: "other"}}
+	f.Peaks.RecordsUses = false
+	if d := write(t, f, "model other is left out", "only one region has other"); len(d.Recorded.LeftOut) != 1 {
+		t.Errorf("from release 0.6.0: %+v", d.Recorded)
+	}
+	f.Peaks.RecordsUses = true
+	f.Peaks.Uses = []uses.Use{{Name: "other", What: "the adapter other", Model: model, Regions: []string{"eu"}, Share: 0.333}}
+	if got := write(t, f).Recorded.Uses; len(got) != 1 || !reflect.DeepEqual(uses.Use(got[0]), f.Peaks.Uses[0]) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestConversationsNeedCaches(t *testing.T) {
+	f := recordedFleet(1)
+	m := &f.Peaks.Models[0]
+	m.Peak.Prompt.Mean = 80_000
+	write(t, f, "size of its caches in ap, eu, us is unknown")
+	m.ContextTokens = 3e6
+	for i := range m.Pools {
+		m.Pools[i].CacheTokens = 1e6
+	}
+	if got := write(t, f, "read again once").Recorded.Peaks[0]; got.ContextTokens != 3e6 || got.Caches[1].Tokens != 1e6 {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -30,7 +30,7 @@ func (w *writer) measure(model string) peaks.Model {
 	out.Peak = busiestMinute(w.Histories[model].Points)
 	out.Peak.Shape, _ = peaks.ShapeOf(latest)
 	if out.Peak.Rate > 0 {
-		w.warn("no daily peak of %s is recorded, so its load is that of the last hour, with the lengths of its latest requests", model)
+		w.warn("no daily peak of %s is recorded, so its load is that of the last hour, with all keys and the lengths of its latest requests", model)
 	}
 	for _, r := range w.Overview.Regions {
 		for _, m := range r.Models {

@@ -9,7 +9,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
+
+// longPrompt is the mean length, in tokens, from which a model's speed depends on whether its conversations fit in its caches.
+const longPrompt = 32_000
+
+// rereading is the time within which active conversations have their next turn.
+const rereading = 2 * time.Minute
 
 // load is one model of the drill.
 type load struct {
@@ -48,7 +55,19 @@ func (l *load) pool(region string) *peaks.Pool {
 
 // bound returns the longest acceptable p99 of the time to the first token. The extra second allows for a distant region.
 func (l *load) bound() time.Duration {
-	return max(2*time.Second, 2*time.Duration(l.Peak.Unqueued)+time.Second).Round(100 * time.Millisecond)
+	if l.wasOverloaded() {
+		return boundFor(l.UsualTail)
+	}
+	return boundFor(l.Peak.Tail())
+}
+
+func boundFor(p99 usage.Duration) time.Duration {
+	return max(2*time.Second, 2*time.Duration(p99)+time.Second).Round(100 * time.Millisecond)
+}
+
+// wasOverloaded reports whether the peak itself missed the bound of a usual minute.
+func (l *load) wasOverloaded() bool {
+	return l.UsualTail > 0 && time.Duration(l.Peak.Tail()) > boundFor(l.UsualTail)
 }
 
 // serviceTime returns how long a request runs on the slowest full pod.
@@ -66,6 +85,9 @@ func (l *load) serviceTime() time.Duration {
 func (w *writer) selectLoads() {
 	var idle []*load
 	for _, name := range w.modelNames() {
+		if w.isPartOfAnother(name) || slices.Contains(w.Peaks.Excluded, name) {
+			continue
+		}
 		l := &load{Model: w.measure(name)}
 		switch {
 		case len(l.Pools) == 0:
@@ -81,10 +103,16 @@ func (w *writer) selectLoads() {
 		w.loads, idle = idle, nil
 	}
 	for _, l := range idle {
-		w.warn("model %s is left out, because it is an alias or adapter, or was idle", l.Name)
+		w.warn("model %s is left out, because it was idle, or is an adapter whose requests count for its base model", l.Name)
 	}
 	for _, l := range w.loads {
 		l.fillGaps()
+		if l.ContextTokens > 0 {
+			w.warn("each conversation of %s that moves is read again once, so the objective applies only from %s after clients have moved", l.Name, rereading)
+		}
+		if l.wasOverloaded() {
+			w.warn("%s was much slower than usual at its peak, so its objective comes from a usual minute", l.Name)
+		}
 		if l.Peak.Unserved >= 0.01 {
 			w.warn("%.0f%% of the peak's requests for %s were refused, cut or abandoned; they count as whole requests", 100*l.Peak.Unserved, l.Name)
 		}
@@ -106,11 +134,14 @@ func (f *Fleet) modelNames() (names []string) {
 func (l *load) fillGaps() {
 	l.Pools = slices.Clone(l.Pools)
 	measured := slices.IndexFunc(l.Pools, func(p peaks.Pool) bool { return p.Speed != nil })
-	var shared []string
+	var shared, unsized []string
 	for i := range l.Pools {
 		p := &l.Pools[i]
 		if p.Shared {
 			shared = append(shared, p.Region)
+		}
+		if p.CacheTokens == 0 {
+			unsized = append(unsized, p.Region)
 		}
 		if p.Speed == nil && measured >= 0 {
 			like := l.Pools[measured]
@@ -121,6 +152,9 @@ func (l *load) fillGaps() {
 	}
 	if measured < 0 {
 		l.guesses = append(l.guesses, "its pods have served too few requests, and have the default speed")
+	}
+	if len(unsized) > 0 && l.Peak.Prompt.Mean >= longPrompt {
+		l.guesses = append(l.guesses, fmt.Sprintf("its prompts are long, and the size of its caches in %s is unknown", strings.Join(unsized, ", ")))
 	}
 	if len(shared) > 0 {
 		l.guesses = append(l.guesses, fmt.Sprintf("its pods in %s also serve other models, which the drill runs on separate pods", strings.Join(shared, ", ")))

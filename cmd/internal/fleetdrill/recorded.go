@@ -12,7 +12,7 @@ var simplifications = []string{
 	"each model's busiest minute goes on for the whole drill, with random arrivals and without batch work",
 	"a pod's speed depends only on the lengths and the number of its requests, so its cache helps as much as it did",
 	"times are those at the gateways, without DNS and the network to the clients",
-	"routing policies, geographies, weights, hosted providers and autoscalers are left out",
+	"routing policies, weights, hosted providers and autoscalers are left out",
 }
 
 func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
@@ -49,14 +49,17 @@ func (w *writer) recorded() {
 	for _, l := range w.loads {
 		w.line("    - model: %q", l.Name)
 		w.peak(l)
+		w.caches(l)
 		w.doubts(l)
 	}
+	w.uses()
 }
 
 func (w *writer) peak(l *load) {
 	if l.Peak.Rate > 0 {
 		w.line("      date: %q", date(l.Peak.At))
 		w.line("      rate: %.4f", l.Peak.Rate)
+		w.line("      rate_at_export: %.4f", l.RateNow)
 	}
 	if len(l.Peak.Regions) == 0 {
 		return
@@ -66,6 +69,18 @@ func (w *writer) peak(l *load) {
 	w.line("      regions:")
 	for _, r := range l.Peak.Regions {
 		w.line("        - {name: %q, pods: %d, rate: %.4f}", r.Region, r.Pods, r.Rate)
+	}
+}
+
+func (w *writer) caches(l *load) {
+	if l.ContextTokens == 0 {
+		return
+	}
+	w.line("      context_tokens: %.0f", l.ContextTokens)
+	w.line("      cached_prompt: %.0f", l.Peak.Cached)
+	w.line("      caches:")
+	for _, p := range l.Pools {
+		w.line("        - {region: %q, tokens: %.0f}", p.Region, p.CacheTokens)
 	}
 }
 

@@ -1,18 +1,24 @@
 package fleetsize
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-const howToProve = "to find out, run this drill with --target while the fleet is busy, or fill the pods in a load test; then export again"
+const worstLoss = "the worst loss of one region"
+
+var verdicts = [...]answer.Verdict{survives.Yes: answer.Survives, survives.Unproven: answer.Unproven, survives.No: answer.Fails}
 
 func newAnswer(d *simulations.Drill, event string, now time.Time) *answer.Answer {
 	a := &answer.Answer{Verdict: answer.Survives, Event: event, Date: now, Fleet: d.Name, Method: "Simulated with the pods and the load that the drill states."}
@@ -33,23 +39,47 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 	out := newAnswer(d, answer.EventOf(d), now)
 	lost := lastingLoss(d)
 	for _, m := range all {
-		f := finding{lost: lost}
-		if slices.Equal(m.serving, []int{lost}) {
-			f = m.stranded()
-		} else if lost >= 0 && m.overload(m.present, lost) != "" {
-			f.failures = []string{m.overload(m.present, lost)}
+		f, err := s.findIn(ctx, m, runs, lost)
+		if err == nil {
+			err = s.conclude(ctx, out, m, f)
 		}
-		for _, r := range runs {
-			if missed := answer.Missed(r.Result, string(m.name)); missed != "" && r.Result.Policy == report.Rhumb && f.failures == nil {
-				f.failures = []string{missed}
-				f.isClose = m.heldInAny(runs)
-			}
-		}
-		if err := s.conclude(ctx, out, m, f); err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}
+	if lost == noRegion || d.Recorded == nil {
+		return out, nil
+	}
+	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", d.World.Regions[lost].Name))
+	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export of release 0.6.0 is about its one loss
+		failedBefore := out.Verdict == answer.Fails
+		addCopies(out, d)
+		if out.Verdict == answer.Fails && !failedBefore {
+			out.Event = worstLoss
+		}
+	}
 	return out, nil
+}
+
+// findIn returns what a drill's runs show about a model. Those do not divide the load by its uses, so it repeats them if the
+// model has several.
+func (s *Sizer) findIn(ctx context.Context, m *model, runs []report.Run, lost int) (f finding, err error) {
+	f.lost = lost
+	if slices.Equal(m.serving, []int{lost}) {
+		return f, nil
+	}
+	if lost != noRegion && len(m.uses) > 1 {
+		if runs, err = s.run(ctx, m.losing(m.present, lost), s.Options.Seeds); err != nil {
+			return f, err
+		}
+	}
+	for _, r := range runs {
+		if r.Result.Policy == report.Rhumb {
+			f.missed = cmp.Or(f.missed, answer.Missed(r.Result, string(m.name)))
+		}
+	}
+	f.isClose = f.missed != "" && m.heldInAny(runs)
+	return f, nil
 }
 
 func (m *model) heldInAny(runs []report.Run) bool {
@@ -58,11 +88,11 @@ func (m *model) heldInAny(runs []report.Run) bool {
 	})
 }
 
-// lastingLoss returns the region that a drill loses for good, if nothing else changes its pods, and otherwise -1.
+// lastingLoss returns the region that a drill loses for good, if nothing else changes its pods, and otherwise noRegion.
 func lastingLoss(d *simulations.Drill) int {
 	scales := slices.ContainsFunc(d.World.Regions, func(r simulations.Region) bool { return r.Autoscale != nil })
 	if scales || len(d.Timeline) != 1 || !isLoss(d.Timeline[0]) || d.Timeline[0].For > 0 {
-		return -1
+		return noRegion
 	}
 	return slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return r.Name == d.Timeline[0].Region })
 }
@@ -79,51 +109,99 @@ func (s *Sizer) conclude(ctx context.Context, to *answer.Answer, m *model, f fin
 	if out.Simulated.P50 == 0 {
 		to.Assumptions = append(to.Assumptions, fmt.Sprintf("the simulator's error for %s is unknown, because the drill has no peak to replay", m.name))
 	}
-	doubts := m.doubts(f, out.Recorded.P50, out.Simulated.P50)
-	switch {
-	case len(doubts) > 0:
-		out.Verdict = answer.Unproven
-		doubts = append(doubts, howToProve)
-	case len(f.failures) > 0:
-		out.Verdict = answer.Fails
-	default:
-		out.Verdict = answer.Survives
+	c := m.caseOf(m.present, f.lost)
+	if f.lost == noRegion { // the pods may change, so only the simulation counts
+		c.Rate = 0
+		c.Contexts = 0
 	}
+	m.addEvidence(c, f, out.Recorded.P50, out.Simulated.P50)
+	verdict := survives.Judge(c)
+	out.Verdict = verdicts[verdict.Outcome]
+	out.CacheFill = verdict.CacheFill
 	for _, r := range m.serving {
-		p := answer.Pods{Region: m.regionName(r), Present: m.present[r], Unproven: len(doubts)+len(m.peak.Unproven) > 0}
+		p := answer.Pods{Region: m.regionName(r), Present: m.present[r], Unproven: len(c.Guesses)+len(m.peak.Unproven) > 0}
 		if f.needed != nil {
 			p.Needed = f.needed[r]
 		}
 		out.Pods = append(out.Pods, p)
 	}
-	to.Add(out, slices.Concat(f.failures, doubts)...)
+	switch {
+	case len(c.Regions) == 0 && verdict.Outcome != survives.No:
+		out.Verdict = answer.Accepted
+		out.Reason = fmt.Sprintf("%s runs only in %s, and its loss is accepted", m.name, c.Lost[0])
+		to.Add(out)
+	case verdict.Outcome == survives.Yes:
+		out.Reason = verdict.Reasons[0]
+		to.Add(out)
+	default:
+		to.Add(out, verdict.Reasons...)
+	}
+	if verdict.Load.Outcome == survives.Unproven && len(c.Regions) > 0 {
+		to.Advice = append(to.Advice, m.howToProve(f))
+	}
+	to.Differences = append(to.Differences, m.differences(f, &verdict)...)
 	return nil
 }
 
-// doubts says why the real fleet may not behave as found. It takes the medians of the recorded and the simulated peak.
-func (m *model) doubts(f finding, recorded, simulated float64) (out []string) {
-	survivors := slices.DeleteFunc(slices.Clone(m.serving), func(r int) bool { return r == f.lost })
-	if len(survivors) == 0 {
-		return nil
-	}
-	for _, guess := range m.peak.Guesses {
-		out = append(out, fmt.Sprintf("%s: %s", m.name, guess))
+// addEvidence adds what the simulations show, and why the real fleet may differ. It takes the medians of the recorded and the
+// simulated peak.
+func (m *model) addEvidence(c *survives.Case, f finding, recorded, simulated float64) {
+	add := func(outcome survives.Outcome, reason string) {
+		c.Evidence = append(c.Evidence, survives.Finding{Outcome: outcome, Reason: reason})
 	}
 	isFarAbove := func(a, b float64) bool { return b > 0 && a > 2*b+0.5 }
-	if len(f.failures) == 0 {
-		if isFarAbove(recorded, simulated) {
-			out = append(out, fmt.Sprintf("%s was much slower at its peak than the simulator predicts", m.name))
-		}
-		return out
+	hasFailed := f.missed != "" || survives.Judge(c).IsShort
+	switch {
+	case len(c.Regions) == 0:
+		c.Guesses = nil
+	case hasFailed && isFarAbove(simulated, recorded):
+		c.Guesses = append(slices.Clip(c.Guesses), "it was much faster at its peak than the simulator predicts")
+	case !hasFailed && isFarAbove(recorded, simulated):
+		c.Guesses = append(slices.Clip(c.Guesses), "it was much slower at its peak than the simulator predicts")
 	}
-	if f.isClose {
-		out = append(out, fmt.Sprintf("%s meets its bounds in some random runs and misses them in others", m.name))
+	switch {
+	case f.missed == "":
+	case len(c.Guesses) > 0:
+		add(survives.Unproven, f.missed)
+	case slices.ContainsFunc(c.Regions, func(r survives.Region) bool { return r.Throughput.Unproven }):
+		add(survives.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, strings.Join(m.peak.Unproven, " and ")))
+	case f.isClose:
+		add(survives.Unproven, f.missed+", but other random runs meet the objective")
+	default:
+		add(survives.No, f.missed)
 	}
-	if isFarAbove(simulated, recorded) {
-		out = append(out, fmt.Sprintf("%s was much faster at its peak than the simulator predicts", m.name))
+	if f.hopeless != "" {
+		add(survives.Unproven, f.hopeless)
 	}
-	if slices.ContainsFunc(survivors, func(r int) bool { return slices.Contains(m.peak.Unproven, m.regionName(r)) }) {
-		out = append(out, fmt.Sprintf("the pods of %s in %s may be able to carry more than they have shown", m.name, strings.Join(m.peak.Unproven, ", ")))
+}
+
+// howToProve returns the step that settles an unproven verdict.
+func (m *model) howToProve(f finding) answer.Advice {
+	mean := func(l simulations.Lengths) int { return int(l.Median * math.Exp(l.Sigma*l.Sigma/2)) }
+	switch load := m.drill.Load[0]; {
+	case len(m.peak.Unproven) > 0:
+		return answer.HowToProve(string(m.name), m.peak.Unproven, mean(load.Prompt), mean(load.Answer))
+	case f.isClose:
+		return answer.Advice{Text: fmt.Sprintf("The result for %s is too close to call. Add the pods that --size asks for.", m.name)}
+	default:
+		return answer.Advice{Text: fmt.Sprintf("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.", m.name)}
+	}
+}
+
+// differences says why What if can have another verdict for the model.
+func (m *model) differences(f finding, verdict *survives.Verdict) (out []string) {
+	if m.drill.Recorded == nil {
+		return nil
+	}
+	if m.rate > 0 && len(m.drill.Recorded.Uses) > 0 {
+		out = append(out, fmt.Sprintf("This drill judges %s at %.1f requests a second. What if judges the present load, which was %.1f at the export.",
+			m.name, m.rate, m.peak.RateAtExport))
+	}
+	if f.missed != "" && !verdict.IsShort {
+		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if checks only capacity.", m.name))
+	}
+	if slices.ContainsFunc(m.uses, func(u uses.Use) bool { return slices.Contains(m.drill.Accept, u.Name) }) {
+		out = append(out, fmt.Sprintf("What if does not know that a single copy of %s is accepted.", m.name))
 	}
 	return out
 }

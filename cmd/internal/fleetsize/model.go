@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
@@ -20,6 +20,8 @@ type model struct {
 	serving []int     // the regions that have pods and are not drained
 	rate    float64   // of the loads that are not traces
 	pace    []float64 // requests per second of a full pod
+	weight  []float64 // see weighPods
+	uses    []uses.Use
 }
 
 func modelsOf(d *simulations.Drill) (all []*model, err error) {
@@ -32,6 +34,8 @@ func modelsOf(d *simulations.Drill) (all []*model, err error) {
 		if err := m.fixLoad(); err != nil {
 			return nil, fmt.Errorf("load of %s: %w", m.name, err)
 		}
+		m.uses = slices.DeleteFunc(usesOf(d), func(u uses.Use) bool { return u.Model != string(m.name) })
+		m.weighPods()
 		all = append(all, m)
 	}
 	return all, nil
@@ -95,22 +99,6 @@ func (m *model) fixLoad() (err error) {
 
 func (m *model) regionName(i int) string { return string(m.drill.World.Regions[i].Name) }
 
-// overload says why the other regions' throughput is too low after a loss, or returns "". A drill of a few minutes can
-// miss a queue that grows slowly.
-func (m *model) overload(pods []int, lost int) string {
-	var throughput float64
-	for _, r := range m.serving {
-		if r != lost {
-			throughput += float64(pods[r]) * m.pace[r]
-		}
-	}
-	if m.rate <= podspeed.Usable*throughput || len(m.drill.World.Providers) > 0 {
-		return ""
-	}
-	return fmt.Sprintf("without %s, the pods of %s can complete %.1f requests a second; a load of %.1f needs %.1f",
-		m.regionName(lost), m.name, throughput, m.rate, m.rate/podspeed.Usable)
-}
-
 // withPods returns the model's drill with other numbers of pods.
 func (m *model) withPods(pods []int) *simulations.Drill {
 	d := m.drill
@@ -121,34 +109,6 @@ func (m *model) withPods(pods []int) *simulations.Drill {
 		r.Models[0].Pods = pods[i]
 	}
 	return &d
-}
-
-func isLoss(f simulations.Fault) bool { return f.Do == simulations.LoseRegion }
-
-// losing returns the drill in which the given region is the one that is lost.
-func (m *model) losing(pods []int, lost int) *simulations.Drill {
-	d := m.withPods(pods)
-	d.Name = fmt.Sprintf("%s on %d pods, losing %s", m.name, sum(pods), m.regionName(lost))
-	d.About = ""
-	d.Timeline = slices.Clone(d.Timeline)
-	d.Timeline[slices.IndexFunc(d.Timeline, isLoss)].Region = d.World.Regions[lost].Name
-	return d
-}
-
-// spread divides pods so that the regions' throughputs are as equal as limits allow, which needs the fewest spare ones.
-func (m *model) spread(total int, limits []int) []int {
-	pods := make([]int, len(m.present))
-	for range total {
-		weakest := -1
-		for _, r := range m.serving {
-			isWeaker := weakest < 0 || float64(pods[r])*m.pace[r] < float64(pods[weakest])*m.pace[weakest]
-			if isWeaker && pods[r] < limits[r] {
-				weakest = r
-			}
-		}
-		pods[weakest]++
-	}
-	return pods
 }
 
 func sum(pods []int) (total int) {

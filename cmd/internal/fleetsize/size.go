@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
 	"github.com/rhumb-lb/rhumb/simulations/report"
@@ -53,9 +54,9 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 	if err != nil {
 		return nil, nil, err
 	}
-	out := newAnswer(d, "the worst loss of one region", now)
+	out := newAnswer(d, worstLoss, now)
 	out.Assumptions = append(out.Assumptions,
-		fmt.Sprintf("a size must pass each loss in %d random runs, with a tenth of its throughput to spare and no new pods", max(1, s.Options.Seeds)))
+		fmt.Sprintf("a size must pass each loss in %d random runs, with a tenth of its throughput and caches to spare and no new pods", max(1, s.Options.Seeds)))
 	if slices.ContainsFunc(d.Want, func(e simulations.Expectation) bool { return e.Region != "" }) {
 		out.Assumptions = append(out.Assumptions, "expectations that name a region are ignored")
 	}
@@ -70,36 +71,41 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 		}
 		runs = append(runs, f.runs...)
 	}
+	addCopies(out, d)
 	return out, runs, nil
 }
 
-// finding is what simulations show about a model.
+// finding is what simulations show about a model's present pods.
 type finding struct {
-	failures []string // of the present pods
-	lost     int      // the region whose loss they concern, or -1
-	isClose  bool     // the same loss held with another seed
-	needed   []int    // nil if unknown
+	missed  string // the expectation that a run has missed, if any
+	lost    int    // the region whose loss is the worst, or noRegion
+	isClose bool   // the same loss held with another seed
+	// needed is nil if it is unknown. hopeless then says why, if a search was made.
+	needed   []int
+	hopeless string
 	runs     []report.Run
 }
 
 func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
-	if len(m.serving) < 2 {
-		return m.stranded(), nil
+	switch len(m.serving) {
+	case 0:
+		return finding{lost: noRegion, missed: fmt.Sprintf("%s has no pods in a region that is in service", m.name)}, nil
+	case 1:
+		return finding{lost: m.serving[0]}, nil
 	}
 	present, err := s.try(ctx, m, m.present)
 	if err != nil {
 		return finding{}, err
 	}
-	f := finding{lost: present.lost, isClose: present.isClose, runs: []report.Run{present.worst}}
+	f := finding{missed: present.missed, lost: present.lost, isClose: present.isClose, runs: []report.Run{present.worst}}
 	limits := m.present
 	if present.failure != "" {
-		f.failures = []string{present.failure}
 		limits = slices.Repeat([]int{maxPods}, len(m.present))
 	}
 	least, err := s.search(ctx, m, limits, present)
 	switch {
 	case least.failure != "":
-		f.failures = append(f.failures, fmt.Sprintf("even %d pods are not enough: %s; check the drill's bounds", sum(least.pods), least.failure))
+		f.hopeless = fmt.Sprintf("even %d pods are not enough: %s; check the drill's bounds", sum(least.pods), least.failure)
 	case slices.Equal(least.pods, m.present):
 		f.needed = least.pods
 	default:
@@ -107,15 +113,6 @@ func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 		f.runs = append(f.runs, least.worst)
 	}
 	return f, err
-}
-
-// stranded returns the finding for a model that the loss of one region leaves without pods.
-func (m *model) stranded() finding {
-	if len(m.serving) == 0 {
-		return finding{lost: -1, failures: []string{fmt.Sprintf("%s has no pods in a region that is in service", m.name)}}
-	}
-	only := m.serving[0]
-	return finding{lost: only, failures: []string{fmt.Sprintf("%s runs only in %s; it needs pods in a second region", m.name, m.regionName(only))}}
 }
 
 // search returns the trial of the fewest pods that hold, or the last one if it gives up. It begins with the fewest whose
@@ -128,7 +125,7 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 	}
 	low := sort.Search(most, func(total int) bool {
 		pods := m.spread(total, limits)
-		return total >= len(m.serving) && !slices.ContainsFunc(m.serving, func(lost int) bool { return m.overload(pods, lost) != "" })
+		return total >= len(m.serving) && !slices.ContainsFunc(m.serving, func(lost int) bool { return m.shortage(pods, lost) != "" })
 	})
 	most = min(most, hopeless*max(low, sum(m.present)))
 	var best trial
@@ -162,18 +159,31 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 type trial struct {
 	pods    []int
 	failure string // empty if every run held
-	lost    int    // the region of the failure
+	missed  string // the expectation that a run has missed
+	lost    int    // the region of the failure, or else the strongest
 	isClose bool   // that loss held with another seed
 	worst   report.Run
 }
 
-// try loses the regions, the strongest first, until a run fails.
+// lossesOf returns the regions in the order in which their losses are to be tried: the worst verdict first, then the strongest.
+func (m *model) lossesOf(pods []int) []int {
+	outcomes := make([]survives.Outcome, len(pods))
+	for _, r := range m.serving {
+		outcomes[r] = survives.Judge(m.caseOf(pods, r)).Load.Outcome
+	}
+	strength := func(r int) float64 { return float64(pods[r]) * m.pace[r] }
+	return slices.SortedStableFunc(slices.Values(m.serving), func(a, b int) int {
+		return cmp.Or(cmp.Compare(outcomes[b], outcomes[a]), cmp.Compare(strength(b), strength(a)))
+	})
+}
+
+// try loses each region until a run fails.
 func (s *Sizer) try(ctx context.Context, m *model, pods []int) (trial, error) {
 	t := trial{pods: pods}
-	strength := func(r int) float64 { return float64(pods[r]) * m.pace[r] }
-	for _, t.lost = range slices.SortedStableFunc(slices.Values(m.serving), func(a, b int) int { return cmp.Compare(strength(b), strength(a)) }) {
+	losses := m.lossesOf(pods)
+	for _, t.lost = range losses {
 		seeds := s.Options.Seeds
-		if t.failure = m.overload(pods, t.lost); t.failure != "" {
+		if t.failure = m.shortage(pods, t.lost); t.failure != "" {
 			seeds = 1 // only for the report's charts
 		}
 		runs, err := s.run(ctx, m.losing(pods, t.lost), seeds)
@@ -184,6 +194,9 @@ func (s *Sizer) try(ctx context.Context, m *model, pods []int) (trial, error) {
 		if t.failure != "" {
 			break
 		}
+	}
+	if t.failure == "" {
+		t.lost = losses[0]
 	}
 	var counts []string
 	for _, r := range m.serving {
@@ -198,7 +211,8 @@ func (t *trial) note(m *model, runs []report.Run) {
 		if missed := answer.Missed(r.Result, string(m.name)); missed != "" {
 			t.worst = r
 			t.isClose = m.heldInAny(runs)
-			t.failure = cmp.Or(t.failure, fmt.Sprintf("without %s, %s", m.regionName(t.lost), missed))
+			t.missed = fmt.Sprintf("without %s, %s", m.regionName(t.lost), missed)
+			t.failure = cmp.Or(t.failure, t.missed)
 			return
 		}
 		if t.worst.Result == nil || r.Result.Totals.P99 > t.worst.Result.Totals.P99 {

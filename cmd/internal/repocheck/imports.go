@@ -9,7 +9,7 @@ import (
 // Subpackages are not included.
 var pure = []string{
 	"director", "director/acme", "director/canary", "director/credit", "director/latency", "director/market",
-	"director/internal/sizing", "director/internal/survival", "internal/peaks", "internal/podspeed",
+	"internal/sizing", "director/internal/survival", "internal/peaks", "internal/podspeed", "internal/survives", "internal/uses",
 	"director/mind", "director/node/answers", "director/policy", "director/preflight", "director/rollout",
 	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
 	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",

@@ -40,7 +40,7 @@ type rawReply struct {
 func query[T any](ctx context.Context, c *Collector, path string, f usage.Filter) (replies []reply[T], warnings []string) {
 	target := path + "?" + url.Values{
 		"id": {f.ID}, "region": {f.Region}, "model": {f.Model}, "key": {f.Key}, "show": {f.Show},
-		"limit": {strconv.Itoa(f.Limit)}, "minutes": {strconv.Itoa(f.Minutes)},
+		"limit": {strconv.Itoa(f.Limit)}, "minutes": {strconv.Itoa(f.Minutes)}, "adapters": {strconv.FormatBool(f.Adapters)},
 	}.Encode()
 	isAsked := func(id regions.ID) bool { return f.Region == "" || f.Region == string(id) }
 	shared, _, _ := c.queries.Do(target, func() (any, error) {

@@ -284,8 +284,11 @@ func (f *findings) addResilience(r *adminapi.Resilience, aliases map[string]stri
 	}
 	switch {
 	case len(names) == 1:
-		f.add(noFailover, adminapi.Info, scope{model: names[0]}, fmt.Sprintf("%s would not survive losing %s", names[0], worst.Region),
-			fmt.Sprintf("Add %s in %s.", plural(worst.AddPods, "pod"), cmp.Or(worst.AddIn, "another region")))
+		remedy := fmt.Sprintf("Add %s in %s.", plural(worst.AddPods, "pod"), cmp.Or(worst.AddIn, "another region"))
+		if worst.AddPods == 0 {
+			remedy = "That is because " + worst.Reason + "."
+		}
+		f.add(noFailover, adminapi.Info, scope{model: names[0]}, fmt.Sprintf("%s would not survive losing %s", names[0], worst.Region), remedy)
 	case len(names) > 1:
 		f.add(noFailover, adminapi.Info, scope{}, fmt.Sprintf("%d models would not survive losing a region", len(names)), "They are "+list(names)+".")
 	}

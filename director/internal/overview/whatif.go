@@ -3,7 +3,6 @@ package overview
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/survival"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -93,6 +93,9 @@ func isWorse(a, b *adminapi.Loss) bool {
 	if a.Survives != b.Survives {
 		return b.Survives
 	}
+	if a.Unproven != b.Unproven {
+		return a.Unproven == ""
+	}
 	return cmp.Or(cmp.Compare(a.AddPods, b.AddPods), cmp.Compare(b.Capacity, a.Capacity)) > 0
 }
 
@@ -116,33 +119,24 @@ func (o *outage) shifts(m regions.ModelName) []adminapi.Shift {
 func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Loss {
 	id := o.before.Regions[o.region].ID
 	out := adminapi.Loss{Region: string(id), Unavailable: isUnavailable(o.after.Services[m]) || o.strandsHost(m)}
-	var excess, lost float64
-	var busiest *adminapi.Shift // the overloaded region that takes the most additional load
-	for i := range shifts {
-		x := &shifts[i]
+	var lost float64
+	for _, x := range shifts {
 		out.Load, out.Capacity = round(out.Load+x.After), round(out.Capacity+x.Capacity)
 		if x.Region == out.Region {
 			lost = x.Before
 		}
-		if x.Overloaded {
-			excess += x.After - x.Capacity
-			if busiest == nil || x.After-x.Before > busiest.After-busiest.Before {
-				busiest = x
-			}
-		}
 	}
-	switch verdict := survival.Judge(o.after, o.in, o.loads, m); {
-	case out.Unavailable:
-		out.AddPods = o.podsFor(lost, id, m)
-	case busiest != nil && !verdict.Guessed:
-		out.AddPods, out.AddIn = o.podsFor(excess, regions.ID(busiest.Region), m), busiest.Region
-		out.AddPods = max(out.AddPods, verdict.AddPods)
-	case verdict.Excess > 0:
-		out.AddPods = verdict.AddPods
-		out.AddIn = string(verdict.AddIn)
-	case verdict.Fits && busiest == nil:
-		out.Survives = true
-	default:
+	if out.Unavailable {
+		out.AddPods = survival.PodsFor(o.in, lost, id, m)
+		return out
+	}
+	verdict := survival.Judge(o.before, o.after, o.in, o.loads, m)
+	out.Survives = verdict.Outcome == survives.Yes
+	out.Reason = verdict.Reasons[0]
+	out.Basis = survival.Basis(o.loads, m)
+	out.AddPods = verdict.Load.AddPods
+	out.AddIn = verdict.Load.AddIn
+	if verdict.Outcome == survives.Unproven {
 		out.Unproven = survival.HowToProve
 	}
 	return out
@@ -154,14 +148,4 @@ func (o *outage) strandsHost(m regions.ModelName) bool {
 		before, after := o.before.At(h.Label).Services[m], o.after.At(h.Label).Services[m]
 		return before != nil && after != nil && !isUnavailable(before) && isUnavailable(after)
 	})
-}
-
-// podsFor returns how many pods of a region's size serve the given load, and at least one.
-func (o *outage) podsFor(load float64, id regions.ID, m regions.ModelName) int {
-	for _, r := range o.in.Snapshot.Regions() {
-		if status := r.Model(m); r.ID == id && status != nil && status.Slots > 0 {
-			return max(1, int(math.Ceil(load*float64(status.Pods.Taking())/slots(status.Slots))))
-		}
-	}
-	return 1
 }

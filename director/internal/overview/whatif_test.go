@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/internal/survival"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -31,11 +32,33 @@ func guessed(in *director.Inputs) *director.Inputs {
 	return in
 }
 
+func cached(in *director.Inputs) *director.Inputs {
+	for _, r := range in.Snapshot.Reports {
+		r.Status.Models[0].CacheTokens = 1000
+	}
+	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	return in
+}
+
+func with(change func(*peaks.Load)) survival.Loads {
+	load := measured(100, false)["llama"]
+	change(&load)
+	return survival.Loads{"llama": load}
+}
+
+// version returns a load in which some regions have a version that needs 47.5 requests a second of each.
+func version(in ...string) survival.Loads {
+	return with(func(l *peaks.Load) {
+		l.Uses = []uses.Use{{Name: "llama@v2", Regions: in, Share: 0.475 * float64(len(in))}}
+	})
+}
+
 func TestVerdictsRestOnProof(t *testing.T) {
 	const (
 		survives = "survives true, unproven false, add 0, drain refused false, alert false"
 		unproven = "survives false, unproven true, add 0, drain refused false, alert false"
 		fails    = "survives false, unproven false, add 1, drain refused true, alert true"
+		stranded = "survives false, unproven false, add 0, drain refused false, alert false"
 	)
 	restricted := fleet(10)
 	restricted.Hosts = []director.Host{{Label: "west", Model: "llama", Only: []regions.ID{"eu", "us"}}}
@@ -45,14 +68,19 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		loads survival.Loads
 		want  string
 	}{
-		"enough throughput":                {fleet(30), measured(179, false), survives},
-		"free slots, but slow pods":        {fleet(30), measured(181, false), fails},
-		"unknown speed when full":          {fleet(30), measured(181, true), unproven},
-		"nothing measured yet":             {fleet(30), nil, unproven},
-		"within the proven part":           {guessed(fleet(30)), measured(179, true), survives},
-		"only within the guess":            {guessed(fleet(45)), measured(179, true), unproven},
-		"beyond the guess":                 {guessed(fleet(79)), measured(400, true), unproven},
-		"throughput that a host can't use": {restricted, measured(100, false), fails},
+		"conversations fit":                  {cached(fleet(30)), with(func(l *peaks.Load) { l.ContextTokens = 1790 }), survives},
+		"conversations do not fit":           {cached(fleet(30)), with(func(l *peaks.Load) { l.ContextTokens = 1810 }), fails},
+		"too few slots":                      {fleet(69), fastPods, fails},
+		"a version's second region is small": {fleet(30), version("eu", "us"), fails},
+		"a version's only region":            {fleet(30), version("us"), stranded},
+		"enough throughput":                  {fleet(30), measured(179, false), survives},
+		"free slots, but slow pods":          {fleet(30), measured(181, false), fails},
+		"unknown speed when full":            {fleet(30), measured(181, true), unproven},
+		"nothing measured yet":               {fleet(30), nil, unproven},
+		"within the proven part":             {guessed(fleet(30)), measured(179, true), survives},
+		"only within the guess":              {guessed(fleet(45)), measured(179, true), unproven},
+		"beyond the guess":                   {guessed(fleet(79)), measured(400, true), unproven},
+		"throughput that a host can't use":   {restricted, measured(100, false), fails},
 	} {
 		whatIf := WhatIf(c.in, c.loads, noon, "us")
 		loss := whatIf.Models[0].Loss
@@ -61,7 +89,7 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %s; want %s", name, got, c.want)
 		}
-		if all := Resilience(t.Context(), c.in, c.loads, noon).Models[0]; all.Survives != (c.want == survives) || len(all.Needs) > 0 != (c.want == fails) {
+		if all := Resilience(t.Context(), c.in, c.loads, noon).Models[0]; all.Survives != (c.want == survives) || len(all.Needs) > 0 != (c.want == fails || c.want == stranded) {
 			t.Errorf("%s: resilience %+v", name, all)
 		}
 	}

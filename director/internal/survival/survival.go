@@ -1,128 +1,154 @@
-// Package survival decides whether the regions that remain can carry a model's load. It compares requests per second
-// with what their pods have proven, because fuller pods generate more slowly. It performs no I/O.
+// Package survival describes a running fleet to [survives.Judge], for What if, the alert and the check before a drain. It
+// performs no I/O.
 package survival
 
 import (
 	"cmp"
-	"math"
+	"fmt"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/internal/sizing"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // HowToProve is the remedy for a verdict that is unproven.
-const HowToProve = "A game day (rhumb drill run --target) or a load test that fills the pods shows what they can carry."
+const HowToProve = "A load test with a key of low priority shows what the pods can carry. To get its commands, run rhumb drill export, then rhumb drill run --size."
+
+// chance is the number of requests by which the running ones may exceed the slots.
+const chance = 4
 
 // Loads holds each model's measured load. It lacks those that have not been measured yet.
 type Loads = map[regions.ModelName]peaks.Load
 
-// Verdict says whether a load fits. If neither Fits nor Excess is set, that is unproven.
-type Verdict struct {
-	Fits bool
-	// Excess is the fraction of the load for which there is certainly no room. AddPods in AddIn would make room.
-	Excess  float64
-	AddPods int
-	AddIn   regions.ID
-	// Guessed means that the slots of a remaining region are a guess, so that a plan which exceeds them proves nothing.
-	Guessed bool
-}
-
-// Judge returns the verdict for a model in the regions that t uses, without those that are lost.
-func Judge(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName, lost ...regions.ID) Verdict {
-	load, isMeasured := loads[leaderOf(in, m)]
-	least := make([]float64, len(t.Regions))
-	most := make([]float64, len(t.Regions))
-	var out Verdict
-	var smallest *peaks.Pool
-	var running, slots regions.MilliSlots
+// caseOf describes a model in the regions that t uses, without those that are lost.
+func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName, lost []string) *survives.Case {
+	m = leaderOf(t, in, m)
+	load, isMeasured := loads[m]
+	c := &survives.Case{Model: string(m), Rate: load.Rate, Contexts: load.ContextTokens, Uses: WithHosts(load.Uses, t, in, m), Lost: lost}
+	if !isMeasured {
+		c.Guesses = []string{"its load has not been measured yet"}
+	}
+	var running, room float64
+	quickest := shortestServiceTime(in, m)
 	for i, have := range t.Services[m].Supply {
 		region := &in.Snapshot.Regions()[i]
-		if have.Tier != director.Silent {
-			running += have.Lasting
-		}
-		if have.Tier != director.Fit || slices.Contains(lost, region.ID) {
+		status := region.Model(m)
+		if status == nil || have.Tier == director.Silent {
 			continue
 		}
-		proven, isLimit := peaks.ProvenSlots(region.Model(m))
-		slots += proven
-		out.Guessed = out.Guessed || !isLimit
-		most[i] = load.Rate
-		at, found := slices.BinarySearchFunc(load.Pools, string(region.ID), func(p peaks.Pool, id string) int { return cmp.Compare(p.Region, id) })
-		if !found {
-			continue
-		}
-		pool := &load.Pools[at]
-		least[i] = podspeed.Usable * pool.Throughput
-		if pool.Unproven {
-			continue
-		}
-		most[i] = least[i]
-		if smallest == nil || pool.Throughput < smallest.Throughput {
-			smallest = pool
+		running += slots(have.Lasting)
+		// A backlog is left out, and a slow region's requests need fewer slots in a quick one.
+		c.Running += slots(min(have.Lasting, status.Slots)) * quickest / max(quickest, float64(status.Residence))
+		if have.Tier == director.Fit && !slices.Contains(lost, string(region.ID)) {
+			remaining := regionOf(string(region.ID), status, load.Pools)
+			room += remaining.Slots.Known
+			c.Regions = append(c.Regions, remaining)
 		}
 	}
-	demand := demandOf(t, in, m, load.Rate, lost)
-	rounding := load.Rate / 1e6
-	if excess := demand.Unplaced(most); excess > rounding && smallest != nil {
-		out.Excess = excess / load.Rate
-		out.AddIn = regions.ID(smallest.Region)
-		out.AddPods = int(math.Ceil(excess * float64(smallest.Pods) / podspeed.Usable / smallest.Throughput))
+	c.Running -= chance
+	if len(c.Regions) == 0 {
+		c.Uses = nil // a region in hold-down still serves
+		c.Evidence = append(c.Evidence, survives.Finding{Outcome: survives.Unproven, Reason: "no healthy region would be left for " + c.Model})
 	}
-	// Rates lag by seconds, so requests that have just arrived must fit too, unless they are few enough to be chance.
-	const chance = 4
-	hasSlots := running <= slots+regions.Slots(chance)
-	out.Fits = isMeasured && hasSlots && demand.Unplaced(least) <= rounding
+	if running-chance > room && c.Running <= room { // rates lag by seconds, so requests that have just arrived must fit too
+		reason := fmt.Sprintf("%.0f requests for %s run or wait now, and the remaining pods have proven %.0f slots", running, m, room)
+		c.Evidence = append(c.Evidence, survives.Finding{Outcome: survives.Unproven, Reason: reason})
+	}
+	return c
+}
+
+func regionOf(name string, status *regions.ModelStatus, pools []peaks.Pool) survives.Region {
+	proven, isLimit := peaks.ProvenSlots(status)
+	out := survives.Region{
+		Name:        name,
+		Pods:        status.Pods.Taking(),
+		Slots:       survives.Amount{Known: slots(proven), Unproven: !isLimit},
+		Throughput:  survives.Amount{Unproven: true},
+		CacheTokens: survives.Amount{Known: float64(status.CacheTokens), Unproven: status.CacheTokens == 0},
+	}
+	if at, found := slices.BinarySearchFunc(pools, name, func(p peaks.Pool, id string) int { return cmp.Compare(p.Region, id) }); found {
+		out.Throughput = survives.Amount{Known: pools[at].Throughput, Unproven: pools[at].Unproven}
+	}
 	return out
 }
 
-// leaderOf returns the model whose pods serve m.
-func leaderOf(in *director.Inputs, m regions.ModelName) regions.ModelName {
+func slots(milli regions.MilliSlots) float64 { return float64(milli) / float64(regions.Slots(1)) }
+
+// shortestServiceTime returns that of a model's quickest region, in microseconds, and at least 1.
+func shortestServiceTime(in *director.Inputs, m regions.ModelName) float64 {
+	var shortest regions.Micros
 	for _, r := range in.Snapshot.Regions() {
-		if status := r.Model(m); status != nil && status.Follows != "" {
+		if status := r.Model(m); status != nil && status.Residence > 0 {
+			shortest = min(cmp.Or(shortest, status.Residence), status.Residence)
+		}
+	}
+	return float64(max(1, shortest))
+}
+
+// leaderOf returns the model whose pods serve m.
+func leaderOf(t *director.Table, in *director.Inputs, m regions.ModelName) regions.ModelName {
+	for _, r := range in.Snapshot.Regions() {
+		if status := r.Model(m); status != nil && status.Follows != "" && t.Services[status.Follows] != nil {
 			return status.Follows
 		}
 	}
 	return m
 }
 
-// demandOf divides a rate among the model's hosts. It leaves out what only lost regions may serve.
-func demandOf(t *director.Table, in *director.Inputs, m regions.ModelName, rate float64, lost []regions.ID) *sizing.Demand {
-	var demand sizing.Demand
-	add := func(s *director.Service, rate float64) {
-		var allowed []int
-		for i, have := range s.Supply {
-			if have.Tier != director.Absent && !slices.Contains(lost, t.Regions[i].ID) {
-				allowed = append(allowed, i)
+// WithHosts adds a model's hosts that restrict their regions, with their present shares. Gateways know only the
+// geographies of hosts, so a host is left out if they have counted requests that need the same regions.
+func WithHosts(counted []uses.Use, t *director.Table, in *director.Inputs, m regions.ModelName) []uses.Use {
+	out := slices.Clip(counted) // so that append copies it
+	for _, h := range in.Hosts {
+		own := t.At(h.Label).Services[m]
+		if own == nil || own == t.Services[m] || len(h.Only)+len(h.Geographies) == 0 {
+			continue
+		}
+		u := uses.Use{Name: string(m) + "@host-" + h.Label, What: "the host " + h.Label, Model: string(m), Share: float64(in.Demand.Hosts[h.Label]) / 1e6}
+		for i, have := range own.Supply {
+			if have.Tier != director.Absent {
+				u.Regions = append(u.Regions, string(t.Regions[i].ID))
 			}
 		}
-		demand.Add(allowed, rate)
-	}
-	rest := rate
-	for _, h := range in.Hosts {
-		if own := t.At(h.Label).Services[m]; own != nil && own != t.Services[m] {
-			part := min(rest, rate*float64(in.Demand.Hosts[h.Label])/1e6)
-			add(own, part)
-			rest -= part
+		isCounted := len(h.Only) == 0 && slices.ContainsFunc(counted, func(c uses.Use) bool { return c.Model == u.Model && slices.Equal(c.Regions, u.Regions) })
+		if isCounted || len(u.Regions) == 0 {
+			continue
+		}
+		out = append(out, u)
+		if plain := slices.IndexFunc(out, func(c uses.Use) bool { return c.Name == u.Model }); plain >= 0 {
+			out[plain].Share = max(0, out[plain].Share-u.Share)
 		}
 	}
-	add(t.Services[m], rest)
-	return &demand
+	return out
 }
 
-// Shortfall returns the load of a model for which there is certainly no throughput after the worst loss of one region.
-func Shortfall(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (slots float64) {
-	load := loads[m]
-	for _, lost := range load.Pools {
-		v := Judge(t, in, loads, m, regions.ID(lost.Region))
-		for _, p := range load.Pools {
-			if p.Region == string(v.AddIn) {
-				slots = max(slots, v.Excess*load.Rate/p.Throughput*p.Slots*float64(p.Pods))
-			}
+// Shortfall returns the load of a model, in slots, for which there is certainly no room after the worst loss of one region.
+func Shortfall(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (most float64) {
+	all := caseOf(t, in, loads, m, nil)
+	if all.Rate <= 0 && all.Running <= 0 && all.Contexts <= 0 {
+		return 0
+	}
+	for i, lost := range all.Regions {
+		c := *all
+		c.Lost = []string{lost.Name}
+		c.Regions = slices.Delete(slices.Clone(all.Regions), i, i+1)
+		worst := survives.Judge(&c).Load
+		if at := slices.IndexFunc(c.Regions, func(r survives.Region) bool { return r.Name == worst.AddIn }); at >= 0 {
+			strength, _ := c.Strength(&c.Regions[at])
+			most = max(most, worst.Excess/strength*c.Regions[at].Slots.Known)
 		}
 	}
-	return slots
+	return most
+}
+
+// Basis says what a verdict on the running fleet rests on, and how that of a drill can differ.
+func Basis(loads Loads, m regions.ModelName) string {
+	peak := "the recorded peak"
+	if rate := loads[m].PeakRate; rate > 0 {
+		peak = fmt.Sprintf("the recorded peak (%.1f in the last 7 days)", rate)
+	}
+	return fmt.Sprintf("This verdict is for the present load of %.1f requests a second. A drill judges %s, and also simulates latency.", loads[m].Rate, peak)
 }

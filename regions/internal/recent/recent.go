@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -83,8 +84,8 @@ func (m *minute) keepIfSlow(serial uint64, a *meter.Account) {
 	}
 }
 
-// Requests returns the kept requests that f selects.
-func (l *Log) Requests(f usage.Filter) []usage.Request {
+// Requests returns the kept requests that f selects. It calls baseOf only if f includes adapters.
+func (l *Log) Requests(f usage.Filter, baseOf func(regions.ModelName) regions.ModelName) []usage.Request {
 	lists := []*[]entry{&l.latest.entries, &l.troubled.entries, &l.rejected.entries}
 	for i := range l.minutes {
 		lists = append(lists, &l.minutes[i].slowest)
@@ -98,7 +99,11 @@ func (l *Log) Requests(f usage.Filter) []usage.Request {
 			}
 			if !seen[e.serial] {
 				seen[e.serial] = true
-				found = append(found, e.request())
+				r := e.request()
+				if f.Adapters {
+					r.Base = string(baseOf(regions.ModelName(r.Model)))
+				}
+				found = append(found, r)
 			}
 			if len(found) >= 2*f.Limit {
 				found = f.Select(found)

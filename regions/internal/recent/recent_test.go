@@ -52,14 +52,14 @@ func TestSlowAndFailedRequestsOutlastAFlood(t *testing.T) {
 		l.Add(unserved(fmt.Sprint("invalid", i), usage.Failed, "pod-error", 400), "m", true)
 	}
 	for query, want := range map[string]int{"id=ordinary": 0, "id=slow": 1, "id=failed": 1, "id=served4095": 1, "id=slow&model=alias": 1, "id=slow&key=k": 0, "limit=500": 500} {
-		if got := l.Requests(filter(t, query)); len(got) != want {
+		if got := l.Requests(filter(t, query), nil); len(got) != want {
 			t.Errorf("%s: got %d requests, want %d", query, len(got), want)
 		}
 	}
-	if got := l.Requests(filter(t, "show=slowest&limit=2")); got[0].ID != "slow" || got[0].Model != "m" || got[0].RequestedModel != "alias" {
+	if got := l.Requests(filter(t, "show=slowest&limit=2"), nil); got[0].ID != "slow" || got[0].Model != "m" || got[0].RequestedModel != "alias" {
 		t.Errorf("the slowest is %+v", got[0])
 	}
-	if got := l.Requests(filter(t, "show=errors&limit=500")); slices.ContainsFunc(got, func(r usage.Request) bool { return r.Outcome == usage.Served }) {
+	if got := l.Requests(filter(t, "show=errors&limit=500"), nil); slices.ContainsFunc(got, func(r usage.Request) bool { return r.Outcome == usage.Served }) {
 		t.Error("a served request is listed as an error")
 	}
 }
@@ -225,7 +225,7 @@ func TestReadingWhileAdding(t *testing.T) {
 	defer writer.Wait()
 	for range 5 {
 		l.Activity(filter(t, ""), "eu", noon)
-		for _, r := range l.Requests(filter(t, "")) {
+		for _, r := range l.Requests(filter(t, ""), nil) {
 			if r.ID != fmt.Sprint(int64(r.TTFT)) {
 				t.Fatalf("request %s has the TTFT of request %d", r.ID, r.TTFT)
 			}

@@ -63,17 +63,19 @@ function Verdict({ result }: { result: ModelWhatIf }) {
     const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${loss.region}` : model;
     return <Notice tone="critical"><strong>No region would be left for {stranded}.</strong> {remedy(loss)}.</Notice>;
   }
-  const failure = overloaded.length > 0 ? `${list(overloaded)} would be overloaded.` : `The other regions' pods are too slow to carry ${model}.`;
+  const failure = overloaded.length > 0 ? `${list(overloaded)} would be overloaded.` : `The other regions cannot carry ${model}.`;
   const proven = loss.survives ? { tone: "good", title: `The other regions can carry ${model}.` } as const : { tone: "critical", title: failure } as const;
   const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that the other regions can carry ${model}.` } as const : proven;
   return (
     <Notice tone={tone}>
       <strong>{title}</strong>
+      {!loss.survives && loss.reason && ` Reason: ${loss.reason}.`}
       {destinations.length > 0 && ` The clients of ${loss.region} would go to ${list(destinations)}.`}
       {indirect.length > 0 && ` Other clients would move to ${list(indirect)}.`}
       {` The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`}
-      {loss.unproven && ` Their number, or their speed when full, is a guess. ${loss.unproven}`}
-      {tone === "critical" && ` ${remedy(loss)}.`}
+      {loss.unproven && ` ${loss.unproven}`}
+      {remedy(loss) && ` ${remedy(loss)}.`}
+      {loss.basis && ` ${loss.basis}`}
     </Notice>
   );
 }

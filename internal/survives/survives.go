@@ -1,0 +1,146 @@
+// Package survives decides whether the regions that remain after a loss can carry a model's load. [Judge] gives the verdict
+// of What if, the alert, the check before a drain, and drills. It performs no I/O.
+package survives
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/uses"
+)
+
+// Outcome is a verdict in a word. A greater one is worse.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Yes Outcome = iota
+	Unproven
+	No
+)
+
+// Case is one model after a loss.
+type Case struct {
+	Model string
+	// Rate is in requests per second. Running is the slots in use, and Contexts the tokens that conversations keep in caches.
+	// Each is 0 if unknown.
+	Rate, Running, Contexts float64
+	// Uses divide the load by the regions that can serve it. Accepted names those that may be lost with their region.
+	Uses     []uses.Use
+	Accepted []string
+	// Regions are those that remain, and Lost the others that were in service.
+	Regions []Region
+	Lost    []string
+	// Guesses say why the regions' throughput may be wrong in either direction.
+	Guesses []string
+	// Evidence is what the caller has found by planning or simulating the loss.
+	Evidence []Finding
+}
+
+// Region describes all of a model's pods in one region.
+type Region struct {
+	Name                           string
+	Pods                           int
+	Throughput, Slots, CacheTokens Amount
+}
+
+// Amount is what a region is known to have. Unproven means that it may have more.
+type Amount struct {
+	Known    float64
+	Unproven bool
+}
+
+// Finding is one reason for a verdict.
+type Finding struct {
+	Outcome Outcome
+	Reason  string
+	// Excess is the fraction of the load for which there is certainly no room. AddPods in AddIn would make room.
+	Excess  float64
+	AddPods int
+	AddIn   string
+}
+
+// Verdict says whether a model survives.
+type Verdict struct {
+	Outcome Outcome
+	// Reasons has the weightiest first, and is never empty.
+	Reasons []string
+	// Stranded lists the uses that no region could serve any more, and that are not accepted.
+	Stranded []uses.Use
+	// Load is the worst finding about the load that still has a region.
+	Load Finding
+	// IsShort means that the regions have not shown enough of some resource.
+	IsShort bool
+	// CacheFill is the share of the remaining caches that conversations need, or 0 if that is unknown.
+	CacheFill float64
+}
+
+// Judge returns the verdict.
+func Judge(c *Case) Verdict {
+	var out Verdict
+	for _, u := range c.Uses {
+		if c.strands(&u) && !slices.Contains(c.Accepted, u.Name) {
+			out.Outcome = No
+			out.Stranded = append(out.Stranded, u)
+			out.Reasons = append(out.Reasons, OnlyIn(&u))
+		}
+	}
+	parts := c.Parts()
+	var findings []Finding
+	for _, r := range c.resources() {
+		if f := r.judge(c, parts); f.Outcome != Yes {
+			out.IsShort = true
+			findings = append(findings, f)
+		}
+	}
+	findings = append(findings, c.Evidence...)
+	for _, guess := range c.Guesses {
+		findings = append(findings, Finding{Outcome: Unproven, Reason: c.Model + ": " + guess})
+	}
+	slices.SortStableFunc(findings, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(b.Outcome, a.Outcome), cmp.Compare(b.AddPods, a.AddPods))
+	})
+	if len(findings) > 0 {
+		out.Load = findings[0]
+	}
+	out.Outcome = max(out.Outcome, out.Load.Outcome)
+	for _, f := range findings {
+		out.Reasons = append(out.Reasons, f.Reason)
+	}
+	if len(out.Reasons) == 0 {
+		out.Reasons = []string{c.describeRoom(parts)}
+	}
+	if caches := c.total(cacheTokensOf); caches.Known > 0 && !caches.Unproven {
+		out.CacheFill = c.Contexts * shareOf(parts) / caches.Known
+	}
+	return out
+}
+
+// OnlyIn says that a use depends on its regions.
+func OnlyIn(u *uses.Use) string {
+	return fmt.Sprintf("%s runs only in %s, and needs pods in another region", u.What, strings.Join(u.Regions, " and "))
+}
+
+// strands reports whether the loss takes a use's last region.
+func (c *Case) strands(u *uses.Use) bool {
+	wasServed := slices.ContainsFunc(c.Lost, func(region string) bool { return slices.Contains(u.Regions, region) })
+	return wasServed && len(c.indices(u)) == 0
+}
+
+// without begins a sentence about the loss.
+func (c *Case) without() string {
+	if len(c.Lost) == 0 {
+		return ""
+	}
+	return "without " + strings.Join(c.Lost, " and ") + ", "
+}
+
+func (c *Case) describeRoom(parts []Part) string {
+	throughput := c.total(throughputOf).Known
+	if c.Rate == 0 || throughput == 0 {
+		return c.without() + "the pods of " + c.Model + " have room for the load"
+	}
+	return fmt.Sprintf("%sthe pods of %s can complete %.1f requests a second, and the load is %.1f", c.without(), c.Model, throughput, c.Rate*shareOf(parts))
+}
