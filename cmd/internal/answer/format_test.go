@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
@@ -32,7 +34,7 @@ func example(name string) *Answer {
 	a.Add(Model{Name: "lone", Verdict: Accepted})
 	a.Add(Model{Name: "code", Verdict: Unproven, Pods: []Pods{{"us", 1, 2, true}}}, "code was never full", "a shared doubt")
 	a.Add(Model{Name: name, Verdict: Fails, CacheFill: 1.3, Pods: []Pods{{"eu", 4, 3, false}, {"us", 2, 4, false}, {"ap", 1, 2, false}}},
-		"without eu, "+name+" is too slow", "a shared doubt", "only eu serves the adapter legal of "+name)
+		"without eu, "+name+" is too slow", "a shared doubt", survives.OnlyIn(&uses.Use{What: a.SingleCopies[1].What, Regions: []string{"eu"}}))
 	return a
 }
 

@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 )
 
 // view is an answer in the order and the words that both formats show.
@@ -94,7 +97,7 @@ func notices(copies []SingleCopy) (out []notice) {
 			}
 		}
 		for _, region := range slices.Sorted(maps.Keys(byRegion)) {
-			n := notice{looks[Fails], "Single copy", onlyServes(region, strings.Join(byRegion[region], ", "))}
+			n := notice{looks[Fails], "Single copy", "only " + region + " serves " + strings.Join(byRegion[region], ", ")}
 			if accepted {
 				n.Look, n.Label = looks[Accepted], "Accepted single copy"
 			}
@@ -104,13 +107,11 @@ func notices(copies []SingleCopy) (out []notice) {
 	return out
 }
 
-func onlyServes(region, what string) string { return "only " + region + " serves " + what }
-
 // furtherReasons returns the reasons that no notice or row gives, each once.
 func (a *Answer) furtherReasons() (rest []string) {
 	shown := map[string]bool{}
 	for _, c := range a.SingleCopies {
-		shown[onlyServes(c.Region, c.What)] = true
+		shown[survives.OnlyIn(&uses.Use{What: c.What, Regions: []string{c.Region}})] = true
 	}
 	for _, m := range a.Models {
 		shown[m.Reason] = true
