@@ -142,7 +142,7 @@ groups:
           do: "Run rhumb status pods to see each pod's reason."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbpodsdown
       - alert: RhumbNoFailoverCapacity
-        # The threshold ignores the trace that a short burst leaves in the directors' moving average.
+        # The threshold ignores a shortfall of a fraction of one request.
         expr: max by (model) (rhumb_director_failover_shortfall_slots) > 0.5
         for: 30m
         labels: {severity: ticket}

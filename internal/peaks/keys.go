@@ -21,6 +21,7 @@ type KeyLoad struct {
 	Rate   float64 `json:"requests_per_second"`
 	Prompt Lengths `json:"prompt"`
 	Answer Lengths `json:"answer"`
+	Cached float64 `json:"cached,omitempty"` // mean tokens of Prompt
 }
 
 // Work returns the key's load in generated tokens a second.
@@ -36,6 +37,7 @@ func keysOf(now time.Time, recent []usage.Request, usual *Shape) []KeyLoad {
 		seconds[r.Region] = max(seconds[r.Region], now.Sub(r.Time).Seconds(), time.Millisecond.Seconds())
 	}
 	rates := map[string]float64{}
+	cached := map[string]float64{}
 	prompts := map[string][]float64{}
 	answers := map[string][]float64{}
 	for i := range recent {
@@ -45,15 +47,17 @@ func keysOf(now time.Time, recent []usage.Request, usual *Shape) []KeyLoad {
 		}
 		rates[r.Key] += 1 / seconds[r.Region]
 		if r.Outcome == usage.Served {
+			cached[r.Key] += float64(r.Cached)
 			prompts[r.Key] = append(prompts[r.Key], float64(max(1, r.Input)))
 			answers[r.Key] = append(answers[r.Key], float64(max(1, r.Output)))
 		}
 	}
 	var named, rest []KeyLoad
 	for _, key := range slices.Sorted(maps.Keys(rates)) {
-		k := KeyLoad{key, rates[key], usual.Prompt, usual.Answer}
+		k := KeyLoad{key, rates[key], usual.Prompt, usual.Answer, usual.Cached}
 		if len(prompts[key]) > 0 {
 			k.Prompt = lengthsOf(prompts[key])
+			k.Cached = cached[key] / float64(len(prompts[key]))
 			k.Answer = lengthsOf(answers[key])
 		}
 		if key == "" {
@@ -90,6 +94,7 @@ func sumOf(keys []KeyLoad) (sum KeyLoad) {
 	}
 	if sum.Rate > 0 {
 		sum.Prompt = mix(func(k *KeyLoad) Lengths { return k.Prompt })
+		sum.Cached = mix(func(k *KeyLoad) Lengths { return Lengths{Mean: k.Cached} }).Mean
 		sum.Answer = mix(func(k *KeyLoad) Lengths { return k.Answer })
 	}
 	return sum
@@ -118,8 +123,10 @@ func (p Peak) without(keys []string) Peak {
 	p.Rate = min(p.Rate, rest.Rate)
 	p.Prompt = rest.Prompt
 	p.Answer = rest.Answer
+	p.Cached = rest.Cached
 	p.Keys = others
 	p.Unserved = 0
+	p.isReduced = true
 	p.Regions = nil // the latencies are those of the whole load, so the rest cannot be replayed
 	return p
 }

@@ -36,7 +36,7 @@ type Model struct {
 	Days []Day `json:"busiest_days,omitempty"`
 	// ContextTokens is the most cache that conversations have needed in any minute.
 	ContextTokens float64 `json:"context_tokens,omitempty"`
-	// UsualTail is the median of [Peak.Tail] over the minutes, scaled up to the lengths of the peak's requests.
+	// UsualTail is the [Peak.Tail] of a usual minute, scaled up to the lengths of the peak's requests.
 	UsualTail usage.Duration `json:"usual_tail_ms,omitempty"`
 	RateNow   float64        `json:"requests_per_second_now,omitempty"`
 }
@@ -59,6 +59,8 @@ type Peak struct {
 	Mix     uses.Mix  `json:"mix,omitempty"`
 	// ContextTokens is the cache that conversations needed, in the regions that know their caches' size.
 	ContextTokens float64 `json:"context_tokens,omitempty"`
+
+	isReduced bool // a key was left out
 }
 
 // Tail returns how long the slow responses took to begin, without their time in the gateways' queues. About one turn of

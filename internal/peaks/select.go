@@ -119,13 +119,21 @@ func modelOf(name regions.ModelName, minutes []Peak) Model {
 		if !isListed && len(m.Days) < listedDays {
 			m.Days = append(m.Days, Day{p.At, p.Rate, p.Keys})
 		}
-		if len(p.Regions) > 0 { // no key was left out of it
+		if !p.isReduced {
 			longer := max(1, m.Peak.Prompt.Mean/max(1, p.Prompt.Mean), (1-m.Peak.Streams)*m.Peak.Answer.Mean/max(1, p.Answer.Mean))
 			latencies = append(latencies, usage.Duration(longer*float64(p.Tail())))
 		}
 	}
-	if len(latencies) > 0 {
-		m.UsualTail = percentile(latencies, 50)
+	if len(latencies) == 0 {
+		return m
+	}
+	m.UsualTail = percentile(latencies, 50)
+	if m.ContextTokens > 0 { // only about every second minute has a turn that misses the cache
+		m.UsualTail = percentile(latencies, 75)
+	}
+	if m.Peak.isReduced { // the load that was left out has slowed the rest
+		m.Peak.Unqueued = min(m.Peak.Unqueued, m.UsualTail)
+		m.Peak.Slowest = min(m.Peak.Slowest, m.UsualTail)
 	}
 	return m
 }

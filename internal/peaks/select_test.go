@@ -6,6 +6,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/uses"
 )
 
 // flooded has 2 requests a second from noon, 3 from 13:00, and 14 from 14:10 to 14:13, of which 12 are a flood.
@@ -123,5 +127,18 @@ func TestBusyWeeksTakeBoundedSpace(t *testing.T) {
 	}
 	if kept := len(r.kept.Models["m"].Minutes); kept < 8*24 || kept > 11*24 {
 		t.Errorf("%d minutes are kept, want one for each hour of eight to ten days", kept)
+	}
+}
+
+func TestUsesOfAnEarlierReleaseAreUnknown(t *testing.T) {
+	r := newRig()
+	r.run(2*time.Minute, 5, 0)
+	r.SetNames(names.Of("eu", listing.Model{Name: "legal", Base: "m"}, listing.Model{Name: "m"}))
+	r.LearnUses(r.now, uses.List{Rows: []uses.Row{{Need: uses.Need{Model: "m"}, Last: r.now}}})
+	if got := r.Report(noon); len(got.Uses) != 1 || !strings.Contains(fmt.Sprint(got.LeftOut), "the regions differ for legal,") {
+		t.Errorf("since before the upgrade: %+v", got)
+	}
+	if got := r.Report(r.now).LeftOut; got != nil {
+		t.Errorf("since the upgrade: %q", got)
 	}
 }

@@ -50,6 +50,9 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 	if lost == noRegion || d.Recorded == nil {
 		return out, nil
 	}
+	if out.Verdict == answer.Fails {
+		out.Advice = append(out.Advice, answer.Advice{Text: "Run this drill with --size to find the pods that each region needs."})
+	}
 	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", d.World.Regions[lost].Name))
 	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export of release 0.6.0 is about its one loss
 		failedBefore := out.Verdict == answer.Fails

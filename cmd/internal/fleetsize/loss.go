@@ -62,7 +62,11 @@ func isLoss(f simulations.Fault) bool { return f.Do == simulations.LoseRegion }
 // losing returns the drill in which the given region is the one that is lost.
 func (m *model) losing(pods []int, lost int) *simulations.Drill {
 	d := m.withPods(pods)
-	d.Name = fmt.Sprintf("%s on %d pods, losing %s", m.name, sum(pods), m.regionName(lost))
+	which := "needed"
+	if slices.Equal(pods, m.present) {
+		which = "present"
+	}
+	d.Name = fmt.Sprintf("%s on the %s pods, losing %s", m.name, which, m.regionName(lost))
 	d.About = ""
 	d.Timeline = slices.Clone(d.Timeline)
 	d.Timeline[slices.IndexFunc(d.Timeline, isLoss)].Region = d.World.Regions[lost].Name
