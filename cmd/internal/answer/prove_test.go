@@ -2,81 +2,99 @@ package answer
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 )
 
-// recordingTools replace the programs with which the load test reaches a fleet. It sends two requests to each region.
-var recordingTools = map[string]string{
-	"awk":  `seq 2`,
-	"curl": `cat > $$.body; printf '%s\n' "$*" >> curl.log`,
-	"rhumb": `echo "$*" >> rhumb.log
+const recordingRhumb = `#!/bin/sh
+echo "$*" >> rhumb.log
 case $2 in
-create) test -z "$REFUSE_KEY" && echo secret ;;
--o) echo '[{"id":"eu","addresses":[{"endpoint":"https://eu.test"}]},{"id":"u $s","addresses":[{"endpoint":"https://us.test"}]},{"id":"local"}]' ;;
-esac`,
+create) test -n "$TOKEN" && echo "$TOKEN" ;;
+-o) echo "$STATUS" ;;
+esac
+`
+
+// loadTarget is a fleet for the load test. It serves two requests on each path, and then ends the client with an error.
+type loadTarget struct {
+	url    string
+	mu     sync.Mutex
+	bodies map[string][]string // by path
 }
 
-// runLoadTest runs the commands in a new working directory, and returns their output.
-func runLoadTest(t *testing.T, a Advice) (string, error) {
+func newLoadTarget(t *testing.T) *loadTarget {
 	t.Helper()
-	for _, tool := range []string{"sh", "jq", "timeout", "xargs"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip(err)
 	}
+	target := &loadTarget{bodies: map[string][]string{}}
+	server := httptest.NewServer(target)
+	t.Cleanup(server.Close)
+	target.url = server.URL
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	for name, script := range recordingTools {
-		if err := os.WriteFile(name, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+	t.Setenv("no_proxy", "*")
+	t.Setenv("TOKEN", "secret")
+	t.Setenv("LOAD_CLIENTS", "1")
+	const status = `[{"id":"eu","addresses":[{"endpoint":"%s/eu"}]},{"id":"u $s","addresses":[{"endpoint":"%[1]s/us"}]},{"id":"local"}]`
+	t.Setenv("STATUS", fmt.Sprintf(status, server.URL))
+	if err := os.WriteFile("rhumb", []byte(recordingRhumb), 0o700); err != nil {
+		t.Fatal(err)
 	}
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", strings.Join(a.Commands, "\n")).CombinedOutput()
-	return string(out), err
+	return target
 }
 
-// recordedFiles returns the contents of the files that match a pattern, of which there must be so many.
-func recordedFiles(t *testing.T, pattern string, want int) (contents []string) {
+func (l *loadTarget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.Header.Get("Authorization") != "Bearer secret" || len(l.bodies[r.URL.Path]) == 2 {
+		w.WriteHeader(http.StatusUnauthorized)
+		return
+	}
+	l.bodies[r.URL.Path] = append(l.bodies[r.URL.Path], string(body))
+}
+
+func (l *loadTarget) served(t *testing.T, path string) []string {
 	t.Helper()
-	files, _ := filepath.Glob(pattern)
-	if len(files) != want {
-		t.Fatalf("%d files match %s, want %d", len(files), pattern, want)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.bodies[path]) != 2 {
+		t.Fatalf("%s got %d requests, want 2", path, len(l.bodies[path]))
 	}
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		contents = append(contents, string(data))
-	}
-	return contents
+	return l.bodies[path]
+}
+
+// runLoadTest runs the script. It returns its output, and the arguments of each rhumb command.
+func runLoadTest(t *testing.T, a Advice) (output, commands string, err error) {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", strings.Join(a.Commands, "\n")).CombinedOutput()
+	log, _ := os.ReadFile("rhumb.log")
+	return string(out), string(log), err
 }
 
 func TestLoadTestSendsDistinctChatsWithALowKey(t *testing.T) {
-	const model = `it's "NONCE" $(false) \(1) {} %s`
-	const prompt = 100_000 // too long for an argument
-	if out, err := runLoadTest(t, HowToProve(model, []string{"eu", "u $s"}, prompt, 50)); err != nil {
+	const model = `-it's "a" $(false) \n {} %s`
+	target := newLoadTarget(t)
+	out, commands, err := runLoadTest(t, HowToProveCached(model, []string{"eu", "u $s"}, 10, 7, 50, 1))
+	if err != nil || !strings.Contains(out, "2 eu: served") || strings.Contains(out, "secret") {
 		t.Fatal(err, out)
 	}
-	order := regexp.MustCompile(`^keys create (\S+) --priority low --expires \d+s\n(?:status.*\n)+keys revoke (\S+)\ndrill export`)
-	commands := recordedFiles(t, "rhumb.log", 1)[0]
+	order := regexp.MustCompile(`^keys create (\S+) --priority low --expires \d+s\nstatus.*\ndrill export.*\nkeys revoke (\S+)\n$`)
 	if ids := order.FindStringSubmatch(commands); ids == nil || ids[1] != ids[2] {
 		t.Errorf("the commands were:\n%s", commands)
 	}
-	requests := recordedFiles(t, "curl.log", 1)[0]
-	for part, want := range map[string]int{"Bearer secret": 4, " https://eu.test/v1/chat/completions": 2, " https://us.test/v1/chat/completions": 2} {
-		if strings.Count(requests, part) != want {
-			t.Errorf("want %q %d times in:\n%s", part, want, requests)
-		}
-	}
+	shape := regexp.MustCompile(`^( the){7} \w{8}( the){3}$`)
 	seen := map[string]bool{}
-	for _, body := range recordedFiles(t, "*.body", 4) {
+	for _, body := range append(target.served(t, "/eu/v1/chat/completions"), target.served(t, "/us/v1/chat/completions")...) {
 		var chat struct {
 			Model     string
 			MaxTokens int `json:"max_tokens"`
@@ -85,54 +103,46 @@ func TestLoadTestSendsDistinctChatsWithALowKey(t *testing.T) {
 		if err := json.Unmarshal([]byte(body), &chat); err != nil {
 			t.Fatal(err)
 		}
-		words := strings.Split(chat.Messages[0].Content, " the")
-		if chat.Model != model || chat.MaxTokens != 50 || len(words) != 1+prompt || seen[words[0]] {
-			t.Errorf("model %q, %d tokens, %d words from %q on, after %v", chat.Model, chat.MaxTokens, len(words), words[0], seen)
+		if chat.Model != model || chat.MaxTokens != 50 || !shape.MatchString(chat.Messages[0].Content) || seen[body] {
+			t.Errorf("sent %s after %v", body, seen)
 		}
-		seen[words[0]] = true
-	}
-}
-
-func TestLoadTestSharesTheCachedPartOfItsPrompts(t *testing.T) {
-	if out, err := runLoadTest(t, HowToProveCached("chat", []string{"eu"}, 10, 7, 1, 2)); err != nil {
-		t.Fatal(err, out)
-	}
-	bodies := recordedFiles(t, "*.body", 2)
-	if !regexp.MustCompile(`"( the){7}[ \d]+( the){3}"`).MatchString(bodies[0]) || bodies[0] == bodies[1] {
-		t.Errorf("sent %q", bodies)
+		seen[body] = true
 	}
 }
 
 func TestLoadTestTakesAnotherRequestAndGateway(t *testing.T) {
-	const tensor = `{"inputs":[]}` + "\n"
-	file := filepath.Join(t.TempDir(), "my request.json")
-	if err := os.WriteFile(file, []byte(tensor), 0o600); err != nil {
+	const tensor, path = `{"inputs":[]}`, "/v2/models/resnet/infer"
+	target := newLoadTarget(t)
+	if err := os.WriteFile("request.json", []byte(tensor), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("LOAD_BODY", file)
-	t.Setenv("LOAD_URL", "https://own.test")
-	t.Setenv("LOAD_PATH", "/v2/models/resnet/infer")
-	if out, err := runLoadTest(t, HowToProve("resnet", []string{"local"}, 0, 0)); err != nil {
+	t.Setenv("LOAD_BODY", "request.json")
+	t.Setenv("LOAD_URL", target.url)
+	t.Setenv("LOAD_PATH", path)
+	if out, _, err := runLoadTest(t, HowToProve("resnet", []string{"local"}, 0, 0)); err != nil {
 		t.Fatal(err, out)
 	}
-	requests := recordedFiles(t, "curl.log", 1)[0]
-	if body := recordedFiles(t, "*.body", 2)[0]; body != tensor || !strings.Contains(requests, "https://own.test/v2/models/resnet/infer") {
-		t.Errorf("sent %s with %s", body, requests)
+	if body := target.served(t, path)[0]; body != tensor {
+		t.Errorf("sent %s", body)
 	}
 }
 
-func TestLoadTestStopsWithoutAGateway(t *testing.T) {
-	out, err := runLoadTest(t, HowToProve("chat", []string{"local"}, 1, 1))
-	if err == nil || !strings.Contains(out, "set LOAD_URL") {
-		t.Errorf("got %v: %s", err, out)
+func TestLoadTestThatServedNothingFails(t *testing.T) {
+	for name, c := range map[string]struct{ token, region, output, lastCommand string }{
+		"no gateway":  {"secret", "local", "set LOAD_URL", "keys revoke"},
+		"refused key": {"wrong", "eu", "eu: HTTP Error 401", "keys revoke"},
+		"no key":      {"", "eu", "", "keys create"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			newLoadTarget(t)
+			t.Setenv("TOKEN", c.token)
+			out, commands, err := runLoadTest(t, HowToProve("chat", []string{c.region}, 1, 1))
+			if err == nil || !strings.Contains(out, c.output) {
+				t.Errorf("got %v: %s", err, out)
+			}
+			if strings.Contains(commands, "export") || !regexp.MustCompile(c.lastCommand+`.*\n$`).MatchString(commands) {
+				t.Errorf("the commands were:\n%s", commands)
+			}
+		})
 	}
-	recordedFiles(t, "*.body", 0)
-}
-
-func TestLoadTestStopsWithoutALowKey(t *testing.T) {
-	t.Setenv("REFUSE_KEY", "1")
-	if out, err := runLoadTest(t, HowToProve("chat", []string{"eu"}, 1, 1)); err == nil {
-		t.Errorf("it succeeded: %s", out)
-	}
-	recordedFiles(t, "*.body", 0)
 }
