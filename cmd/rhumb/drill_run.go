@@ -59,7 +59,8 @@ other names a built-in drill (rhumb drill list). Exits with 1 if a check fails.
 affect the exit code.
 
 --live runs each drill in real time on local processes and compares it with the
-simulation or, with --compare, with third-party servers (docs/drills.md).
+simulation or, with --compare, with third-party servers
+(docs/writing-drills.md).
 
 --size loses each region in turn, with three seeds by default, and prints the
 fewest pods that meet the drill's expectations. It exits with 1 unless the
@@ -70,7 +71,8 @@ it by the requests of real clients. In an exported drill, the loss of a region
 becomes a drain. Without --yes it is a dry run. It removes its overrides if
 clients are harmed, it loses sight of the fleet or is interrupted, or an override
 has no effect or is removed by someone else. Unless it renews them, they expire
-within 15 seconds.`,
+within 15 seconds. A drained region keeps serving what no other region can, so
+the report names such last copies as unproven.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args) },
 	}
 	d.flags(cmd.Flags())

@@ -3,14 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net/url"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
-	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 	"github.com/rhumb-lb/rhumb/simulations/report"
@@ -51,8 +50,12 @@ func (r *targetRun) rehearse(cmd *cobra.Command, c *adminclient.Client, d *drill
 	if err := gameday.Can(o.Drill); err != nil {
 		return badInput{err}
 	}
+	fleet := newRealFleet(&r.op, cmd, c)
+	if err := fleet.readKeys(cmd.Context()); err != nil {
+		return err
+	}
 	if !r.confirmed {
-		return dryRun(cmd, c, o.Drill)
+		return dryRun(cmd, fleet, o.Drill)
 	}
 	if o.Every <= 0 {
 		return badInput{fmt.Errorf("--every %s: must be positive", o.Every)}
@@ -64,48 +67,41 @@ func (r *targetRun) rehearse(cmd *cobra.Command, c *adminclient.Client, d *drill
 	if o.Ask, err = r.canary.newSender(r.op.fleet); err != nil {
 		return badInput{err}
 	}
-	fleet := newRealFleet(&r.op, cmd, c)
 	zone, err := fleet.survey(cmd.Context())
 	if err != nil {
 		return err
 	}
-	result, found, err := rehearsal.Run(cmd.Context(), fleet, o)
+	result, found, err := rehearsal.Run(cmd.Context(), fleet, operator.Cert.Name, o)
 	if result == nil {
 		return err
 	}
 	found.Fleet = zone
-	found.Method = fmt.Sprintf("Tried on the real fleet by %s.", operator.Cert.Name)
 	d.answer = found
 	runs := []report.Run{{Drill: o.Drill, Result: result}}
 	return errors.Join(err, d.write(cmd, runs), failures(runs))
 }
 
-// dryRun prints each step of a drill and any overload that the director predicts for it.
-func dryRun(cmd *cobra.Command, c *adminclient.Client, d *simulations.Drill) error {
+// dryRun prints each step of a drill with the reasons to refuse it, and the last copies that it would not test.
+func dryRun(cmd *cobra.Command, fleet rehearsal.Fleet, d *simulations.Drill) error {
 	out := lines{}
 	for _, f := range d.Timeline {
-		q := url.Values{}
-		for _, g := range d.Timeline { // collect the steps active at f.At
-			switch {
-			case g.At > f.At || g.For > 0 && f.At >= g.At+g.For:
-			case g.Do == simulations.Weight:
-				q.Add("weight", fmt.Sprintf("%s=%d", g.Region, g.Share))
-			default:
-				q.Add("drain", string(g.Region))
-			}
-		}
-		var predicted adminapi.Preflight
-		if err := c.Get(cmd.Context(), "/api/v1/preflight?"+q.Encode(), &predicted); err != nil {
+		predicted, err := fleet.Forecast(cmd.Context(), rehearsal.OrdersAt(d, f.At))
+		if err != nil {
 			return err
 		}
 		out = append(out, fmt.Sprintf("after %s: %s", f.At, &f))
-		for _, s := range predicted.Strains {
-			out = append(out, "  would be rejected at current load: "+s)
+		if refusal := predicted.Refusal(d); refusal != nil {
+			for reason := range strings.SplitSeq(refusal.Error(), "\n") {
+				out = append(out, "  would be rejected at current load: "+reason)
+			}
+		}
+		for _, c := range predicted.LastCopies(f.Region) {
+			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (--accept %s)", c.Region, c.What, c.Name))
 		}
 		for _, s := range predicted.Unproven {
 			out = append(out, "  "+s)
 		}
 	}
 	out = append(out, fmt.Sprintf("it ends after %s, and needs requests for each of its models from clients that follow the directors", d.For))
-	return show(cmd, append(out, "dry run: nothing was changed; add --yes to run the drill"))
+	return show(cmd, append(out, "dry run: nothing was changed or tested; add --yes to run the drill"))
 }

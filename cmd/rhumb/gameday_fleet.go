@@ -16,6 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -30,6 +32,7 @@ type realFleet struct {
 	c      *adminclient.Client
 	reason string   // reason text that identifies this run's overrides
 	dead   []string // the members that were dead at the start
+	keys   []keylist.Key
 }
 
 func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client) *realFleet {
@@ -68,24 +71,55 @@ func (f *realFleet) Requests(ctx context.Context, region string, limit int) ([]u
 	return list.Requests, err
 }
 
-// Check implements rehearsal.Fleet.
-func (f *realFleet) Check(ctx context.Context, o gameday.Order) error {
-	if err := f.checkOwner(ctx, o); err != nil {
-		return err
+// Adapters implements rehearsal.Fleet.
+func (f *realFleet) Adapters(ctx context.Context) (map[string]string, error) {
+	var all []names.Summary
+	err := f.c.Get(ctx, names.Path, &all)
+	bases := map[string]string{}
+	for _, s := range all {
+		if s.Base != "" {
+			bases[string(s.Name)] = string(s.Base)
+		}
 	}
-	query := url.Values{"drain": {string(o.Region)}}
-	if o.Do == simulations.Weight {
-		query = url.Values{"weight": {fmt.Sprintf("%s=%d", o.Region, o.Share)}}
-	}
-	var predicted adminapi.Preflight
-	if err := f.c.Get(ctx, "/api/v1/preflight?"+query.Encode(), &predicted); err != nil || len(predicted.Strains) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w: %s", rehearsal.ErrOverload, strings.Join(predicted.Strains, "; "))
+	return bases, err
 }
 
-// checkOwner fails if o would replace an override that is not this run's.
-func (f *realFleet) checkOwner(ctx context.Context, o gameday.Order) error {
+// Forecast implements rehearsal.Fleet.
+func (f *realFleet) Forecast(ctx context.Context, orders []gameday.Order) (out rehearsal.Forecast, err error) {
+	query := url.Values{}
+	for _, o := range orders {
+		if o.Do == simulations.Weight {
+			query.Add("weight", fmt.Sprintf("%s=%d", o.Region, o.Share))
+		} else {
+			query.Add("drain", string(o.Region))
+		}
+	}
+	if err := f.c.Get(ctx, "/api/v1/preflight?"+query.Encode(), &out.Preflight); err != nil || len(f.keys) == 0 {
+		return out, err
+	}
+	all, err := f.Regions(ctx)
+	out.BoundKeys = rehearsal.BoundKeys(f.keys, all, orders, time.Now())
+	return out, err
+}
+
+// readKeys reads the keys for [realFleet.Forecast]. That asks every agent, and so is too slow while overrides need renewal.
+func (f *realFleet) readKeys(ctx context.Context) error {
+	var list keylist.List
+	if err := f.c.Get(ctx, "/api/v1/keys", &list); err != nil {
+		return err
+	}
+	if len(list.Keys) < list.Total {
+		list.Warnings = append(list.Warnings, fmt.Sprintf("only %d of %d keys are listed", len(list.Keys), list.Total))
+	}
+	for _, warning := range list.Warnings {
+		f.cmd.PrintErrln("warning: keys that are bound to a region may be missed:", terminalCell(warning))
+	}
+	f.keys = list.Keys
+	return nil
+}
+
+// CheckOwner implements rehearsal.Fleet.
+func (f *realFleet) CheckOwner(ctx context.Context, o gameday.Order) error {
 	old, err := f.findOverride(ctx, o)
 	if old != nil && old.Reason != f.reason {
 		return fmt.Errorf("an override already exists: %s, %s", old, old.By())
@@ -95,7 +129,7 @@ func (f *realFleet) checkOwner(ctx context.Context, o gameday.Order) error {
 
 // Order implements rehearsal.Fleet.
 func (f *realFleet) Order(ctx context.Context, o gameday.Order, expiry time.Duration) error {
-	if err := f.checkOwner(ctx, o); err != nil {
+	if err := f.CheckOwner(ctx, o); err != nil {
 		return err
 	}
 	f.op.reason = f.reason

@@ -135,12 +135,7 @@ func (n *Node) adminPreflight(r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	strains := []string{}
-	check := n.tryOverrides(all...)
-	for _, s := range n.loop.state.Load().withSharers(check.Strains) {
-		strains = append(strains, s.String())
-	}
-	return adminapi.Preflight{Strains: strains, Unproven: check.Unproven}, nil
+	return n.preflight(all), nil
 }
 
 func errNoJournal() error {

@@ -8,9 +8,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/internal/lastcopy"
 	"github.com/rhumb-lb/rhumb/director/internal/survival"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
@@ -62,14 +65,35 @@ func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
 	if o.Clients.IsValid() {
 		return preflight.Pinned(in, now, o.Region, n.census.Elsewhere(o.Clients, o.Region))
 	}
-	return n.tryOverrides(*o).Strains
+	_, check := n.tryOverrides(&in, *o)
+	return check.Strains
 }
 
-func (n *Node) tryOverrides(all ...override.Override) survival.Check {
-	in := &n.loop.state.Load().inputs
+// tryOverrides returns the plan with new overrides, and its overloads.
+func (n *Node) tryOverrides(in *director.Inputs, all ...override.Override) (*director.Table, survival.Check) {
 	base := preflight.NewBaseline(*in, n.opts.Now())
 	after, planned := base.Try(all...)
-	return survival.Try(base.Table, after, planned, in, n.peaks.figures().loads)
+	return after, survival.Try(base.Table, after, planned, in, n.peaks.figures().loads)
+}
+
+// preflight predicts the combined effect of drains and weights.
+func (n *Node) preflight(all []override.Override) adminapi.Preflight {
+	w := n.loop.state.Load()
+	after, check := n.tryOverrides(&w.inputs, all...)
+	trial := lastcopy.Trial{After: after, Hosts: w.inputs.Hosts, Names: w.directory, HasPods: func(id regions.ID, m regions.ModelName) bool {
+		return roster.HasPods(w.view.Index(), w.inputs.Snapshot.Region(id), m)
+	}}
+	for i := range all {
+		trial.Targets = append(trial.Targets, all[i].Region)
+	}
+	if zone, known := w.lookupHost(apexLabel); known {
+		trial.ZoneModel = zone.model
+	}
+	out := adminapi.Preflight{Strains: []string{}, Unproven: check.Unproven, GameDay: trial.Check(check.Strains)}
+	for _, s := range w.withSharers(check.Strains) {
+		out.Strains = append(out.Strains, s.String())
+	}
+	return out
 }
 
 // validateOverrideTarget rejects a new override that names an unknown region or model, because such an override,

@@ -16,87 +16,163 @@ import (
 // nearPeak is the share of the peak from which a game day speaks for it. The busiest minute is above its hour's mean by chance.
 const nearPeak = 0.9
 
-// answer says what the game day has shown. The caller names the fleet and the method.
-func (w *watcher) answer(result *simulations.Result, stopped error) *answer.Answer {
-	out := &answer.Answer{Verdict: answer.Survives, Event: answer.EventOf(w.drill), Date: w.began, Assumptions: []string{
+// answer says what the game day has shown, given the overrides that were applied. The caller names the fleet.
+func (w *watcher) answer(result *simulations.Result, applied []gameday.Order, operator string, stopped error) *answer.Answer {
+	used, unused := w.singleCopies()
+	out := &answer.Answer{Verdict: answer.Survives, Event: answer.EventOf(w.drill), Date: w.began, SingleCopies: used}
+	if stopped != nil {
+		out.Reasons = append(out.Reasons, stopped.Error())
+		out.Advice = append(out.Advice, adviseOnStop(stopped))
+	}
+	if open := unaccepted(used, ""); len(open) > 0 {
+		out.Advice = append(out.Advice, adviseOnCopies(open))
+	}
+	models := w.models(used)
+	if !slices.ContainsFunc(applied, func(o gameday.Order) bool { return o.Do == simulations.Drain }) {
+		w.claimNothing(out, models, applied)
+		return out
+	}
+	out.Method = fmt.Sprintf("Tried on the real fleet by %s.", operator)
+	out.Assumptions = w.assumptions(unused)
+	for _, name := range models {
+		m := w.describe(name)
+		m.Rate = w.rate(name)
+		m.Verdict, m.Reason = w.judge(name, &m, result, used, stopped)
+		out.Add(m)
+		needsReason := m.Verdict == answer.Fails || m.Verdict == answer.Unproven
+		if needsReason && stopped == nil && !slices.Contains(out.Reasons, m.Reason) {
+			out.Reasons = append(out.Reasons, m.Reason)
+		}
+	}
+	for _, gap := range w.gaps(result, out.Verdict) {
+		out.Verdict = answer.Worse(out.Verdict, answer.Unproven)
+		out.Reasons = append(out.Reasons, gap)
+	}
+	if isHarm(stopped) {
+		out.Verdict = answer.Fails
+	}
+	return out
+}
+
+// claimNothing completes the answer of a game day that drained no region.
+func (w *watcher) claimNothing(out *answer.Answer, models []string, applied []gameday.Order) {
+	out.Method = "No region was drained, so this run has no result."
+	if len(applied) > 0 {
+		out.Method += fmt.Sprintf(" Its last override was %s.", applied[len(applied)-1])
+	}
+	if len(w.tally.drains) == 0 {
+		out.Advice = append(out.Advice, answer.Advice{Text: "Add a drain to the drill's timeline to test the fleet without a region."})
+	}
+	for _, name := range models {
+		m := w.describe(name)
+		m.Verdict = answer.Unproven
+		m.Reason = "no region was drained"
+		out.Add(m)
+	}
+}
+
+func (w *watcher) assumptions(unused []answer.SingleCopy) []string {
+	out := []string{
 		"a drain is gentler than an outage, which also cuts running requests and fails new ones until clients have moved",
 		"gateways measured the clients' times, without DNS and the network before them",
 		"batch work and a key's own errors, such as invalid requests or those over its limit, are not counted",
-	}}
+	}
 	if slices.ContainsFunc(w.feeds, func(f feed) bool { return f.hasGaps }) {
-		out.Assumptions = append(out.Assumptions,
-			fmt.Sprintf("only about %d requests a second were read from each region, so counts and the load are too low", records.MaxListed))
+		out = append(out, fmt.Sprintf("only about %d requests a second were read from each region, so counts and the load are too low", records.MaxListed))
 	}
-	if len(w.guard.keys.served) == 0 {
-		out.Verdict = answer.Unproven
-		out.Reasons = append(out.Reasons, "no real client was served, so the fleet's capacity was not tested")
-	}
-	if stopped != nil {
-		out.Reasons = append(out.Reasons, stopped.Error())
-	}
-	if w.provesFailure(stopped) {
-		out.Verdict = answer.Fails
-	}
-	models := w.models()
-	for _, m := range models {
-		verdict, reason := judge(&m, result, stopped)
-		m.Verdict = verdict
-		if len(models) == 1 { // with several, only the reason for a stop says which it concerns
-			m.Verdict = answer.Worse(verdict, out.Verdict)
-		}
-		out.Add(m, reason...)
+	if len(unused) > 0 {
+		out = append(out, "last copies that no client was seen to need do not count: "+onlyIn(unused))
 	}
 	return out
 }
 
-// provesFailure reports whether the reason for a stop is the fleet's, and arose with an override.
-func (w *watcher) provesFailure(stopped error) bool {
-	isHarm := errors.Is(stopped, errHarm) || errors.Is(stopped, gameday.ErrAborted) || errors.Is(stopped, ErrOverload)
-	return isHarm && w.ended >= start(w.drill)
+// gaps says what keeps the fleet unproven, beyond the verdict of its models.
+func (w *watcher) gaps(result *simulations.Result, verdict answer.Verdict) (out []string) {
+	for _, traffic := range w.recorded().LeftOut {
+		out = append(out, "the drill leaves out traffic: "+traffic)
+	}
+	if verdict == answer.Survives && !result.Held() { // which accepted models do not report
+		out = append(out, "not all of the drill's checks could be confirmed")
+	}
+	return out
 }
 
-func judge(m *answer.Model, result *simulations.Result, stopped error) (answer.Verdict, []string) {
+// isHarm reports whether the reason for a stop is that clients or probes suffered.
+func isHarm(stopped error) bool {
+	return errors.Is(stopped, errHarm) || errors.Is(stopped, gameday.ErrAborted)
+}
+
+func adviseOnStop(stopped error) answer.Advice {
+	if errors.Is(stopped, errOverload) {
+		return answer.Advice{Text: "Add pods in the other regions, and repeat the game day. Run an exported drill with --size to find their number."}
+	}
+	return answer.Advice{Text: "Remove the cause of the stop, and repeat the game day.", Commands: []string{"rhumb status"}}
+}
+
+// judge returns a model's verdict and its reason. The empty name stands for all models.
+func (w *watcher) judge(name string, m *answer.Model, result *simulations.Result, copies []answer.SingleCopy, stopped error) (answer.Verdict, string) {
 	isBroken := func(c simulations.Check) bool {
-		concerns := c.Model == "" || string(c.Model) == m.Name
+		concerns := c.Model == "" || string(c.Model) == name
 		return concerns && !c.Held && c.Note == ""
 	}
+	_, isMeasured := w.tally.arrivals[regions.ModelName(name)]
+	isHarmed := name == "" || name == string(w.guard.victim)
+	open := unaccepted(copies, name)
+	whole := slices.IndexFunc(copies, func(c answer.SingleCopy) bool { return c.Name == name })
 	switch missed := answer.Missed(result, m.Name); {
+	case isHarm(stopped) && isHarmed:
+		return answer.Fails, stopped.Error()
 	case stopped != nil:
-		return answer.Unproven, nil
-	case slices.ContainsFunc(result.Checks, isBroken):
-		return answer.Fails, []string{missed}
+		return answer.Unproven, "the game day stopped early"
+	case isMeasured && slices.ContainsFunc(result.Checks, isBroken):
+		return answer.Fails, missed
+	case len(open) > 0:
+		return answer.Unproven, onlyIn(open) + "; a drained region keeps serving a last copy, but a lost region would not"
+	case whole >= 0:
+		return answer.Accepted, onlyIn(copies[whole:whole+1]) + ", which is accepted and was not tested"
+	case len(w.guard.keys.served) == 0:
+		return answer.Unproven, "no real client was served, so the fleet's capacity was not tested"
 	case missed != "":
-		return answer.Unproven, []string{missed}
+		return answer.Unproven, missed
+	case slices.ContainsFunc(w.tally.drains, func(d *drain) bool { return d.forecast.GameDay == nil }):
+		return answer.Unproven, "the director does not say what only the drained region can serve; upgrade it"
 	case m.Rate < nearPeak*m.PeakRate:
-		return answer.Unproven, []string{fmt.Sprintf("%s met its bounds, but at only %.0f%% of its peak; repeat the game day at a busier time", m.Name, 100*m.Rate/m.PeakRate)}
+		return answer.Unproven, fmt.Sprintf("%s met its bounds, but at only %.0f%% of its peak; repeat the game day at a busier time", m.Name, 100*m.Rate/m.PeakRate)
 	default:
-		return answer.Survives, nil
+		return answer.Survives, "its clients' requests met the drill's expectations during the drain"
 	}
 }
 
-// models describes the models that expectations name, or else all as one.
-func (w *watcher) models() (out []answer.Model) {
-	var names []regions.ModelName
-	for name := range w.tally.traffic {
-		if name != "" || len(w.tally.traffic) == 1 {
-			names = append(names, name)
+// models returns the models that expectations name, or else the empty name for all, and those that a single copy decides.
+func (w *watcher) models(copies []answer.SingleCopy) (out []string) {
+	for name := range w.tally.arrivals {
+		if name != "" || len(w.tally.arrivals) == 1 {
+			out = append(out, string(name))
 		}
 	}
-	slices.Sort(names)
+	for _, c := range copies {
+		if !c.Accepted || c.Name == c.Model {
+			out = append(out, c.Model)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+func (w *watcher) describe(name string) answer.Model {
+	model := regions.ModelName(name)
+	peak := w.drill.Recorded.PeakOf(name)
+	return answer.Model{Name: nameOf(model), PeakRate: peak.Rate, PeakDate: peak.Date, Bound: answer.BoundOf(w.drill, name), Pods: w.pods(model)}
+}
+
+// rate returns a model's requests per second under the overrides, or 0 if no expectation names it.
+func (w *watcher) rate(name string) float64 {
 	to := min(w.ended, w.drill.For).Truncate(time.Second)
-	from := start(w.drill).Truncate(time.Second) + w.tally.ramp.Truncate(time.Second)
+	from := start(w.drill).Truncate(time.Second) + rampOf(w.drill).Truncate(time.Second)
 	if to < from+harmWindow { // it stopped early
 		from = min(to, time.Second)
 	}
-	for _, name := range names {
-		peak := w.drill.Recorded.PeakOf(string(name))
-		requests, _ := sum(w.tally.traffic[name], from, to, 0)
-		out = append(out, answer.Model{
-			Name: nameOf(name), Rate: requests / max(1, (to-from).Seconds()), PeakRate: peak.Rate, PeakDate: peak.Date,
-			Bound: answer.BoundOf(w.drill, string(name)), Pods: w.pods(name),
-		})
-	}
-	return out
+	return w.tally.requests(regions.ModelName(name), from, to) / max(1, (to-from).Seconds())
 }
 
 // pods returns a model's pods at the start. Those of all models are known only where there is one, as several may share them.

@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -32,6 +33,12 @@ type guard struct {
 	keys   keys
 	recent []request
 	queues []longQueue
+	// misdirected holds the keys that reached a region which may not serve them before the first override, and cutOff
+	// describes the first other such request.
+	misdirected map[string]bool
+	cutOff      string
+	// victim is the model for whose clients harm was found, if that is known.
+	victim regions.ModelName
 }
 
 type longQueue struct {
@@ -39,7 +46,20 @@ type longQueue struct {
 	since, wait   time.Duration
 }
 
-func newGuard(d *simulations.Drill) guard { return guard{drill: d, keys: newKeys(d)} }
+func newGuard(d *simulations.Drill) guard {
+	return guard{drill: d, keys: newKeys(d), misdirected: map[string]bool{}}
+}
+
+// observeMisdirected notes a request that a gateway refused because it is bound to other regions. Its client cannot
+// succeed while the overrides last, so one is enough.
+func (g *guard) observeMisdirected(now time.Duration, r *usage.Request) {
+	if now <= g.keys.start {
+		g.misdirected[r.Key] = true
+	}
+	if !g.misdirected[r.Key] && g.cutOff == "" {
+		g.cutOff = fmt.Sprintf("%s refused a request of the key %q that is bound to other regions; its clients need a bound name or rhumb connect", r.Region, r.Key)
+	}
+}
 
 func (g *guard) bound(model string) time.Duration {
 	return cmp.Or(time.Duration(answer.BoundOf(g.drill, model)*float64(time.Second)), defaultBound)
@@ -70,22 +90,24 @@ func (g *guard) observe(now time.Duration, fresh []request, all []adminapi.Regio
 func (g *guard) harm(now time.Duration) string {
 	for _, q := range g.queues {
 		if now-q.since >= queueFor {
+			g.victim = regions.ModelName(q.model)
 			return fmt.Sprintf("the queue of %s in %s is %s long", q.model, q.region, q.wait.Round(100*time.Millisecond))
 		}
 	}
 	counted := g.keys.withoutOwnErrors(g.recent)
-	all := map[regions.ModelName]float64{}
-	harmed := map[regions.ModelName]float64{}
+	all := map[string]float64{}
+	harmed := map[string]float64{}
 	for _, r := range counted {
-		all[r.Model]++
+		all[r.name]++
 		if r.Failed || r.First > g.bound(string(r.Model)) {
-			harmed[r.Model]++
+			harmed[r.name]++
 		}
 	}
 	for _, r := range counted {
-		if m := r.Model; harmed[m] >= harmCount && harmed[m] > harmShare*all[m] {
-			return fmt.Sprintf("%.0f of the last %.0f requests for %s failed or waited over %s", harmed[m], all[m], m, g.bound(string(m)))
+		if m := r.name; harmed[m] >= harmCount && harmed[m] > harmShare*all[m] {
+			g.victim = r.Model
+			return fmt.Sprintf("%.0f of the last %.0f requests for %s failed or waited over %s", harmed[m], all[m], m, g.bound(string(r.Model)))
 		}
 	}
-	return ""
+	return g.cutOff
 }

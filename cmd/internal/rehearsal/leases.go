@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -43,6 +44,9 @@ type leases struct {
 	drill *simulations.Drill
 	ramp  time.Duration
 	held  map[gameday.Order]*lease
+	// applied lists the overrides that the fleet has accepted, without their renewals.
+	applied []gameday.Order
+	drains  []*drain
 }
 
 type lease struct {
@@ -62,11 +66,26 @@ func (l *leases) stageOf(o gameday.Order, age time.Duration) gameday.Order {
 
 // Order implements [gameday.Fleet].
 func (l *leases) Order(ctx context.Context, o gameday.Order, _ time.Duration) error {
-	if err := l.Check(ctx, o); err != nil {
+	if err := l.CheckOwner(ctx, o); err != nil {
+		return err
+	}
+	forecast, err := l.Forecast(ctx, append(slices.Collect(maps.Keys(l.held)), o))
+	if err != nil {
+		return err
+	}
+	if err := forecast.Refusal(l.drill); err != nil {
 		return err
 	}
 	l.held[o] = &lease{began: time.Now(), renewed: time.Now(), stage: l.stageOf(o, 0)}
-	return l.Fleet.Order(ctx, l.held[o].stage, leaseTime)
+	return l.apply(ctx, l.held[o].stage)
+}
+
+func (l *leases) apply(ctx context.Context, stage gameday.Order) error {
+	err := l.Fleet.Order(ctx, stage, leaseTime)
+	if err == nil && !slices.Contains(l.applied, stage) {
+		l.applied = append(l.applied, stage)
+	}
+	return err
 }
 
 // Lift implements [gameday.Fleet].
@@ -89,6 +108,11 @@ func (l *leases) Look(ctx context.Context) (gameday.Sight, error) {
 	if err != nil {
 		return sight, err
 	}
+	for _, d := range l.drains {
+		if d.forecast.keepsZone() { // only the clients' requests can show this drain's effect
+			delete(sight.Sent, d.name)
+		}
+	}
 	active := sight.Holds
 	sight.Holds = nil
 	for o, held := range l.held {
@@ -106,7 +130,7 @@ func (l *leases) renew(ctx context.Context, o gameday.Order, held *lease) error 
 	if next == old && time.Since(held.renewed) < renewEvery {
 		return nil
 	}
-	if err := l.Fleet.Order(ctx, next, leaseTime); err != nil {
+	if err := l.apply(ctx, next); err != nil {
 		return err
 	}
 	held.stage = next

@@ -22,16 +22,19 @@ const ProbeID = "rhumb-game-day-"
 
 // The reasons for which a game day stops.
 var (
-	ErrOverload = errors.New("the director predicts an overload")
-	errHarm     = errors.New("clients are harmed")
-	errBlind    = errors.New("lost sight of the fleet")
+	errHarm  = errors.New("clients are harmed")
+	errBlind = errors.New("lost sight of the fleet")
 )
 
 // Fleet is the fleet under test. Its Order also renews an override of the same run, and does not check for overloads.
 type Fleet interface {
 	gameday.Fleet
-	// Check returns an error if the override must not begin, which is [ErrOverload] if it is proven not to fit.
-	Check(ctx context.Context, o gameday.Order) error
+	// CheckOwner returns an error if the override would replace one that is not this run's.
+	CheckOwner(ctx context.Context, o gameday.Order) error
+	// Forecast predicts the combined effect of overrides, and changes nothing.
+	Forecast(ctx context.Context, orders []gameday.Order) (Forecast, error)
+	// Adapters returns each adapter's base model.
+	Adapters(ctx context.Context) (map[string]string, error)
 	Regions(ctx context.Context) ([]adminapi.Region, error)
 	// Requests returns a region's latest records. It fails if those of an agent are missing.
 	Requests(ctx context.Context, region string, limit int) ([]usage.Request, error)
@@ -50,16 +53,17 @@ func WithDrains(d *simulations.Drill) *simulations.Drill {
 }
 
 // Run is like [gameday.Run] on the given fleet. Both results are nil if the game day could not begin.
-func Run(ctx context.Context, fleet Fleet, o gameday.Options) (*simulations.Result, *answer.Answer, error) {
+func Run(ctx context.Context, fleet Fleet, operator string, o gameday.Options) (*simulations.Result, *answer.Answer, error) {
 	if err := gameday.Can(o.Drill); err != nil {
 		return nil, nil, err
 	}
 	o.Ramp = rampOf(o.Drill)
-	o.Fleet = &leases{Fleet: fleet, ramp: o.Ramp, drill: o.Drill, held: map[gameday.Order]*lease{}}
 	w, err := newWatcher(ctx, fleet, o.Drill, o.Ramp)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot watch the fleet's clients, so nothing was changed: %w", err)
 	}
+	overrides := &leases{Fleet: fleet, ramp: o.Ramp, drill: o.Drill, drains: w.tally.drains, held: map[gameday.Order]*lease{}}
+	o.Fleet = overrides
 	running, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	var alarm error
@@ -74,10 +78,10 @@ func Run(ctx context.Context, fleet Fleet, o gameday.Options) (*simulations.Resu
 		err = errors.Join(alarm, err)
 	}
 	w.ended = time.Since(w.began)
-	if !errors.Is(err, errBlind) {
+	if len(overrides.applied) > 0 && !errors.Is(err, errBlind) {
 		o.Say("waiting for the last requests")
 		w.linger(ctx)
 	}
 	result := w.tally.result(probes, w.ended, err)
-	return result, w.answer(result, err), err
+	return result, w.answer(result, overrides.applied, operator, err), err
 }

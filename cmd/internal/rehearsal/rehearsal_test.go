@@ -43,7 +43,10 @@ type fakeFleet struct {
 	wait                    time.Duration
 	isCutOff, hidesRequests bool
 	keepsClients, isIdle    bool
-	refusal                 error
+	forecast                Forecast
+	isOldDirector           bool
+	always                  func(n int, r *usage.Request) // like change, from the start
+	edit                    func(*simulations.Drill)
 
 	mu      sync.Mutex
 	began   time.Time
@@ -65,7 +68,19 @@ func (f *fakeFleet) call(operation func()) error {
 	return nil
 }
 
-func (f *fakeFleet) Check(context.Context, gameday.Order) error { return f.refusal }
+func (*fakeFleet) CheckOwner(context.Context, gameday.Order) error { return nil }
+
+func (*fakeFleet) Adapters(context.Context) (map[string]string, error) {
+	return map[string]string{"legal": "llama"}, nil
+}
+
+func (f *fakeFleet) Forecast(context.Context, []gameday.Order) (Forecast, error) {
+	out := f.forecast
+	if out.GameDay == nil && !f.isOldDirector {
+		out.GameDay = new(adminapi.GameDay)
+	}
+	return out, nil
+}
 
 func (f *fakeFleet) Order(_ context.Context, o gameday.Order, ends time.Duration) error {
 	return f.call(func() {
@@ -85,7 +100,7 @@ func (f *fakeFleet) drainEnd() time.Time {
 func (f *fakeFleet) Look(context.Context) (s gameday.Sight, err error) {
 	err = f.call(func() {
 		s.Sent = map[regions.ID]float64{"us": 0.5}
-		if time.Now().Before(f.drainEnd()) {
+		if time.Now().Before(f.drainEnd()) && !f.forecast.keepsZone() {
 			s.Sent["us"] = 0
 		}
 		for o, expiry := range f.expiry {
@@ -119,6 +134,9 @@ func (f *fakeFleet) Requests(_ context.Context, region string, limit int) (lates
 			delay(&r, time.Duration(1+n%100)*10*time.Millisecond)
 			if isOpen := f.keepsClients || time.Now().After(f.drainEnd()); isOpen && n%2 == 0 {
 				r.Region = "us"
+			}
+			if f.always != nil {
+				f.always(n, &r)
 			}
 			if since := n - int(troubleAt/gap); since >= 0 && f.change != nil {
 				f.change(since, &r)
@@ -168,9 +186,12 @@ func (f *fakeFleet) run(t *testing.T) (*simulations.Result, *answer.Answer, erro
 	if err != nil {
 		t.Fatal(err)
 	}
+	if f.edit != nil {
+		f.edit(d)
+	}
 	f.began = time.Now()
 	f.expiry = map[gameday.Order]time.Time{}
-	return Run(t.Context(), f, gameday.Options{Drill: WithDrains(d), Every: time.Second, Say: func(string) {}})
+	return Run(t.Context(), f, "operator", gameday.Options{Drill: WithDrains(d), Every: time.Second, Say: func(string) {}})
 }
 
 func TestDrainsGraduallyAndMeasuresClients(t *testing.T) {
@@ -207,7 +228,9 @@ func TestStopsOnlyForHarmOrBlindness(t *testing.T) {
 		"a key that finds no room":  {&fakeFleet{change: failKeys(1, 429, "queue-full")}, errHarm, answer.Fails, false},
 		"an agent is unreadable":    {&fakeFleet{hidesRequests: true}, errBlind, answer.Unproven, false},
 		"the director is cut off":   {&fakeFleet{isCutOff: true}, errBlind, answer.Unproven, false},
-		"the director refuses":      {&fakeFleet{refusal: ErrOverload}, ErrOverload, answer.Fails, false},
+		"a bound key is sent away":  {&fakeFleet{change: failKeys(1, 421, "residency")}, errHarm, answer.Fails, false},
+		"a key was always astray":   {&fakeFleet{always: failKeys(1, 421, "residency")}, nil, answer.Unproven, true},
+		"an older director":         {&fakeFleet{isOldDirector: true}, nil, answer.Unproven, true},
 		"clients stay in the drain": {&fakeFleet{keepsClients: true}, nil, answer.Unproven, false},
 		"no clients":                {&fakeFleet{isIdle: true}, nil, answer.Unproven, false},
 	} {

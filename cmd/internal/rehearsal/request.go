@@ -16,28 +16,33 @@ type request struct {
 	simulations.Request
 	ended time.Duration
 	key   string
+	name  string // the model or adapter that it used; Model is the one whose expectations apply
 	// mayBeOwn means that its failure may be due to its own input.
 	mayBeOwn bool
 }
 
-func requestOf(d *simulations.Drill, r *usage.Request, now time.Duration) request {
+func requestOf(d *simulations.Drill, r *usage.Request, model string, now time.Duration) request {
 	blame := records.Blame(r)
-	out := request{ended: now, key: r.Key, mayBeOwn: blame == records.Either, Request: simulations.Request{
-		Arrived: now - pollEvery/2 - time.Duration(r.Took), Model: regions.ModelName(r.Model), Region: -1, Sent: 1 + r.Retries,
+	out := request{ended: now, key: r.Key, name: r.Model, mayBeOwn: blame == records.Either, Request: simulations.Request{
+		Arrived: now - pollEvery/2 - time.Duration(r.Took), Model: regions.ModelName(model), Region: -1, Sent: 1 + r.Retries,
 		Failed: blame != records.Nobody, Cut: r.Outcome == usage.Interrupted, Resumed: r.Resumes > 0, Forwarded: r.SpilledTo != "",
 	}}
 	if r.Outcome == usage.Served && r.Provider == "" {
 		out.Region = regionIndex(d, cmp.Or(r.SpilledTo, r.Region))
 	}
-	hasOwnBound := slices.ContainsFunc(d.Want, func(e simulations.Expectation) bool { return e.Model == out.Model })
 	switch {
 	case out.Failed && !out.Cut:
-	case !r.Streamed && r.Output > 1 && !hasOwnBound: // a bound for all models is about first tokens, not whole responses
+	case !r.Streamed && r.Output > 1 && !isExpected(d, model): // a bound for all models is about first tokens, not whole responses
 		out.First = max(time.Microsecond, time.Duration(r.Queue))
 	default: // for a client that gave up, how long it had waited
 		out.First = time.Duration(r.Delay())
 	}
 	return out
+}
+
+// isExpected reports whether an expectation names a model.
+func isExpected(d *simulations.Drill, model string) bool {
+	return slices.ContainsFunc(d.Want, func(e simulations.Expectation) bool { return string(e.Model) == model })
 }
 
 func regionIndex(d *simulations.Drill, name string) int {

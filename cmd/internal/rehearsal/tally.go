@@ -14,26 +14,22 @@ import (
 // tally collects the result of a game day.
 type tally struct {
 	drill    *simulations.Drill
-	ramp     time.Duration
+	drains   []*drain
 	recorder *simulations.Recorder
 	keys     keys
 	doubtful []request // failures that count unless they turn out to be one key's own
-	// traffic holds each model's requests by the second of their arrival. Those of all models have the empty name.
-	traffic map[regions.ModelName][]simulations.Second
+	// arrivals counts each model's requests by the second. Those of all models have the empty name.
+	arrivals map[regions.ModelName][]int
 }
 
-func newTally(d *simulations.Drill, ramp time.Duration) *tally {
+func newTally(d *simulations.Drill, drains []*drain) *tally {
 	var ids []regions.ID
 	for _, r := range d.World.Regions {
 		ids = append(ids, r.Name)
 	}
-	t := &tally{drill: d, ramp: ramp, recorder: simulations.NewRecorder(d, ids), keys: newKeys(d), traffic: map[regions.ModelName][]simulations.Second{}}
+	t := &tally{drill: d, drains: drains, recorder: simulations.NewRecorder(d, ids), keys: newKeys(d), arrivals: map[regions.ModelName][]int{}}
 	for _, e := range append(slices.Clone(d.Want), simulations.Expectation{}) {
-		seconds := make([]simulations.Second, d.For/time.Second)
-		for i := range seconds {
-			seconds[i].Served = make([]int, len(ids))
-		}
-		t.traffic[e.Model] = seconds
+		t.arrivals[e.Model] = make([]int, d.For/time.Second)
 	}
 	return t
 }
@@ -44,7 +40,7 @@ func (t *tally) add(now time.Duration, fresh []request, all []adminapi.Region) {
 		if r.mayBeOwn {
 			t.doubtful = append(t.doubtful, r)
 		} else {
-			t.count(r.Request)
+			t.count(&r)
 		}
 	}
 	for _, r := range all {
@@ -59,15 +55,26 @@ func (t *tally) add(now time.Duration, fresh []request, all []adminapi.Region) {
 	}
 }
 
-func (t *tally) count(r simulations.Request) {
-	t.recorder.Request(r)
+func (t *tally) count(r *request) {
+	t.recorder.Request(r.Request)
+	second := int(max(0, r.Arrived/time.Second))
 	for _, model := range []regions.ModelName{"", r.Model} {
-		if seconds := t.traffic[model]; seconds != nil && r.Arrived < t.drill.For {
-			s := &seconds[max(0, r.Arrived/time.Second)]
-			s.Requests++
-			if r.Region >= 0 {
-				s.Served[r.Region]++
-			}
+		if second < len(t.arrivals[model]) {
+			t.arrivals[model][second]++
+		}
+	}
+	for _, d := range t.drains {
+		d.count(r)
+	}
+}
+
+// countProbes lets probes stand for the traffic of all models.
+func (t *tally) countProbes(seconds []simulations.Second) {
+	t.arrivals[""] = make([]int, len(seconds))
+	for i, s := range seconds {
+		t.arrivals[""][i] = s.Requests
+		for _, d := range t.drains {
+			d.add("", time.Duration(i)*time.Second, share{float64(s.Requests), float64(s.Served[d.region])})
 		}
 	}
 }
@@ -75,7 +82,7 @@ func (t *tally) count(r simulations.Request) {
 // result returns what clients saw, with the checks of the probes too. Without clients it is what the probes saw.
 func (t *tally) result(probes *simulations.Result, ended time.Duration, stopped error) *simulations.Result {
 	for _, r := range t.keys.withoutOwnErrors(t.doubtful) {
-		t.count(r.Request)
+		t.count(&r)
 	}
 	out := t.recorder.Result(probes.Policy, true)
 	out.Events = probes.Events
@@ -83,7 +90,7 @@ func (t *tally) result(probes *simulations.Result, ended time.Duration, stopped 
 	case probes.Requests == 0:
 	case out.Requests == 0:
 		out = probes
-		t.traffic[""] = probes.Seconds
+		t.countProbes(probes.Seconds)
 	default:
 		for _, c := range probes.Checks {
 			if c.Model == "" {
@@ -110,45 +117,19 @@ func (t *tally) result(probes *simulations.Result, ended time.Duration, stopped 
 
 // proofs checks that requests were seen, and that each drain moved those of the models that expectations name.
 func (t *tally) proofs() (out []simulations.Check) {
-	if requests, _ := sum(t.traffic[""], 0, t.drill.For, 0); requests == 0 {
+	if t.requests("", 0, t.drill.For) == 0 {
 		return []simulations.Check{{What: "traffic is seen", Note: "no client sent a request; run it while the fleet is in use"}}
 	}
-	for _, f := range t.drill.Timeline {
-		region := t.drill.World.Regions[regionIndex(t.drill, string(f.Region))]
-		for _, model := range slices.Sorted(maps.Keys(t.traffic)) {
+	for _, d := range t.drains {
+		region := t.drill.World.Regions[d.region]
+		for _, model := range slices.Sorted(maps.Keys(t.arrivals)) {
 			isThere := model == "" || slices.ContainsFunc(region.Models, func(m simulations.Model) bool { return m.Name == model })
-			if f.Do == simulations.Drain && isThere {
-				out = append(out, t.moved(&f, model))
+			if isThere && !d.hasOnlyCopy(string(model)) {
+				out = append(out, d.moved(model))
 			}
 		}
 	}
 	return out
-}
-
-// settled returns the second half of the time for which a fault is in full effect.
-func (t *tally) settled(f *simulations.Fault) (from, to time.Duration) {
-	to = endOf(t.drill, f)
-	return (f.At + t.ramp + to) / 2, to
-}
-
-func (t *tally) moved(f *simulations.Fault, model regions.ModelName) simulations.Check {
-	const remainder = 0.1 // of the region's share, for clients that keep an old address
-	region := regionIndex(t.drill, string(f.Region))
-	from, to := t.settled(f)
-	allBefore, before := sum(t.traffic[model], 0, f.At+time.Second, region)
-	allAfter, after := sum(t.traffic[model], from, to, region)
-	c := simulations.Check{What: fmt.Sprintf("share of %s in %s traffic falls by 90%%", f.Region, nameOf(model)), Model: model, Value: after / max(1, allAfter)}
-	switch {
-	case before == 0:
-		c.Note = "the region served no request before the drain, so nothing was proved"
-	case allAfter == 0:
-		c.Note = "no request arrived during the drain, so nothing was proved"
-	case c.Value > remainder*before/allBefore:
-		c.Note = "the drained region kept its clients, so nothing was proved"
-	default:
-		c.Held = true
-	}
-	return c
 }
 
 func nameOf(model regions.ModelName) string {
@@ -158,12 +139,12 @@ func nameOf(model regions.ModelName) string {
 	return string(model)
 }
 
-// sum counts the requests that arrived in a period, and those of them that a region served.
-func sum(seconds []simulations.Second, from, to time.Duration, region int) (all, served float64) {
+// requests counts a model's requests that arrived in a period.
+func (t *tally) requests(model regions.ModelName, from, to time.Duration) (sum float64) {
+	seconds := t.arrivals[model]
 	end := min(len(seconds), int(to/time.Second))
-	for _, s := range seconds[min(end, int(from/time.Second)):end] {
-		all += float64(s.Requests)
-		served += float64(s.Served[region])
+	for _, n := range seconds[min(end, int(from/time.Second)):end] {
+		sum += float64(n)
 	}
-	return all, served
+	return sum
 }

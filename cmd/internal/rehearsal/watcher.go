@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,7 @@ type watcher struct {
 	ended   time.Duration     // when the overrides had been removed
 	regions []adminapi.Region // those that reported at the start
 	feeds   []feed            // indexed like regions
+	bases   map[string]string // by adapter
 	guard   guard
 	tally   *tally
 }
@@ -55,10 +57,32 @@ func newWatcher(ctx context.Context, fleet Fleet, d *simulations.Drill, ramp tim
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(r adminapi.Region) bool { return r.Stale })
-	w := &watcher{fleet: fleet, drill: d, regions: all, feeds: make([]feed, len(all)), guard: newGuard(d), tally: newTally(d, ramp)}
+	var drains []*drain
+	for _, f := range d.Timeline {
+		if f.Do != simulations.Drain {
+			continue
+		}
+		forecast, err := fleet.Forecast(ctx, OrdersAt(d, f.At))
+		if err != nil {
+			return nil, err
+		}
+		drains = append(drains, newDrain(d, &f, ramp, forecast))
+	}
+	w := &watcher{fleet: fleet, drill: d, regions: all, feeds: make([]feed, len(all)), guard: newGuard(d), tally: newTally(d, drains)}
+	if w.bases, err = fleet.Adapters(ctx); err != nil {
+		return nil, err
+	}
 	err = w.readFeeds(ctx) // which skips the requests of the past
 	w.began = time.Now()
 	return w, err
+}
+
+// judgedAs returns the model whose expectations apply to a name. An adapter without its own has those of its base.
+func (w *watcher) judgedAs(name string) string {
+	if base := w.bases[name]; base != "" && !isExpected(w.drill, name) {
+		return base
+	}
+	return name
 }
 
 // watch returns why the game day must stop, or nil once ctx is canceled.
@@ -107,7 +131,10 @@ func (w *watcher) poll(ctx context.Context) (fresh []request, err error) {
 			r := &f.fresh[i]
 			isClient := r.SpilledFrom == "" && !r.LowPriority && !strings.HasPrefix(r.ID, ProbeID)
 			if isClient && records.IsInference(r) && records.Blame(r) != records.Client {
-				fresh = append(fresh, requestOf(w.drill, r, now))
+				fresh = append(fresh, requestOf(w.drill, r, w.judgedAs(r.Model), now))
+			}
+			if r.SpilledFrom == "" && r.Status == http.StatusMisdirectedRequest {
+				w.guard.observeMisdirected(now, r)
 			}
 		}
 	}

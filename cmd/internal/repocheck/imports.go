@@ -10,7 +10,7 @@ import (
 var pure = []string{
 	"director", "director/acme", "director/canary", "director/credit", "director/latency", "director/market",
 	"internal/sizing", "director/internal/survival", "internal/peaks", "internal/podspeed", "internal/survives", "internal/uses",
-	"director/mind", "director/node/answers", "director/policy", "director/preflight", "director/rollout",
+	"director/internal/lastcopy", "director/mind", "director/node/answers", "director/policy", "director/preflight", "director/rollout",
 	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
 	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",
 	"gossip/trust", "gossip/view", "gossip/wire",
