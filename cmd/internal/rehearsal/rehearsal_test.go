@@ -44,6 +44,7 @@ type fakeFleet struct {
 	isCutOff, hidesRequests bool
 	keepsClients, isIdle    bool
 	forecast                Forecast
+	startsStale             bool
 	isOldDirector           bool
 	always                  func(n int, r *usage.Request) // like change, from the start
 	edit                    func(*simulations.Drill)
@@ -120,7 +121,7 @@ func (f *fakeFleet) Regions(context.Context) ([]adminapi.Region, error) {
 			models[0].Wait = float64(f.wait.Milliseconds())
 		}
 	})
-	return []adminapi.Region{{ID: "eu", Models: models}, {ID: "us", Models: models}}, err
+	return []adminapi.Region{{ID: "eu", Models: models, Stale: f.startsStale && time.Since(f.began) < time.Second}, {ID: "us", Models: models}}, err
 }
 
 func (f *fakeFleet) Requests(_ context.Context, region string, limit int) (latest []usage.Request, err error) {
@@ -217,6 +218,7 @@ func TestStopsOnlyForHarmOrBlindness(t *testing.T) {
 		"one slow request":          {&fakeFleet{change: slowEvery(10_000)}, nil, answer.Survives, true},
 		"4% slow":                   {&fakeFleet{change: slowEvery(25)}, nil, answer.Fails, false},
 		"7% slow":                   {&fakeFleet{change: slowEvery(14)}, errHarm, answer.Fails, false},
+		"7% slow in a late region":  {&fakeFleet{change: slowEvery(14), startsStale: true}, errHarm, answer.Fails, false},
 		"7% slow batch work":        {&fakeFleet{change: slowBatch}, nil, answer.Survives, true},
 		"a short queue":             {&fakeFleet{wait: 2 * time.Second}, nil, answer.Survives, true},
 		"a long queue":              {&fakeFleet{wait: 3 * time.Second}, errHarm, answer.Fails, false},

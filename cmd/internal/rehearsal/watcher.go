@@ -32,7 +32,7 @@ type watcher struct {
 	drill   *simulations.Drill
 	began   time.Time
 	ended   time.Duration     // when the overrides had been removed
-	regions []adminapi.Region // those that reported at the start
+	regions []adminapi.Region // as they first reported
 	feeds   []feed            // indexed like regions
 	bases   map[string]string // by adapter
 	guard   guard
@@ -56,7 +56,6 @@ func newWatcher(ctx context.Context, fleet Fleet, d *simulations.Drill, ramp tim
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(r adminapi.Region) bool { return r.Stale })
 	var drains []*drain
 	for _, f := range d.Timeline {
 		if f.Do != simulations.Drain {
@@ -68,11 +67,11 @@ func newWatcher(ctx context.Context, fleet Fleet, d *simulations.Drill, ramp tim
 		}
 		drains = append(drains, newDrain(d, &f, ramp, forecast))
 	}
-	w := &watcher{fleet: fleet, drill: d, regions: all, feeds: make([]feed, len(all)), guard: newGuard(d), tally: newTally(d, drains)}
+	w := &watcher{fleet: fleet, drill: d, guard: newGuard(d), tally: newTally(d, drains)}
 	if w.bases, err = fleet.Adapters(ctx); err != nil {
 		return nil, err
 	}
-	err = w.readFeeds(ctx) // which skips the requests of the past
+	err = w.readFeeds(ctx, all)
 	w.began = time.Now()
 	return w, err
 }
@@ -124,7 +123,7 @@ func (w *watcher) poll(ctx context.Context) (fresh []request, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = w.readFeeds(ctx)
+	err = w.readFeeds(ctx, all)
 	now := time.Since(w.began)
 	for _, f := range w.feeds {
 		for i := range f.fresh {
@@ -143,7 +142,14 @@ func (w *watcher) poll(ctx context.Context) (fresh []request, err error) {
 	return fresh, err
 }
 
-func (w *watcher) readFeeds(ctx context.Context) error {
+// readFeeds reads every region that has reported since the start.
+func (w *watcher) readFeeds(ctx context.Context, all []adminapi.Region) error {
+	for _, r := range all {
+		if !r.Stale && !slices.ContainsFunc(w.regions, func(known adminapi.Region) bool { return known.ID == r.ID }) {
+			w.regions = append(w.regions, r)
+			w.feeds = append(w.feeds, feed{})
+		}
+	}
 	var g errgroup.Group
 	for i, r := range w.regions {
 		g.Go(func() error { return w.feeds[i].read(ctx, w.fleet, r.ID) })
@@ -176,7 +182,9 @@ func (f *feed) read(ctx context.Context, fleet Fleet, region string) error {
 			known = i
 		}
 	}
-	f.fresh = slices.DeleteFunc(list[:known], isSeen)
+	if f.seen != nil { // the first list is of the past
+		f.fresh = slices.DeleteFunc(list[:known], isSeen)
+	}
 	f.seen = seen
 	return nil
 }
