@@ -96,7 +96,7 @@ func dryRun(cmd *cobra.Command, fleet rehearsal.Fleet, d *simulations.Drill) err
 			}
 		}
 		for _, c := range predicted.LastCopies(f.Region) {
-			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (--accept %s)", c.Region, c.What, c.Name))
+			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (%s)", c.Region, c.What, rehearsal.AcceptFlag(c.Name)))
 		}
 		for _, s := range predicted.Unproven {
 			out = append(out, "  "+s)

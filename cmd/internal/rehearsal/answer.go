@@ -88,8 +88,13 @@ func (w *watcher) assumptions(unused []answer.SingleCopy) []string {
 
 // gaps says what keeps the fleet unproven, beyond the verdict of its models.
 func (w *watcher) gaps(result *simulations.Result, verdict answer.Verdict) (out []string) {
-	for _, traffic := range w.recorded().LeftOut {
-		out = append(out, "the drill leaves out traffic: "+traffic)
+	out = slices.Clone(w.recorded().LeftOut)
+	for _, u := range w.recorded().Uses {
+		isJudged := isExpected(w.drill, u.Model) || isExpected(w.drill, "")
+		isLeftOut := !isJudged || len(u.Regions) == 0
+		if isLeftOut && !slices.Contains(w.drill.Accept, u.Name) {
+			out = append(out, "clients used "+u.What+", which the drill does not judge")
+		}
 	}
 	if verdict == answer.Survives && !result.Held() { // which accepted models do not report
 		out = append(out, "not all of the drill's checks could be confirmed")
@@ -127,7 +132,7 @@ func (w *watcher) judge(name string, m *answer.Model, result *simulations.Result
 	case isMeasured && slices.ContainsFunc(result.Checks, isBroken):
 		return answer.Fails, missed
 	case len(open) > 0:
-		return answer.Unproven, onlyIn(open) + "; a drained region keeps serving a last copy, but a lost region would not"
+		return answer.Unproven, onlyIn(open) + ". The drain left that traffic in place, but an outage would cut it off"
 	case whole >= 0:
 		return answer.Accepted, onlyIn(copies[whole:whole+1]) + ", which is accepted and was not tested"
 	case len(w.guard.keys.served) == 0:

@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,21 +14,43 @@ import (
 
 // singleCopies returns what only the drill's drained regions serve, by whether clients are taken to use it.
 func (w *watcher) singleCopies() (used, unused []answer.SingleCopy) {
+	add := func(to []answer.SingleCopy, c adminapi.LastCopy) []answer.SingleCopy {
+		isSame := func(s answer.SingleCopy) bool { return s.Name == c.Name && s.Region == c.Region }
+		if slices.ContainsFunc(used, isSame) || slices.ContainsFunc(unused, isSame) {
+			return to
+		}
+		return append(to, answer.SingleCopy{
+			Name: c.Name, What: c.What, Model: w.judgedAs(c.Model), Region: c.Region, Accepted: slices.Contains(w.drill.Accept, c.Name),
+		})
+	}
+	var idle []adminapi.LastCopy
 	for _, d := range w.tally.drains {
 		for _, c := range d.copies {
-			single := answer.SingleCopy{
-				Name: c.Name, What: c.What, Model: w.judgedAs(c.Model), Region: c.Region, Accepted: slices.Contains(w.drill.Accept, c.Name),
+			if d.kept[c.Model] || w.expectsUse(c) {
+				used = add(used, w.orBase(d, c))
+			} else {
+				idle = append(idle, w.orBase(d, c))
 			}
-			switch {
-			case slices.Contains(used, single): // the region is drained twice
-			case d.kept[c.Model] || w.expectsUse(c):
-				used = append(used, single)
-			default:
-				unused = append(unused, single)
+		}
+		for _, u := range w.recorded().Uses { // which also has combined needs, and keys that are idle now
+			if slices.Equal(u.Regions, []string{string(d.name)}) {
+				used = add(used, adminapi.LastCopy{Name: u.Name, What: u.What, Model: u.Model, Region: string(d.name)})
 			}
 		}
 	}
+	for _, c := range idle {
+		unused = add(unused, c)
+	}
 	return used, unused
+}
+
+// orBase returns the base model's last copy if an adapter's follows from it, and otherwise c.
+func (w *watcher) orBase(d *drain, c adminapi.LastCopy) adminapi.LastCopy {
+	name := w.judgedAs(c.Model) + strings.TrimPrefix(c.Name, c.Model)
+	if i := slices.IndexFunc(d.copies, func(base adminapi.LastCopy) bool { return base.Name == name }); i >= 0 {
+		return d.copies[i]
+	}
+	return c
 }
 
 // expectsUse reports whether a last copy counts although it served no request during the drain.
@@ -54,7 +77,7 @@ func unaccepted(all []answer.SingleCopy, model string) []answer.SingleCopy {
 
 // onlyIn says where single copies are, as in "only us serves the adapter legal".
 func onlyIn(copies []answer.SingleCopy) string {
-	return enumerate(copies, ", and ", func(c answer.SingleCopy) string { return "only " + c.Region + " serves " + c.What })
+	return enumerate(copies, "; ", func(c answer.SingleCopy) string { return "only " + c.Region + " serves " + c.What })
 }
 
 // enumerate joins the first few distinct descriptions, and counts the others.
@@ -73,7 +96,17 @@ func enumerate(copies []answer.SingleCopy, separator string, describe func(answe
 }
 
 func adviseOnCopies(copies []answer.SingleCopy) answer.Advice {
-	return answer.Advice{Text: fmt.Sprintf("Add a second region for %s. To accept the risk and judge the rest, repeat the game day with %s.",
+	return answer.Advice{Text: fmt.Sprintf("Add a second region for %s, and export again. To accept the risk and judge the rest, repeat the game day with %s.",
 		enumerate(copies, ", ", func(c answer.SingleCopy) string { return c.What }),
-		enumerate(copies, " ", func(c answer.SingleCopy) string { return "--accept " + c.Name }))}
+		enumerate(copies, " ", func(c answer.SingleCopy) string { return AcceptFlag(c.Name) }))}
+}
+
+var plainWord = regexp.MustCompile(`^[\w@+/:.-]+$`)
+
+// AcceptFlag returns the flag that accepts a name, as a shell takes it.
+func AcceptFlag(name string) string {
+	if !plainWord.MatchString(name) {
+		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return "--accept " + name
 }

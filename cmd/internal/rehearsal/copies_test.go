@@ -65,11 +65,11 @@ func TestLastCopyIsUnprovenUnlessAccepted(t *testing.T) {
 			peak           float64
 			open, accepted string
 		}{
-			"big":     {withLastCopy("big", "big"), 8, "unproven, big unproven, llama survives", "survives, big accepted, llama survives"},
-			"legal":   {withLastCopy("legal", "legal"), 10, unproven, survives},
-			"version": {withLastCopy("version", "llama"), 10, unproven, survives},
-			"usa":     {withBoundKey(keylist.Key{ID: "0", Geographies: []string{"usa"}}, geography), 10, unproven, survives},
-			"key:0":   {withBoundKey(keylist.Key{ID: "0", Regions: []regions.ID{"us"}}), 10, unproven, survives},
+			"big":              {withLastCopy("big", "big"), 8, "unproven, big unproven, llama survives", "survives, big accepted, llama survives"},
+			"legal":            {withLastCopy("legal", "legal"), 10, unproven, survives},
+			"version":          {withLastCopy("version", "llama"), 10, unproven, survives},
+			"usa":              {withBoundKey(keylist.Key{ID: "0", Geographies: []string{"usa"}}, geography), 10, unproven, survives},
+			"llama@keys-in-us": {withBoundKey(keylist.Key{ID: "0", Regions: []regions.ID{"us"}}), 10, unproven, survives},
 		} {
 			virtualtime.Test(t, func(t *testing.T) {
 				want := c.open
@@ -127,6 +127,20 @@ func TestLastCopyDoesNotExcuseOtherClients(t *testing.T) {
 	})
 }
 
+func TestWeightMayLeaveClientsWithLastCopy(t *testing.T) {
+	for f, goesOn := range map[*fakeFleet]bool{withLastCopy("big", "big"): true, new(fakeFleet): false} {
+		virtualtime.Test(t, func(t *testing.T) {
+			f.edit = func(d *simulations.Drill) { // the fake ignores weights
+				d.Timeline[0].At = 40 * time.Second
+				d.Timeline = append(d.Timeline, simulations.Fault{At: 10 * time.Second, Do: simulations.Weight, Region: "us", Share: 500})
+			}
+			if _, _, err := f.run(t); err == nil != goesOn {
+				t.Errorf("error %v after %q", err, f.stages)
+			}
+		})
+	}
+}
+
 func TestIdleLastCopyCountsByTheExport(t *testing.T) {
 	uses := func(name string) simulations.Recorded {
 		return simulations.Recorded{Uses: []simulations.RecordedUse{{Name: name, What: name, Model: "llama", Regions: []string{"us", "eu"}}}}
@@ -142,6 +156,8 @@ func TestIdleLastCopyCountsByTheExport(t *testing.T) {
 		{"version", "llama", simulations.Recorded{}, answer.Survives},
 		{"version", "llama", uses("version"), answer.Unproven},
 		{"version", "llama", simulations.Recorded{LeftOut: []string{"the model big"}}, answer.Unproven},
+		{"version", "llama", simulations.Recorded{Uses: []simulations.RecordedUse{{Name: "llama@v2@usa", Model: "llama", Regions: []string{"us"}}}}, answer.Unproven},
+		{"version", "llama", simulations.Recorded{Uses: []simulations.RecordedUse{{Name: "big", Model: "big", Regions: []string{"eu", "us"}}}}, answer.Unproven},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			f := withLastCopy(c.name, c.model)

@@ -42,6 +42,14 @@ func (d *drain) hasOnlyCopy(name string) bool {
 	return slices.ContainsFunc(d.copies, func(c adminapi.LastCopy) bool { return c.Model == name && c.Name == name })
 }
 
+// mayKeepAnswers reports whether overrides of the region can leave the answers for the zone's own name as they are. Under a
+// weight, clients stay with the only copy of their main model.
+func mayKeepAnswers(d *simulations.Drill, region regions.ID, forecast *Forecast) bool {
+	hasOwnModel := slices.ContainsFunc(forecast.LastCopies(region), func(c adminapi.LastCopy) bool { return c.Name == c.Model })
+	weightKeeps := hasOwnWeights(d, region) && hasOwnModel
+	return weightKeeps || forecast.keepsZone()
+}
+
 func (d *drain) count(r *request) {
 	one := share{all: 1}
 	if r.Region == d.region {
@@ -67,7 +75,7 @@ func (d *drain) count(r *request) {
 
 // addKey notes that a request's model is a last copy to its key. Directors know nothing of keys.
 func (d *drain) addKey(r *request) {
-	c := adminapi.LastCopy{Name: keyPrefix + r.key, What: r.name + " for the key " + r.key, Model: r.name, Region: string(d.name)}
+	c := adminapi.LastCopy{Name: r.name + "@keys-in-" + string(d.name), What: r.name + " for keys that are bound to it", Model: r.name, Region: string(d.name)}
 	if !slices.Contains(d.copies, c) {
 		d.copies = append(d.copies, c)
 	}

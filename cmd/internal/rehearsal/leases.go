@@ -38,6 +38,10 @@ func rampOf(d *simulations.Drill) time.Duration {
 	return ramp
 }
 
+func hasOwnWeights(d *simulations.Drill, region regions.ID) bool {
+	return slices.ContainsFunc(d.Timeline, func(f simulations.Fault) bool { return f.Do == simulations.Weight && f.Region == region })
+}
+
 // leases is a [gameday.Fleet] that carries out each order as a series of short overrides. Look renews them.
 type leases struct {
 	Fleet
@@ -56,8 +60,7 @@ type lease struct {
 
 // stageOf returns the override that stands for an order so long after its start.
 func (l *leases) stageOf(o gameday.Order, age time.Duration) gameday.Order {
-	hasOwnWeights := slices.ContainsFunc(l.drill.Timeline, func(f simulations.Fault) bool { return f.Do == simulations.Weight && f.Region == o.Region })
-	if age >= l.ramp || hasOwnWeights {
+	if age >= l.ramp || hasOwnWeights(l.drill, o.Region) {
 		return o
 	}
 	left := rampSteps - regions.Permille(rampSteps*age/l.ramp)
@@ -109,7 +112,7 @@ func (l *leases) Look(ctx context.Context) (gameday.Sight, error) {
 		return sight, err
 	}
 	for _, d := range l.drains {
-		if d.forecast.keepsZone() { // only the clients' requests can show this drain's effect
+		if mayKeepAnswers(l.drill, d.name, &d.forecast) { // only the clients' requests can show this drain's effect
 			delete(sight.Sent, d.name)
 		}
 	}

@@ -123,6 +123,7 @@ func (t *Trial) obstacles(e *names.Entry, holder regions.ID) (out []string) {
 	return out
 }
 
+// copyIn describes a last copy. Its name is the one that an exported drill has for the same use.
 func copyIn(h names.Holder, name, what string) adminapi.LastCopy {
 	return adminapi.LastCopy{Name: name, What: what, Model: string(h.Name), Region: string(h.Region)}
 }
@@ -145,11 +146,11 @@ func lacking(e *names.Entry, h names.Holder, open []names.Holder) (out []adminap
 	}
 	for _, v := range h.Versions {
 		if v != listing.Unknown && !slices.Contains(others.Versions, v) {
-			out = append(out, copyIn(h, fmt.Sprintf("%s@%d", h.Name, v), fmt.Sprintf("version %d of %s", v, h.Name)))
+			out = append(out, copyIn(h, fmt.Sprintf("%s@v%d", h.Name, v), fmt.Sprintf("version %d of %s", v, h.Name)))
 		}
 	}
 	if size := largestContext(h.Model); size > largestContext(&others) {
-		out = append(out, copyIn(h, fmt.Sprintf("%s:context", h.Name), fmt.Sprintf("%s with a context of %d tokens", h.Name, size)))
+		out = append(out, copyIn(h, fmt.Sprintf("%s@long", h.Name), fmt.Sprintf("%s with a context of %d tokens", h.Name, size)))
 	}
 	return out
 }
@@ -166,13 +167,13 @@ func (t *Trial) bound(h names.Holder, open []names.Holder) (out []adminapi.LastC
 	for _, label := range t.After.Place(h.Region).Geographies {
 		hasLabel := func(other names.Holder) bool { return slices.Contains(t.After.Place(other.Region).Geographies, label) }
 		if !slices.ContainsFunc(open, hasLabel) {
-			out = append(out, copyIn(h, "geography:"+label, fmt.Sprintf("%s in the geography %s", h.Name, label)))
+			out = append(out, copyIn(h, fmt.Sprintf("%s@%s", h.Name, label), fmt.Sprintf("%s in the geography %s", h.Name, label)))
 		}
 	}
 	for i := range t.Hosts {
 		host := &t.Hosts[i]
 		if slices.Contains(host.Only, h.Region) && t.confines(host.Label, h.Name) {
-			out = append(out, copyIn(h, "host:"+host.Label, fmt.Sprintf("%s at the host %s", h.Name, host.Label)))
+			out = append(out, copyIn(h, fmt.Sprintf("%s@host-%s", h.Name, host.Label), fmt.Sprintf("%s at the host %s", h.Name, host.Label)))
 		}
 	}
 	return out
