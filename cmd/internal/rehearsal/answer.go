@@ -132,7 +132,7 @@ func (w *watcher) judge(name string, m *answer.Model, result *simulations.Result
 	case isMeasured && slices.ContainsFunc(result.Checks, isBroken):
 		return answer.Fails, missed
 	case len(open) > 0:
-		return answer.Unproven, onlyIn(open) + ". The drain left that traffic in place, but an outage would cut it off"
+		return answer.Unproven, onlyIn(open) + ". An outage there would cut off that traffic, which a drain cannot test"
 	case whole >= 0:
 		return answer.Accepted, onlyIn(copies[whole:whole+1]) + ", which is accepted and was not tested"
 	case len(w.guard.keys.served) == 0:

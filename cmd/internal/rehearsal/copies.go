@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// singleCopies returns what only the drill's drained regions serve, by whether clients are taken to use it.
+// singleCopies returns what only the drained regions serve or the export found in one region, by whether clients are taken to use it.
 func (w *watcher) singleCopies() (used, unused []answer.SingleCopy) {
 	add := func(to []answer.SingleCopy, c adminapi.LastCopy) []answer.SingleCopy {
 		isSame := func(s answer.SingleCopy) bool { return s.Name == c.Name && s.Region == c.Region }
@@ -32,10 +32,10 @@ func (w *watcher) singleCopies() (used, unused []answer.SingleCopy) {
 				idle = append(idle, w.orBase(d, c))
 			}
 		}
-		for _, u := range w.recorded().Uses { // which also has combined needs, and keys that are idle now
-			if slices.Equal(u.Regions, []string{string(d.name)}) {
-				used = add(used, adminapi.LastCopy{Name: u.Name, What: u.What, Model: u.Model, Region: string(d.name)})
-			}
+	}
+	for _, u := range w.recorded().Uses { // which also has other regions, combined needs, and keys that are idle now
+		if len(u.Regions) == 1 {
+			used = add(used, adminapi.LastCopy{Name: u.Name, What: u.What, Model: u.Model, Region: u.Regions[0]})
 		}
 	}
 	for _, c := range idle {

@@ -152,6 +152,7 @@ func TestIdleLastCopyCountsByTheExport(t *testing.T) {
 	}{
 		{"legal", "legal", simulations.Recorded{}, answer.Unproven},
 		{"legal", "legal", uses("legal"), answer.Unproven},
+		{"legal", "legal", simulations.Recorded{Uses: []simulations.RecordedUse{{Name: "llama@eu", Model: "llama", Regions: []string{"eu"}}}}, answer.Unproven},
 		{"legal", "legal", uses("llama"), answer.Survives},
 		{"version", "llama", simulations.Recorded{}, answer.Survives},
 		{"version", "llama", uses("version"), answer.Unproven},

@@ -56,7 +56,8 @@ func (d *drain) count(r *request) {
 		one.served = 1
 	}
 	isKept := r.Region == d.region && d.from <= r.Arrived && r.Arrived < d.to
-	if isKept {
+	const margin = 2 * pollEvery // arrivals are estimates, and clients return once the drain ends
+	if isKept && r.Arrived < d.to-margin {
 		d.kept[r.name] = true
 	}
 	isBound := slices.ContainsFunc(d.forecast.BoundKeys, func(k keylist.Key) bool { return k.ID == r.key && len(k.Regions) > 0 })
