@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
@@ -66,7 +67,7 @@ func (w *watcher) claimNothing(out *answer.Answer, models []string, applied []ga
 	for _, name := range models {
 		m := w.describe(name)
 		m.Verdict = answer.Unproven
-		m.Reason = "no region was drained"
+		m.Reason = strings.Join(slices.Concat([]string{"no region was drained"}, out.Reasons), "; ")
 		out.Add(m)
 	}
 }
