@@ -113,19 +113,21 @@ func code(keys []string) string {
 	return strings.Join(parts, ", ")
 }
 
-// TestDocsExample reads the examples of docs/drills.md.
+// TestDocsExample reads the drills in the manual.
 func TestDocsExample(t *testing.T) {
-	text, err := os.ReadFile("../docs/drills.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1)
-	if len(examples) == 0 {
-		t.Error("docs/drills.md has no YAML examples")
-	}
-	for _, m := range examples {
-		if d, err := Parse("docs.yaml", m[1]); err != nil || len(d.Timeline) != 1 || len(d.Want) != 2 {
-			t.Errorf("%v, %+v", err, d)
+	for _, page := range []string{"docs/drills.md", "docs/writing-drills.md"} {
+		text, err := os.ReadFile("../" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1)
+		if len(examples) == 0 {
+			t.Errorf("%s has no YAML examples", page)
+		}
+		for _, m := range examples {
+			if d, err := Parse("docs.yaml", m[1]); err != nil || len(d.Timeline) != 1 || len(d.Want) != 2 {
+				t.Errorf("%s: %v, %+v", page, err, d)
+			}
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
@@ -50,7 +51,7 @@ func (r *targetRun) rehearse(cmd *cobra.Command, c *adminclient.Client, d *drill
 	if err := gameday.Can(o.Drill); err != nil {
 		return badInput{err}
 	}
-	fleet := newRealFleet(&r.op, cmd, c)
+	fleet := newRealFleet(&r.op, cmd, c, o.Drill.For)
 	if err := fleet.readKeys(cmd.Context()); err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func dryRun(cmd *cobra.Command, fleet rehearsal.Fleet, d *simulations.Drill) err
 			}
 		}
 		for _, c := range predicted.LastCopies(f.Region) {
-			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (%s)", c.Region, c.What, rehearsal.AcceptFlag(c.Name)))
+			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (%s)", c.Region, c.What, answer.AcceptFlag(c.Name)))
 		}
 		for _, s := range predicted.Unproven {
 			out = append(out, "  "+s)

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -36,8 +37,8 @@ type realFleet struct {
 	keys   []keylist.Key
 }
 
-func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client) *realFleet {
-	return &realFleet{op: op, cmd: cmd, c: c, reason: "game day of " + time.Now().UTC().Format(time.RFC3339Nano)}
+func newRealFleet(op *issuer, cmd *cobra.Command, c *adminclient.Client, length time.Duration) *realFleet {
+	return &realFleet{op: op, cmd: cmd, c: c, reason: peaks.GameDayReason(time.Now(), length)}
 }
 
 // survey notes the members whose requests will not be missed, and returns the fleet's name.

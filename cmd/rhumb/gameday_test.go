@@ -38,7 +38,7 @@ func TestGameDayKeepsOtherOverrides(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newRealFleet(&issuer{}, newDrillRun(), c)
+	f := newRealFleet(&issuer{}, newDrillRun(), c, time.Minute)
 	for o, want := range map[gameday.Order]string{
 		{Do: simulations.Drain, Region: "eu"}:              "an override already exists: drain eu, by bob: new GPUs",
 		{Do: simulations.Weight, Region: "eu", Share: 500}: "an override already exists: weight eu 10%, by eve: a test",

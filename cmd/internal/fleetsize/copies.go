@@ -3,7 +3,6 @@ package fleetsize
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -84,7 +83,7 @@ func addCopies(to *answer.Answer, d *simulations.Drill) {
 			worsen(to, u.Model, answer.Unproven, "clients used "+u.What+", but the drill has no load for it")
 		}
 		if !isAccepted {
-			open = append(open, "--accept "+shellWord(u.Name))
+			open = append(open, answer.AcceptFlag(u.Name))
 		}
 	}
 	if len(open) > 0 {
@@ -116,13 +115,4 @@ func worsen(to *answer.Answer, model string, verdict answer.Verdict, reason stri
 	if !slices.Contains(to.Reasons, reason) {
 		to.Reasons = append(to.Reasons, reason)
 	}
-}
-
-var plainWord = regexp.MustCompile(`^[\w@+/:.-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

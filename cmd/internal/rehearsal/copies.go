@@ -3,7 +3,6 @@ package rehearsal
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -98,15 +97,5 @@ func enumerate(copies []answer.SingleCopy, separator string, describe func(answe
 func adviseOnCopies(copies []answer.SingleCopy) answer.Advice {
 	return answer.Advice{Text: fmt.Sprintf("Add a second region for %s, and export again. To accept the risk and judge the rest, repeat the game day with %s.",
 		enumerate(copies, ", ", func(c answer.SingleCopy) string { return c.What }),
-		enumerate(copies, " ", func(c answer.SingleCopy) string { return AcceptFlag(c.Name) }))}
-}
-
-var plainWord = regexp.MustCompile(`^[\w@+/:.-]+$`)
-
-// AcceptFlag returns the flag that accepts a name, as a shell takes it.
-func AcceptFlag(name string) string {
-	if !plainWord.MatchString(name) {
-		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-	}
-	return "--accept " + name
+		enumerate(copies, " ", func(c answer.SingleCopy) string { return answer.AcceptFlag(c.Name) }))}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/names"
@@ -80,7 +81,7 @@ func (f *Forecast) strandedKeys(d *simulations.Drill) (out []string) {
 	for _, k := range f.BoundKeys {
 		if name := keyPrefix + k.ID; !slices.Contains(d.Accept, name) {
 			out = append(out, fmt.Sprintf("the other regions refuse the key %s (give its clients a name that is bound to its regions, "+
-				"or add %s if they use rhumb connect or a region's own name)", k.ID, AcceptFlag(name)))
+				"or add %s if they use rhumb connect or a region's own name)", k.ID, answer.AcceptFlag(name)))
 		}
 	}
 	return out
