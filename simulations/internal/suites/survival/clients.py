@@ -36,12 +36,12 @@ class Clients:
         self.fleet = site.fleet
         self.engine = site.engine
         self.rng = random.Random(1)
-        self.routes: dict[str, tuple[float, str]] = {}  # expiry and gateway, by source address
+        self.routes: dict[tuple[str, str], tuple[float, str]] = {}  # expiry and gateway, by source address and model
         self.waits: dict[float, float] = {}  # by arrival; infinite if the request failed
 
-    def send(self, address: str, body: dict[str, Any], source: str = "") -> float:
+    def send(self, address: str, body: dict[str, Any], source: str = "", key: str = "") -> float:
         """Returns when the first output arrived, or infinity."""
-        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.fleet.key}"}
+        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {key or self.fleet.key}"}
         with contextlib.suppress(OSError, http.client.HTTPException), connect(address, source) as connection:
             connection.request("POST", self.engine.path, json.dumps(body), headers)
             response = connection.getresponse()
@@ -52,19 +52,20 @@ class Clients:
                 return first
         return math.inf
 
-    def gateway(self, source: str) -> str:
-        expiry, address = self.routes.get(source, (0, ""))
+    def gateway(self, source: str, model: str) -> str:
+        expiry, address = self.routes.get((source, model), (0, ""))
         if time.time() > expiry:
             with connect(f"{self.fleet.directors[0]}:{HTTP_PORT}", source) as connection:
-                connection.request("GET", f"/v1/route?model={self.engine.model}")
+                connection.request("GET", f"/v1/route?model={model}")
                 address = self.site.gateway(json.load(connection.getresponse())["endpoints"][0]["region"])
-            self.routes[source] = (time.time() + TTL, address)
+            self.routes[source, model] = (time.time() + TTL, address)
         return address
 
     def request(self, source: str, body: dict[str, Any]) -> None:
         arrived = time.time()
         self.waits[arrived] = math.inf
-        self.waits[arrived] = self.send(self.gateway(source), body, source) - arrived
+        gateway = self.gateway(source, body.get("model", self.engine.model))
+        self.waits[arrived] = self.send(gateway, body, source) - arrived
 
     def between(self, start: float, end: float) -> list[float]:
         return [wait for arrived, wait in self.waits.items() if start <= arrived < end]
@@ -96,14 +97,17 @@ class Clients:
                 stop.set()
                 arrivals.result()
 
-    def saturate(self, addresses: Sequence[str], seconds: float) -> float:
+    def saturate(self, addresses: Sequence[str], seconds: float, key: str = "") -> float:
         """Keeps one request open at each address, and returns how many end in a second."""
         began = time.time()
 
         def repeat(address: str) -> float:
             served = 0
             while time.time() < began + seconds:
-                served += self.send(address, self.engine.body(self.rng)) < math.inf
+                body = self.engine.body(self.rng)
+                if "model" in body:  # not every pod has an adapter
+                    body["model"] = self.engine.model
+                served += self.send(address, body, key=key) < math.inf
             return served / (time.time() - began)
 
         with ThreadPoolExecutor(max_workers=len(addresses)) as pool:

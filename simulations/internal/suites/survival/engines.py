@@ -19,6 +19,7 @@ class Engine:
     start: Callable[[Fleet, str, str], dict[str, Any]]
     slots: int  # which Rhumb is not told
     pods: tuple[int, ...]
+    has_adapters: bool = False
 
 
 def chat(rng: random.Random) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from suites.survival.site import REGIONS, Site
 
 PEAK_SECONDS = 68
 QUIET_SECONDS = 12
+LOAD_TEST_SECONDS = 20
 # A loss is judged by the requests that arrive in this period after it, in seconds.
 MOVED, JUDGED = 35, 80
 SEEDS = 9  # one run's backlog varies by a quarter
@@ -32,23 +33,38 @@ class Scenario:
         self.clients = Clients(self.site)
         self.folder = fleet.folder
         self.truth = "survives" if share < 1 else "fails"
+        self.flags: tuple[str, ...] = ()  # of every rhumb drill run
+        self.answer: dict[str, Any] = {}
         self.plan: dict[str, Any] = {}
+        self.first_peak = ""
         survivors = [(region, n) for region in REGIONS[1:] for n in range(len(self.site.pods[region]))]
         pods = [f"{self.site.host(region, 10 + n)}:{POD_PORT}" for region, n in survivors]
         self.rate = share * self.clients.saturate(pods * max(2, engine.slots), seconds=10)
 
-    def export_and_size(self) -> str:
+    def export(self) -> str:
+        """Exports the drill, and returns its rate and objective."""
         (self.folder / "q1.yaml").write_text(self.site.drill("export", "--since", "7d", "--admin", self.site.admin))
-        answer = json.loads(self.site.drill("run", "q1.yaml", "--size", "--html", "plan.html", "-o", "json"))
-        self.plan = answer["models"][0]
-        return str(answer["verdict"])
+        peak = self.exported(r"rate: ([\d.]+)") + " requests/s within " + self.exported(r"ttft_p99: <([\w.]+)")
+        self.first_peak = self.first_peak or peak
+        return peak
+
+    def require_same_peak(self) -> None:
+        peak = self.export()
+        require(peak == self.first_peak, f"the peak was {self.first_peak}, and is now {peak}")
+
+    def export_and_size(self) -> str:
+        self.export()
+        flags = ("--size", "--html", "plan.html", "-o", "json", *self.flags)
+        self.answer = json.loads(self.site.drill("run", "q1.yaml", *flags))
+        self.plan = self.answer["models"][0]
+        return str(self.answer["verdict"])
 
     def exported(self, pattern: str) -> str:
         return str(re.findall(pattern, (self.folder / "q1.yaml").read_text())[0])
 
     def recorded(self, *args: str) -> tuple[str, Any]:
         """Runs the exported drill, and returns its verdict and its results."""
-        text = self.site.drill("run", "q1.yaml", "--record", "run.json", *args)
+        text = self.site.drill("run", "q1.yaml", "--record", "run.json", *self.flags, *args)
         verdict = next(verdict for start, verdict in HEADLINES.items() if text.startswith(start))
         return verdict, json.loads((self.folder / "run.json").read_text())
 
@@ -65,10 +81,15 @@ class Scenario:
         return require({what_if, sized} <= {self.truth, "unproven"}, detail)
 
     def prove(self) -> str:
-        """After a load test, the verdict is definite."""
+        """After a load test of low priority, the verdict is definite and the peak is unchanged."""
         gateways = [self.site.gateway(region) for region, pods in self.site.pods.items() for _ in pods]
-        self.clients.saturate(gateways * 2 * self.site.engine.slots, seconds=12)
+        with self.site.low_key() as key:
+            self.clients.saturate(gateways * 2 * self.site.engine.slots, LOAD_TEST_SECONDS, key)
         time.sleep(QUIET_SECONDS)
+        return self.require_proof()
+
+    def require_proof(self) -> str:
+        self.require_same_peak()
         sized = self.export_and_size()
         needed = [region.get("pods_needed") for region in self.plan["regions"]]
         return require(sized == self.truth, f"--size: {sized}, and asks for {needed} pods")

@@ -1,7 +1,9 @@
 """Three untuned regions and a director, with the commands of their operator."""
 
+import contextlib
+import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json
@@ -20,6 +22,9 @@ class Site:
         fleet.keygen("operator", "alice")
         fleet.start_directors(1)
         self.admin = f"{fleet.directors[0]}:{ADMIN_PORT}"
+        (fleet.folder / "rhumb").symlink_to(fleet.rhumb)
+        path = f"{fleet.folder}:{os.environ['PATH']}"
+        self.environment = os.environ | {"PATH": path, "RHUMB_ADMIN": self.admin, "RHUMB_OPERATOR": "alice"}
         self.resize(engine.pods)
 
     def host(self, region: str, number: int) -> str:
@@ -43,21 +48,44 @@ class Site:
         self.fleet.kill(*(name for name in self.fleet.processes if "-pod-" not in name))
         self.fleet.start("ns1", self.fleet.rhumb, "director", "--config", "ns1.yaml")
         for region, pods in self.pods.items():
-            self.fleet.start_region(region, LOCATION, [self.host(region, 1)], pods, state_file=f"{region}.state")
+            settings: dict[str, Any] = {"state_file": f"{region}.state"}
+            if self.engine.has_adapters:  # a configured list of models would hide them
+                unlisted = [pod | {"models": []} for pod in pods]
+                settings |= {"models": [], "discovery": [{"type": "static", "pods": unlisted}]}
+            self.fleet.start_region(region, LOCATION, [self.host(region, 1)], pods, **settings)
         self.fleet.wait_for_routes(self.engine.model, len(REGIONS))
 
-    def drill(self, *args: str) -> str:
-        """Runs rhumb drill, and returns its output."""
-        command = [str(self.fleet.rhumb), "drill", *args]
-        done = subprocess.run(command, cwd=self.fleet.folder, capture_output=True, text=True, check=False)
+    def run(self, *command: str, highest_status: int = 0) -> str:
+        """Runs one of the operator's commands, and returns its output."""
+        done = subprocess.run(
+            command, cwd=self.fleet.folder, env=self.environment, capture_output=True, text=True, check=False
+        )
         with (self.fleet.folder / "commands.log").open("a") as log:
-            log.write(f"$ rhumb drill {' '.join(args)}\n{done.stderr}{done.stdout}\n")
-        if done.returncode > EXIT_FAILED or not done.stdout:
-            raise Failure(f"rhumb drill {args[0]}: {done.stderr}")
+            log.write(f"$ {' '.join(command)}\n{done.stderr}{done.stdout}\n")
+        if not 0 <= done.returncode <= highest_status or not done.stdout:
+            raise Failure(f"{' '.join(command)}: {done.stderr}")
         return done.stdout
 
-    def what_if(self) -> str:
-        loss = get_json(f"http://{self.admin}/api/v1/whatif?region={REGIONS[0]}")["models"][0]["loss"]
+    def drill(self, *args: str) -> str:
+        """Runs rhumb drill. A simulation yields the CPU to the fleets that are being timed."""
+        nice = () if "--target" in args else ("nice", "-n", "19")
+        return self.run(*nice, "rhumb", "drill", *args, highest_status=EXIT_FAILED)
+
+    @contextlib.contextmanager
+    def low_key(self) -> Iterator[str]:
+        """Yields the token of a new key of low priority, which must not reach the log."""
+        command = ["rhumb", "keys", "create", "load-test", "--priority", "low"]
+        done = subprocess.run(
+            command, cwd=self.fleet.folder, env=self.environment, capture_output=True, text=True, check=False
+        )
+        if done.returncode:
+            raise Failure(f"rhumb keys create: {done.stderr}")
+        yield done.stdout.strip()
+        self.run("rhumb", "keys", "revoke", "load-test")
+
+    def what_if(self, region: str = REGIONS[0], model: str = "") -> str:
+        models = get_json(f"http://{self.admin}/api/v1/whatif?region={region}")["models"]
+        (loss,) = (found["loss"] for found in models if found["model"] == (model or self.engine.model))
         if "unproven" in loss:
             return "unproven"
         return "survives" if loss["survives"] else "fails"
