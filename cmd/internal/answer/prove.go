@@ -35,10 +35,11 @@ def client(region, headers={"Authorization": "Bearer " + env("KEY"), "Content-Ty
       request = http.Request(urls[region] + env("LOAD_PATH", "/v1/chat/completions"), body or chat(), headers)
       http.urlopen(request, context=tls).read(); results.append(region + ": served")
   except Exception as error: results.append(f"{region}: {error}")
-end = time.time() + %d
-for n in range(int(env("LOAD_CLIENTS", %d))):
+end, clients = time.time() + %d, int(env("LOAD_CLIENTS", %d))
+for n in range(clients):
+  if time.time() > end: print("this machine could start only", n, "clients for each region"); break
   for r in regions: threading.Thread(target=client, args=[r], daemon=True).start()
-  time.sleep(20 / (n + 10))
+  time.sleep(20 / (n + max(10, clients / 25)))
 while time.time() < end and threading.active_count() > 1: time.sleep(0.1)
 for result, count in sorted(collections.Counter(results[:]).items()): print(count, result)
 sys.exit(any(r + ": served" not in results for r in regions))`
