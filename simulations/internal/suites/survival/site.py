@@ -50,7 +50,7 @@ class Site:
         for region, pods in self.pods.items():
             settings: dict[str, Any] = {"state_file": f"{region}.state"}
             if self.engine.has_adapters:  # a configured list of models would hide them
-                unlisted = [pod | {"models": []} for pod in pods]
+                unlisted: list[dict[str, Any]] = [pod | {"models": []} for pod in pods]
                 settings |= {"models": [], "discovery": [{"type": "static", "pods": unlisted}]}
             self.fleet.start_region(region, LOCATION, [self.host(region, 1)], pods, **settings)
         self.fleet.wait_for_routes(self.engine.model, len(REGIONS))
