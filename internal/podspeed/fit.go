@@ -26,7 +26,8 @@ const (
 
 // History holds what the pods of one model in one region have shown. The zero value is empty.
 type History struct {
-	Levels []level `json:"levels"` // by Index
+	Levels []level     `json:"levels"` // by Index
+	Warm   warmHistory `json:"warm,omitzero"`
 }
 
 // level sums up the requests that ran among similarly many.
@@ -39,13 +40,18 @@ type level struct {
 
 // Add records requests.
 func (h *History) Add(now time.Time, runs []Run) {
+	h.Levels = addRuns(h.Levels, now, runs)
+	h.Warm.add(now, runs)
+}
+
+func addRuns(levels []level, now time.Time, runs []Run) []level {
 	for _, r := range runs {
 		index := int(math.Round(levelsPerDoubling * math.Log2(r.Among)))
-		at, found := slices.BinarySearchFunc(h.Levels, index, func(l level, index int) int { return l.Index - index })
+		at, found := slices.BinarySearchFunc(levels, index, func(l level, index int) int { return l.Index - index })
 		if !found {
-			h.Levels = slices.Insert(h.Levels, at, level{Index: index})
+			levels = slices.Insert(levels, at, level{Index: index})
 		}
-		l := &h.Levels[at]
+		l := &levels[at]
 		l.Updated = now
 		l.First = l.First.plus(point(r.FirstAmong, r.First, 1)).atMost(keptPerLevel)
 		l.Prompt = l.Prompt.plus(point(r.Prompt, r.First, 1)).atMost(keptPerLevel)
@@ -53,7 +59,7 @@ func (h *History) Add(now time.Time, runs []Run) {
 			l.Token = l.Token.plus(point(r.Among, r.Rest/later, later)).atMost(keptPerLevel)
 		}
 	}
-	h.Levels = slices.DeleteFunc(h.Levels, func(l level) bool { return now.Sub(l.Updated) > keptFor })
+	return slices.DeleteFunc(levels, func(l level) bool { return now.Sub(l.Updated) > keptFor })
 }
 
 // Fit is the range of speeds that agree with a history.

@@ -12,6 +12,7 @@ import (
 type Run struct {
 	Ended          time.Time
 	Prompt, Answer float64 // tokens
+	Cached         float64 // tokens of Prompt, if the engine reports them
 	First, Rest    float64 // seconds until the first token, and after it
 	// Among is the mean number of requests that the pod ran meanwhile, with this one. FirstAmong covers only First.
 	Among, FirstAmong float64
@@ -103,7 +104,7 @@ func (v visit) isWhole() bool {
 
 func (v visit) run(among, firstAmong float64) Run {
 	r := Run{
-		Ended: v.end, Prompt: float64(v.request.Input), Answer: float64(max(1, v.request.Output)),
+		Ended: v.end, Prompt: float64(v.request.Input), Cached: float64(v.request.Cached), Answer: float64(max(1, v.request.Output)),
 		First: v.first.Sub(v.start).Seconds(), Among: max(1, among), FirstAmong: max(1, firstAmong),
 	}
 	whole := v.end.Sub(v.start).Seconds()
