@@ -112,7 +112,7 @@ type Pool struct {
 // Fit sets the speed and throughput for requests of the given shape, and lowers Slots to where they are known.
 func (p *Pool) Fit(h *podspeed.History, s Shape) {
 	const tolerance = 1.2 // between the highest and the lowest throughput that agree with the history
-	fit, ok := h.Fit(p.Slots)
+	fit, ok := h.FitCached(p.Slots, s.Cached/max(1, s.Prompt.Mean))
 	if !ok || s.Sample == 0 {
 		p.Unproven = true
 		return

@@ -55,10 +55,14 @@ func (l *load) pool(region string) *peaks.Pool {
 
 // bound returns the longest acceptable p99 of the time to the first token. The extra second allows for a distant region.
 func (l *load) bound() time.Duration {
-	if l.wasOverloaded() {
+	switch {
+	case l.wasOverloaded():
 		return boundFor(l.UsualTail)
+	case l.ContextTokens > 0: // by chance, the peak may have had no turn that missed the cache
+		return boundFor(max(l.UsualTail, l.Peak.Tail()))
+	default:
+		return boundFor(l.Peak.Tail())
 	}
-	return boundFor(l.Peak.Tail())
 }
 
 func boundFor(p99 usage.Duration) time.Duration {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -175,19 +174,6 @@ func (m *model) addEvidence(c *survives.Case, f finding, recorded, simulated flo
 	}
 	if f.hopeless != "" {
 		add(survives.Unproven, f.hopeless)
-	}
-}
-
-// howToProve returns the step that settles an unproven verdict.
-func (m *model) howToProve(f finding) answer.Advice {
-	mean := func(l simulations.Lengths) int { return int(l.Median * math.Exp(l.Sigma*l.Sigma/2)) }
-	switch load := m.drill.Load[0]; {
-	case len(m.peak.Unproven) > 0:
-		return answer.HowToProve(string(m.name), m.peak.Unproven, mean(load.Prompt), mean(load.Answer))
-	case f.isClose:
-		return answer.Advice{Text: fmt.Sprintf("The result for %s is too close to call. Add the pods that --size asks for.", m.name)}
-	default:
-		return answer.Advice{Text: fmt.Sprintf("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.", m.name)}
 	}
 }
 

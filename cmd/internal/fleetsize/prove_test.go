@@ -1,0 +1,41 @@
+package fleetsize
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+)
+
+func adviceFor(t *testing.T, prompt, peak string) answer.Advice {
+	d := parse(t, drillText, "rate: 4", "rate: 4, prompt: {sigma: 0, median: "+prompt+"}", "ttft_p50", "unproven: [b], "+peak+", ttft_p50")
+	all, err := modelsOf(d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all[0].howToProve(finding{})
+}
+
+func TestTheLoadTestIsCachedLikeLongPrompts(t *testing.T) {
+	unproven := []string{"b"}
+	for _, c := range []struct {
+		prompt, peak string
+		want         answer.Advice
+	}{
+		{"80000", "cached_prompt: 76000", answer.HowToProveCached("m", unproven, 80000, 76000, 11, 16)},
+		{"80000", "cached_prompt: 0", answer.HowToProve("m", unproven, 80000, 11)},
+		{"500", "context_tokens: 20000", answer.HowToProve("m", unproven, 500, 11)},
+	} {
+		if got := adviceFor(t, c.prompt, c.peak); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s tokens with %s: got %v, want %v", c.prompt, c.peak, got, c.want)
+		}
+	}
+}
+
+func TestNoLoadTestEvictsConversations(t *testing.T) {
+	got := adviceFor(t, "80000", "context_tokens: 5000000")
+	if len(got.Commands) > 0 || !strings.Contains(got.Text, "game day") {
+		t.Errorf("got %v, want a game day", got)
+	}
+}
