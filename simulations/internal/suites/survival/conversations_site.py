@@ -12,7 +12,7 @@ from typing import Self
 
 from harness.fleet import Failure, Fleet
 from suites.caches import sites
-from suites.caches.clients import Clients, Crowd, Load
+from suites.caches.clients import WATCH_SECONDS, Clients, Crowd, Load
 from suites.caches.results import percentile
 
 LONGEST_RUN_SECONDS = 3600
@@ -60,6 +60,7 @@ class Site:
         fallbacks = [own[0] for region, own in urls.items() if region != self.victim]
         self.crowds = {region: Crowd(region, fill, own, fallbacks) for region, own in urls.items()}
         self.clients = Clients(fleet, load, list(self.crowds.values()))
+        self.delays: list[tuple[float, float]] = []  # when a timer beside the clients was due, and how late it was
 
     @contextlib.contextmanager
     def conversing(self) -> Iterator[Self]:
@@ -70,7 +71,10 @@ class Site:
             async with asyncio.TaskGroup() as tasks:
                 clients = tasks.create_task(self.clients.run(LONGEST_RUN_SECONDS))
                 asyncio.get_running_loop().call_soon(started.set)
-                await asyncio.to_thread(stopped.wait)
+                while not stopped.is_set():
+                    due = time.monotonic() + WATCH_SECONDS
+                    await asyncio.sleep(WATCH_SECONDS)
+                    self.delays.append((due - self.clients.began, time.monotonic() - due))
                 clients.cancel()
 
         with ThreadPoolExecutor() as pool:
@@ -103,4 +107,6 @@ class Site:
         p99 = percentile([min(now, record.first_token) - record.sent for record in records], 0.99)
         errors = sum(bool(record.errors) for record in records)
         held = p99 < objective.ttft_p99 and errors <= objective.error_share * len(records)
-        return held, f"p99 {p99:.1f} s, bound {objective.ttft_p99:.1f} s, {errors} errors in {len(records)} requests"
+        late = max(delay for due, delay in self.delays if start <= due < end)
+        detail = f"p99 {p99:.1f} s, bound {objective.ttft_p99:.1f} s, {errors} errors in {len(records)} requests"
+        return held, f"{detail}; the machine delayed the clients by up to {late:.1f} s"
