@@ -2,8 +2,11 @@ package uses
 
 import (
 	"maps"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -67,7 +70,9 @@ func (t *Tally) Add(now time.Time, n *Need, tokens int64, work float64) {
 			return
 		}
 		c = new(count)
-		t.rows[*n] = c
+		kept := *n
+		kept.Residency = regions.Residency(strings.Clone(string(n.Residency))) // it may be part of a large header
+		t.rows[kept] = c
 	}
 	c.current, c.previous = c.at(now)
 	c.current += work

@@ -128,7 +128,7 @@ func (s *Sizer) conclude(ctx context.Context, to *answer.Answer, m *model, f fin
 		out.Pods = append(out.Pods, p)
 	}
 	switch {
-	case len(c.Regions) == 0 && verdict.Outcome != survives.No:
+	case slices.Equal(m.serving, []int{f.lost}) && verdict.Outcome != survives.No:
 		out.Verdict = answer.Accepted
 		out.Reason = fmt.Sprintf("%s runs only in %s, and its loss is accepted", m.name, c.Lost[0])
 		to.Add(out)

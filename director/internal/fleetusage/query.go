@@ -21,6 +21,8 @@ const maxReply = 8 << 20
 
 var errOldRoutes = errors.New("it runs an older version; upgrade it, or read its log and its /api/v1/pods")
 
+var errInvalidReply = errors.New("its response is invalid or too large")
+
 // reply is one agent's response to a query.
 type reply[T any] struct {
 	from Agent
@@ -51,7 +53,7 @@ func query[T any](ctx context.Context, c *Collector, path string, f usage.Filter
 	for _, raw := range all {
 		r := reply[T]{from: raw.from}
 		if raw.err == nil && json.Unmarshal(raw.body, &r.body) != nil {
-			raw.err = errors.New("its response is invalid or too large")
+			raw.err = errInvalidReply
 		}
 		if raw.err != nil {
 			warnings = append(warnings, fmt.Sprintf("agent %s is not included: %s", raw.from.Name, raw.err))
