@@ -36,8 +36,9 @@ UNLIKE_STEPS: dict[str, Step] = {
 STEPS = dict.fromkeys(ENGINES, ALIKE_STEPS) | {"unlike": UNLIKE_STEPS, "conversations": {}}
 LOADS = dict.fromkeys(STEPS, (70, 120)) | {"conversations": (50, 85)}
 REAL_ENGINES = ("llama-server", "triton")
-# The fleets of one kind take these lanes in turn. Two of llama-server do not fit on two cores beside the others.
-LANES = {"conversations": (1, 2), "unlike": (3, 4), "stand-in": (1, 3), "triton": (2, 4), "llama-server": (5,)}
+# The fleets of one kind take these lanes in turn. llama-server keeps its pace only with the cores to itself.
+ALONE = 0
+LANES = {"conversations": (1, 2), "unlike": (3, 4), "stand-in": (1, 3), "triton": (2, 4), "llama-server": (ALONE,)}
 
 
 def run_fleet(rhumb: Path, kind: str, load: int, names: Sequence[str]) -> None:
@@ -86,7 +87,8 @@ def main() -> None:
         for n, load in enumerate(args.load or LOADS[kind]):
             lane = lanes.setdefault(LANES[kind][n % len(LANES[kind])], {})
             lane[f"{kind} {load}%"] = fleet_command(args.rhumb, kind, load, args.step)
-    run_lanes(list(lanes.values()))
+    alone = lanes.pop(ALONE, {})
+    run_lanes(list(lanes.values()), alone)
 
 
 if __name__ == "__main__":

@@ -11,9 +11,11 @@ from harness.fleet import TOOLS, die_with_parent
 # Lanes begin at different times, so that their fleets do not start, simulate or test their load at once.
 STAGGER_SECONDS = 20
 
+Lane = Mapping[str, Sequence[str]]  # named commands, which run in order
 
-def run_lanes(lanes: Sequence[Mapping[str, Sequence[str]]]) -> None:
-    """Runs each lane's named commands in order, and exits with an error if any has failed."""
+
+def run_lanes(lanes: Sequence[Lane], alone: Lane) -> None:
+    """Runs the lanes side by side and then one alone, and exits with an error if any command has failed."""
     began = time.monotonic()
     started: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -21,8 +23,9 @@ def run_lanes(lanes: Sequence[Mapping[str, Sequence[str]]]) -> None:
         return name not in started or started[name].poll() is None
 
     with contextlib.ExitStack() as cleanups:
-        while any(is_unfinished(name) for lane in lanes for name in lane):
-            for lane in lanes[: 1 + int((time.monotonic() - began) / STAGGER_SECONDS)]:
+        while any(is_unfinished(name) for lane in (*lanes, alone) for name in lane):
+            running = lanes if any(is_unfinished(name) for lane in lanes for name in lane) else [alone]
+            for lane in running[: 1 + int((time.monotonic() - began) / STAGGER_SECONDS)]:
                 name = next(filter(is_unfinished, lane), None)
                 if name and name not in started:
                     started[name] = cleanups.enter_context(subprocess.Popen(lane[name], preexec_fn=die_with_parent))
