@@ -55,7 +55,7 @@ func TestReference(t *testing.T) {
 }
 
 const cliIntro = "# Command line\n\n" +
-	"`rhumb COMMAND --help` describes each command in full, including `demo`, `drill`, `pod` and `wan`, which are for testing.\n" +
+	"`rhumb COMMAND --help` describes each command in full, including `demo`, `pod` and `wan`, which are for testing.\n" +
 	"Exit codes: 0 success, 1 failure, 2 invalid usage or input.\n\n" +
 	"Durations take days, like `7d`, and `--expires` also takes a date. `rhumb completion SHELL` prints a script that completes\n" +
 	"commands, regions, models and keys.\n\n" +
@@ -76,7 +76,7 @@ func writeCLIPage(t *testing.T, w io.Writer) {
 	fmt.Fprint(w, cliIntro)
 	writeTable(w, common, "Flag", "Default", "Description")
 	for _, cmd := range root.Commands() {
-		if !slices.Contains([]string{"demo", "drill", "pod", "wan"}, cmd.Name()) {
+		if !slices.Contains([]string{"demo", "pod", "wan"}, cmd.Name()) {
 			writeCommand(w, cmd, common)
 		}
 	}
