@@ -51,5 +51,8 @@ func (w *writer) unrecorded() []string {
 
 // isPartOfAnother reports whether a name's requests count for the model whose pods serve them.
 func (f *Fleet) isPartOfAnother(name string) bool {
+	if _, hasPeak := f.Recorded(name); hasPeak { // a route may have the name of a model
+		return false
+	}
 	return f.Overview.Aliases[name] != "" || slices.ContainsFunc(f.Peaks.Uses, func(u uses.Use) bool { return u.Name == name && u.Model != name })
 }

@@ -62,7 +62,7 @@ func (g *guard) observeMisdirected(now time.Duration, r *usage.Request) {
 }
 
 func (g *guard) bound(model string) time.Duration {
-	return cmp.Or(time.Duration(answer.BoundOf(g.drill, model)*float64(time.Second)), defaultBound)
+	return cmp.Or(time.Duration(answer.BoundOf(g.drill, model)*float64(time.Second)).Round(time.Microsecond), defaultBound)
 }
 
 func (g *guard) observe(now time.Duration, fresh []request, all []adminapi.Region) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -16,9 +17,6 @@ const (
 	overflowAfter  = 10 * time.Second
 	overflowLinger = time.Minute
 	roomyFill      = 0.8
-
-	// advisedFill is how full the recommended pods would be. Conversations do not divide evenly among pods.
-	advisedFill = 0.9
 )
 
 // Caches describes a model's prefix caches. It returns nil if they are another model's, or if their size is unknown and
@@ -71,7 +69,7 @@ func (f *findings) addCaches(of scope, m *adminapi.Model) {
 	if c == nil || !c.Overflowing {
 		return
 	}
-	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/advisedFill)))
+	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/survives.UsableCache)))
 	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
 	advice := "If you cannot add pods, set cache_overflow: wait in the agent's file, or pass --cache-overflow wait to rhumb serve. " +
 		"Most turns then stay cached, " +
