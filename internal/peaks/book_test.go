@@ -188,3 +188,15 @@ func FuzzRestore(f *testing.F) {
 		}
 	})
 }
+
+func TestCurrentRateIsRightAfterAPause(t *testing.T) {
+	for pause := 2 * Step; pause < window; pause += Step {
+		r := newRig()
+		r.run(2*time.Minute, 19, 0)
+		r.run(pause, 0, 0)
+		r.run(3*Step, 19, 0)
+		if got := r.Loads()["m"].Rate; math.Round(got) != 19 {
+			t.Errorf("after a pause of %s: %.1f, want 19", pause, got)
+		}
+	}
+}

@@ -122,12 +122,24 @@ func (m *meter) rates(model regions.ModelName) (byRegion map[regions.ID]float64,
 
 // current returns a model's rate since it last changed by more than chance explains, within the window.
 func (m *meter) current(model regions.ModelName) float64 {
+	_, rate := m.rates(model)
+	steps := m.steps
+	for { // the clearest change may be the start of a pause that has ended since
+		first, since := clearestChange(steps, model, rate)
+		if first == 0 {
+			return rate
+		}
+		steps = steps[first:]
+		rate = since
+	}
+}
+
+// clearestChange returns the step from which a model's rate differs most clearly from its mean, or 0, and the rate since then.
+func clearestChange(steps []step, model regions.ModelName, mean float64) (first int, rate float64) {
 	const deviations = 3
-	_, mean := m.rates(model)
-	rate := mean
 	clearest := float64(deviations)
 	var requests, seconds float64
-	for _, s := range slices.Backward(m.steps) {
+	for i, s := range slices.Backward(steps) {
 		seconds += s.seconds
 		for _, count := range s.requests[model] {
 			requests += count
@@ -135,8 +147,9 @@ func (m *meter) current(model regions.ModelName) float64 {
 		expected := mean * seconds
 		if change := math.Abs(requests-expected) / math.Sqrt(max(1, expected)); change > clearest {
 			clearest = change
+			first = i
 			rate = max(0, requests/seconds)
 		}
 	}
-	return rate
+	return first, rate
 }
