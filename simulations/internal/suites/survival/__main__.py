@@ -11,7 +11,7 @@ from typing import Any
 from harness.fleet import ROOT, open_fleet
 from harness.steps import Steps
 from suites.survival.engines import ENGINES
-from suites.survival.lanes import run_lanes
+from suites.survival.lanes import run_rounds
 from suites.survival.scenario import Scenario
 from suites.survival.unlike import FIRST_COPY, UnlikeScenario
 
@@ -36,9 +36,10 @@ UNLIKE_STEPS: dict[str, Step] = {
 STEPS = dict.fromkeys(ENGINES, ALIKE_STEPS) | {"unlike": UNLIKE_STEPS, "conversations": {}}
 LOADS = dict.fromkeys(STEPS, (70, 120)) | {"conversations": (50, 85)}
 REAL_ENGINES = ("llama-server", "triton")
-# The fleets of one kind take these lanes in turn. llama-server keeps its pace only with the cores to itself.
-ALONE = 0
-LANES = {"conversations": (1, 2), "unlike": (3, 4), "stand-in": (1, 3), "triton": (2, 4), "llama-server": (ALONE,)}
+# The fleets of one kind take these lanes in turn, and the lanes of a round run side by side. Fleets whose latency is
+# compared to within milliseconds need idle cores, and so does llama-server to keep its pace.
+LANES = {"conversations": (1, 2), "unlike": (3, 4), "stand-in": (5,), "triton": (6,), "llama-server": (7,)}
+ROUNDS = ((1, 2, 3, 4), (5, 6), (7,))
 
 
 def run_fleet(rhumb: Path, kind: str, load: int, names: Sequence[str]) -> None:
@@ -87,8 +88,7 @@ def main() -> None:
         for n, load in enumerate(args.load or LOADS[kind]):
             lane = lanes.setdefault(LANES[kind][n % len(LANES[kind])], {})
             lane[f"{kind} {load}%"] = fleet_command(args.rhumb, kind, load, args.step)
-    alone = lanes.pop(ALONE, {})
-    run_lanes(list(lanes.values()), alone)
+    run_rounds([[lanes[n] for n in numbers if n in lanes] for numbers in ROUNDS])
 
 
 if __name__ == "__main__":

@@ -14,8 +14,8 @@ STAGGER_SECONDS = 20
 Lane = Mapping[str, Sequence[str]]  # named commands, which run in order
 
 
-def run_lanes(lanes: Sequence[Lane], alone: Lane) -> None:
-    """Runs the lanes side by side and then one alone, and exits with an error if any command has failed."""
+def run_lanes(lanes: Sequence[Lane]) -> list[str]:
+    """Runs the lanes side by side, and returns the names of the commands that have failed."""
     began = time.monotonic()
     started: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -23,14 +23,20 @@ def run_lanes(lanes: Sequence[Lane], alone: Lane) -> None:
         return name not in started or started[name].poll() is None
 
     with contextlib.ExitStack() as cleanups:
-        while any(is_unfinished(name) for lane in (*lanes, alone) for name in lane):
-            running = lanes if any(is_unfinished(name) for lane in lanes for name in lane) else [alone]
-            for lane in running[: 1 + int((time.monotonic() - began) / STAGGER_SECONDS)]:
+        while any(is_unfinished(name) for lane in lanes for name in lane):
+            for lane in lanes[: 1 + int((time.monotonic() - began) / STAGGER_SECONDS)]:
                 name = next(filter(is_unfinished, lane), None)
                 if name and name not in started:
                     started[name] = cleanups.enter_context(subprocess.Popen(lane[name], preexec_fn=die_with_parent))
                     cleanups.callback(started[name].terminate)
             time.sleep(1)
-    if failed := [name for name, process in started.items() if process.returncode]:
-        sys.exit(f"\nFAIL: {len(failed)} of {len(started)} fleets: {', '.join(failed)}\nLogs are in {TOOLS}/logs")
-    print(f"\nPASS: all {len(started)} fleets, {time.monotonic() - began:.0f} s")
+    return [name for name, process in started.items() if process.returncode]
+
+
+def run_rounds(rounds: Sequence[Sequence[Lane]]) -> None:
+    """Runs one round of lanes after another, and exits with an error if any command has failed."""
+    began = time.monotonic()
+    fleets = sum(len(lane) for lanes in rounds for lane in lanes)
+    if failed := [name for lanes in rounds for name in run_lanes(lanes)]:
+        sys.exit(f"\nFAIL: {len(failed)} of {fleets} fleets: {', '.join(failed)}\nLogs are in {TOOLS}/logs")
+    print(f"\nPASS: all {fleets} fleets, {time.monotonic() - began:.0f} s")
