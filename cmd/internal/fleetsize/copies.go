@@ -51,7 +51,7 @@ func CheckAccepted(d *simulations.Drill) error {
 	}
 	for _, name := range d.Accept {
 		if !slices.ContainsFunc(all, func(u uses.Use) bool { return u.Name == name }) {
-			return fmt.Errorf("accept: the drill has no single copy %q; remove it (the drill has: %s)", name, cmp.Or(strings.Join(acceptable, ", "), "none"))
+			return fmt.Errorf("accept: the drill has no single copy %q; correct or remove the name (the drill has: %s)", name, cmp.Or(strings.Join(acceptable, ", "), "none"))
 		}
 	}
 	return nil
