@@ -90,7 +90,7 @@ func (r Run) waits() string {
 	if total.P999 == 0 {
 		return "no response began"
 	}
-	return fmt.Sprintf("half of the responses began within %s, 99%% within %s and 99.9%% within %s",
+	return fmt.Sprintf("time to first token (TTFT): half of the responses began within %s, 99%% within %s and 99.9%% within %s",
 		roundDuration(total.P50), roundDuration(total.P99), roundDuration(total.P999))
 }
 
