@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 )
@@ -61,7 +62,7 @@ func argumentKind(cmd *cobra.Command, i int) string {
 func completeName(cmd *cobra.Command, kind, typed string) (matches []string) {
 	earlier := typed[:strings.LastIndex(typed, ",")+1]
 	for _, name := range listNames(cmd, kind) {
-		if strings.HasPrefix(earlier+name, typed) && plainWord.MatchString(name) {
+		if strings.HasPrefix(earlier+name, typed) && shell.IsPlain(name) {
 			matches = append(matches, earlier+name)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 )
 
 // initResult is the output of rhumb init.
@@ -22,7 +22,7 @@ type initResult struct {
 	inviting bool     // the invitations follow
 }
 
-func (r initResult) path(name string) string { return shellWord(filepath.Join(r.Dir, name)) }
+func (r initResult) path(name string) string { return shell.Word(filepath.Join(r.Dir, name)) }
 
 // String summarizes the changes and lists the next steps.
 func (r initResult) String() string {
@@ -114,13 +114,3 @@ func (r initResult) testSteps(b *strings.Builder, tunnel string) {
 	}
 	fmt.Fprintf(b, "Test the fleet:\n  %s\n  %s\n  rhumb status\n", check, tunnel)
 }
-
-// shellWord quotes a word only if a shell would otherwise interpret it.
-func shellWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return shellQuote(word)
-}
-
-var plainWord = regexp.MustCompile(`^[\w./@:-]+$`)

@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
@@ -248,7 +249,7 @@ func (all invitations) String() string {
 		b.WriteString("Run each command on its machine. Add --backend URL for each of a region's inference servers.\n\n")
 	}
 	for _, m := range all.Machines {
-		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s%s\n", m.Host, m.Roles, shellWord(m.Invitation), flags)
+		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s%s\n", m.Host, m.Roles, shell.Word(m.Invitation), flags)
 	}
 	valid := strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(all.valid.String())
 	fmt.Fprintf(&b, "\nEach works once. Waiting at %s for up to %s.", all.Address, valid)

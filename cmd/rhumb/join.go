@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
@@ -190,7 +191,7 @@ func (j joined) String() string {
 		text += "Kept your edits in " + strings.Join(j.Edited, ", ") + ".\n"
 	}
 	for _, name := range j.Unused {
-		text += fmt.Sprintf("Delete %s and restart, because this machine has lost that role.\n", shellWord(filepath.Join(j.Dir, name)))
+		text += fmt.Sprintf("Delete %s and restart, because this machine has lost that role.\n", shell.Word(filepath.Join(j.Dir, name)))
 	}
 	if j.NoPods {
 		text += "List the region's inference servers in " + scaffold.PodsFile + " there.\n"

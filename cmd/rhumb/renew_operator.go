@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -50,9 +51,9 @@ func warnOfOperatorExpiry(cmd *cobra.Command, now time.Time) {
 		verb = "expired"
 	}
 	keys := scaffold.KeysOf(name)
-	remedy := fmt.Sprintf("run rhumb renew %s --dir %s", shellWord(filepath.Base(name)), shellWord(string(keys)))
+	remedy := fmt.Sprintf("run rhumb renew %s --dir %s", shell.Word(filepath.Base(name)), shell.Word(string(keys)))
 	if home.IsAbsent(keys.FleetKey()) {
-		remedy = fmt.Sprintf("run rhumb keygen operator %s where the fleet's key is, and bring the new files here", shellWord(filepath.Base(name)))
+		remedy = fmt.Sprintf("run rhumb keygen operator %s where the fleet's key is, and bring the new files here", shell.Word(filepath.Base(name)))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "warning: the operator's certificate %s at %s, and changes and overrides need it; %s\n",
 		verb, cert.NotAfter.UTC().Format(time.RFC3339), remedy)

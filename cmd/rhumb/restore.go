@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
@@ -102,7 +103,7 @@ func (f *restoreFlags) restoreDir(cmd *cobra.Command, r *backup.Restore) (spec s
 		return spec, nil, err
 	}
 	if !home.IsAbsent(keys.Revoked()) {
-		cmd.PrintErrf("Once the fleet runs, revoke the retired members' certificates again: rhumb gossip revoke %s\n", shellWord(keys.Revoked()))
+		cmd.PrintErrf("Once the fleet runs, revoke the retired members' certificates again: rhumb gossip revoke %s\n", shell.Word(keys.Revoked()))
 	}
 	if _, err := applyContext(cmd, f.daemon); err != nil {
 		return spec, nil, badInput{err}
@@ -138,7 +139,7 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, r *backup.Restore, invit
 		return err
 	}
 	return fmt.Errorf("the keys and routes are not restored yet, because no member answers at %s; "+
-		"deploy the fleet as rhumb init --dir %s says, and run this command again", f.daemon.Address, shellWord(f.dir))
+		"deploy the fleet as rhumb init --dir %s says, and run this command again", f.daemon.Address, shell.Word(f.dir))
 }
 
 // restoreChanges sends the restored changes to the fleet.

@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -275,7 +276,7 @@ func (r *retirement) restoreModel(name string) error {
 	}
 	r.out.done("ended its retirement")
 	if r.dir != "" {
-		r.out.next("if the fleet names its models, add it with rhumb init --model %s", shellWord(name))
+		r.out.next("if the fleet names its models, add it with rhumb init --model %s", shell.Word(name))
 	}
 	return nil
 }

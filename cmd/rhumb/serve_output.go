@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -117,11 +118,8 @@ func exampleRequest(base string, model regions.ModelName, frontend regions.Front
 		name, _ := json.Marshal(model) // strings always marshal
 		path, body = "/v1/chat/completions", `{"model":`+string(name)+`,"messages":[{"role":"user","content":"Hello"}],"max_tokens":32}`
 	}
-	return "curl " + shellQuote(base+path) + " -H 'Content-Type: application/json' \\\n    -d " + shellQuote(body)
+	return "curl " + shell.Quote(base+path) + " -H 'Content-Type: application/json' \\\n    -d " + shell.Quote(body)
 }
-
-// shellQuote returns s as one word of a POSIX shell.
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // newServeLogger returns a logger for a terminal. It omits attributes
 // that matter only in a fleet and adds a hint to common connection errors.

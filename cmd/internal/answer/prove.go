@@ -3,6 +3,8 @@ package answer
 import (
 	"fmt"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 )
 
 // loadClients is how many requests the load test keeps open in each region.
@@ -38,6 +40,7 @@ def client(region, headers={"Authorization": "Bearer " + env("KEY"), "Content-Ty
 end, clients = time.time() + %d, int(env("LOAD_CLIENTS", %d))
 for n in range(clients):
   if time.time() > end: print("this machine could start only", n, "clients for each region"); break
+  if n > 2 and threading.active_count() == 1: print("every client has failed"); break
   for r in regions: threading.Thread(target=client, args=[r], daemon=True).start()
   time.sleep(20 / (n + max(10, clients / 25)))
 while time.time() < end and threading.active_count() > 1: time.sleep(0.1)
@@ -64,7 +67,7 @@ func HowToProveCached(model string, regions []string, prompt, cached, output, cl
 			fmt.Sprintf("It keeps up to %d requests open in each region; if that proves too little, raise LOAD_CLIENTS. ", clients) +
 			"For a model without chat, as on Triton, set LOAD_PATH (such as /v2/models/NAME/infer) and LOAD_BODY (a file with a typical request). " +
 			"For a private CA, set SSL_CERT_FILE.",
-		Commands: []string{fmt.Sprintf(loadScript, 2*seconds, shellWords(program, model), shellWords(regions...))},
+		Commands: []string{fmt.Sprintf(loadScript, 2*seconds, shell.Quote(program, model), shell.Quote(regions...))},
 	}
 }
 
@@ -72,13 +75,4 @@ func HowToProveCached(model string, regions []string, prompt, cached, output, cl
 func loadSeconds(output int) int {
 	const rise, read, tokensPerSecond = 65, 20, 20
 	return rise + read + 3*output/tokensPerSecond
-}
-
-// shellWords quotes words for a POSIX shell.
-func shellWords(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return strings.Join(quoted, " ")
 }

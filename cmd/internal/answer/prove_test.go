@@ -146,3 +146,12 @@ func TestLoadTestThatServedNothingFails(t *testing.T) {
 		})
 	}
 }
+
+func TestLoadTestEndsWhenEveryClientHasFailed(t *testing.T) {
+	newLoadTarget(t)
+	t.Setenv("TOKEN", "wrong")
+	t.Setenv("LOAD_CLIENTS", "1000")
+	if out, _, err := runLoadTest(t, HowToProve("chat", []string{"eu"}, 1, 1)); err == nil || !strings.Contains(out, "every client has failed") {
+		t.Errorf("got %v: %s", err, out)
+	}
+}

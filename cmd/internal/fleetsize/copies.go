@@ -50,7 +50,8 @@ func CheckAccepted(d *simulations.Drill) error {
 		}
 	}
 	for _, name := range d.Accept {
-		if !slices.ContainsFunc(all, func(u uses.Use) bool { return u.Name == name }) {
+		isForGameDay := strings.HasPrefix(name, answer.KeyPrefix)
+		if !isForGameDay && !slices.ContainsFunc(all, func(u uses.Use) bool { return u.Name == name }) {
 			return fmt.Errorf("accept: the drill has no single copy %q; correct or remove the name (the drill has: %s)", name, cmp.Or(strings.Join(acceptable, ", "), "none"))
 		}
 	}

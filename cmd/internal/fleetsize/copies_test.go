@@ -79,3 +79,10 @@ func TestAcceptingAnUnknownNameIsAnError(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestKeyThatAGameDayAcceptsIsNoError(t *testing.T) {
+	d := parse(t, drillText, "for: 50s", "accept: ['key:web']\nfor: 50s")
+	if err := CheckAccepted(d); err != nil {
+		t.Error(err)
+	}
+}

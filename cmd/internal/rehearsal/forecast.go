@@ -23,9 +23,6 @@ var (
 	errOldDirector = errors.New("the director objects, and needs an upgrade to tell a last copy from an overload")
 )
 
-// keyPrefix begins the name by which an operator confirms that a bound key's clients will still reach its regions.
-const keyPrefix = "key:"
-
 // Forecast is what a set of overrides is expected to do.
 type Forecast struct {
 	adminapi.Preflight
@@ -79,7 +76,7 @@ func (f *Forecast) Refusal(d *simulations.Drill) error {
 
 func (f *Forecast) strandedKeys(d *simulations.Drill) (out []string) {
 	for _, k := range f.BoundKeys {
-		if name := keyPrefix + k.ID; !slices.Contains(d.Accept, name) {
+		if name := answer.KeyPrefix + k.ID; !slices.Contains(d.Accept, name) {
 			out = append(out, fmt.Sprintf("the other regions refuse the key %s (give its clients a name that is bound to its regions, "+
 				"or add %s if they use rhumb connect or a region's own name)", k.ID, answer.AcceptFlag(name)))
 		}
