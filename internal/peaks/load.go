@@ -19,6 +19,8 @@ type Load struct {
 	// Uses and PeakRate cover the last seven days. The uses have their present shares.
 	Uses     []uses.Use
 	PeakRate float64
+	// Unrecorded lists the single copies that clients may also have used, if some requests of those days were not counted.
+	Unrecorded []uses.Use
 }
 
 // Loads returns the load of every model, or nil until rates are known. An alias or adapter has that of its model.
@@ -30,12 +32,18 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 	}
 	out := map[regions.ModelName]Load{}
 	rows := b.kept.Uses.ByModel(b.meter.at.Add(-lookback))
+	unrecorded := map[string][]uses.Use{}
+	for _, u := range b.unrecordedLocked(b.meter.at.Add(-lookback)) {
+		unrecorded[u.Model] = append(unrecorded[u.Model], u)
+	}
 	for _, r := range b.snapshot.Regions() {
 		for i := range r.Models {
 			m := &r.Models[i]
 			owner := cmp.Or(m.AliasOf, m.Follows, m.Name)
 			if _, known := out[owner]; !known {
-				out[owner] = b.loadLocked(owner, rows[owner])
+				load := b.loadLocked(owner, rows[owner])
+				load.Unrecorded = unrecorded[string(owner)]
+				out[owner] = load
 			}
 			out[m.Name] = out[owner]
 		}

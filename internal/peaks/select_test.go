@@ -141,4 +141,12 @@ func TestUsesOfAnEarlierReleaseAreUnknown(t *testing.T) {
 	if got := r.Report(r.now).LeftOut; got != nil {
 		t.Errorf("since the upgrade: %q", got)
 	}
+	if got := r.Loads()["m"].Unrecorded; len(got) == 0 || got[0].Name != "legal" {
+		t.Errorf("unrecorded after the upgrade: %+v", got)
+	}
+	r.now = r.now.Add(lookback)
+	r.run(2*time.Minute, 5, 0)
+	if got := r.Loads()["m"].Unrecorded; got != nil {
+		t.Errorf("unrecorded a week later: %+v", got)
+	}
 }

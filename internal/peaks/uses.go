@@ -75,11 +75,22 @@ func (b *Book) addUsesLocked(to *Report, since time.Time, minutes map[regions.Mo
 			isSingleCopy[regions.ModelName(u.Name)] = len(u.Regions) == 1
 		}
 	}
-	if !history.Gap.After(since) {
-		return
+	var uneven []regions.ModelName
+	for _, u := range b.unrecordedLocked(since) {
+		if name := regions.ModelName(u.Name); !isSingleCopy[name] {
+			uneven = append(uneven, name)
+		}
 	}
-	if uneven := slices.DeleteFunc(fleet.Uneven(), func(name regions.ModelName) bool { return isSingleCopy[name] }); len(uneven) > 0 {
+	if len(uneven) > 0 {
 		to.LeftOut = append(to.LeftOut, fmt.Sprintf("the regions differ for %s, and what clients needed until %s is not fully recorded; "+
-			"upgrade all agents, and export with a later --since", roster.Summary(uneven), history.Gap.UTC().Format(time.RFC3339)))
+			"upgrade all agents, and export with a later --since", roster.Summary(slices.Compact(uneven)), history.Gap.UTC().Format(time.RFC3339)))
 	}
+}
+
+// unrecordedLocked returns the single copies that clients may have used since a time without leaving a record.
+func (b *Book) unrecordedLocked(since time.Time) []uses.Use {
+	if !b.kept.Uses.Gap.After(since) {
+		return nil
+	}
+	return b.fleetLocked().Uneven()
 }

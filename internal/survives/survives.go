@@ -30,6 +30,8 @@ type Case struct {
 	// Uses divide the load by the regions that can serve it. Accepted names those that may be lost with their region.
 	Uses     []uses.Use
 	Accepted []string
+	// Unrecorded lists single copies of which it is not known whether clients use them.
+	Unrecorded []uses.Use
 	// Regions are those that remain, and Lost the others that were in service.
 	Regions []Region
 	Lost    []string
@@ -67,8 +69,6 @@ type Verdict struct {
 	Outcome Outcome
 	// Reasons has the weightiest first, and is never empty.
 	Reasons []string
-	// Stranded lists the uses that no region could serve any more, and that are not accepted.
-	Stranded []uses.Use
 	// Load is the worst finding about the load that still has a region.
 	Load Finding
 	// IsShort means that the regions have not shown enough of some resource.
@@ -83,7 +83,6 @@ func Judge(c *Case) Verdict {
 	for _, u := range c.Uses {
 		if c.strands(&u) && !slices.Contains(c.Accepted, u.Name) {
 			out.Outcome = No
-			out.Stranded = append(out.Stranded, u)
 			out.Reasons = append(out.Reasons, OnlyIn(&u))
 		}
 	}
@@ -108,6 +107,11 @@ func Judge(c *Case) Verdict {
 	out.Outcome = max(out.Outcome, out.Load.Outcome)
 	for _, f := range findings {
 		out.Reasons = append(out.Reasons, f.Reason)
+	}
+	if at := slices.IndexFunc(c.Unrecorded, func(u uses.Use) bool { return c.strands(&u) }); at >= 0 {
+		u := &c.Unrecorded[at]
+		out.Outcome = max(out.Outcome, Unproven)
+		out.Reasons = append(out.Reasons, fmt.Sprintf("no other region serves %s as %s does, and it is not recorded whether clients depend on that", u.Name, u.Regions[0]))
 	}
 	if len(out.Reasons) == 0 {
 		out.Reasons = []string{c.describeRoom(parts)}

@@ -16,16 +16,53 @@ const maxShares = 32
 
 // History holds the needs of a fleet's clients. The zero value is empty.
 type History struct {
-	Rows []Row `json:"rows,omitempty"`
+	Rows []keptRow `json:"rows,omitempty"`
 	// Read is when the agents were last asked. Gap is the latest time of which requests may be missing.
 	Read time.Time `json:"read,omitzero"`
 	Gap  time.Time `json:"gap,omitzero"`
 }
 
+// keptRow is a row whose Longest is that of the day of Last.
+type keptRow struct {
+	Row
+	// Longer holds the earlier days that had a longer request than any day since.
+	Longer []longestOfDay `json:"longer,omitempty"`
+}
+
+type longestOfDay struct {
+	Last   time.Time `json:"last"`
+	Tokens int64     `json:"tokens"`
+}
+
+func (k *keptRow) add(r *Row, oldest time.Time) {
+	const day = 24 * time.Hour
+	if r.Last.Truncate(day).After(k.Last) {
+		k.Longer = append(k.Longer, longestOfDay{k.Last, k.Longest})
+		k.Longest = 0
+	}
+	k.Work += r.Work
+	k.Longest = max(k.Longest, r.Longest)
+	k.Longer = slices.DeleteFunc(k.Longer, func(d longestOfDay) bool { return d.Tokens <= k.Longest || d.Last.Before(oldest) })
+	if r.Last.After(k.Last) {
+		k.Last = r.Last
+	}
+}
+
+// since returns the row with the longest request from the day of the given time on.
+func (k *keptRow) since(start time.Time) Row {
+	r := k.Row
+	for _, d := range k.Longer {
+		if !d.Last.Before(start) {
+			r.Longest = max(r.Longest, d.Tokens)
+		}
+	}
+	return r
+}
+
 // Merge adds the rows of all agents, and forgets the needs that were last seen before oldest.
 func (h *History) Merge(now, oldest time.Time, latest List) {
 	h.Read = now
-	h.Rows = slices.DeleteFunc(h.Rows, func(r Row) bool { return r.Last.Before(oldest) })
+	h.Rows = slices.DeleteFunc(h.Rows, func(r keptRow) bool { return r.Last.Before(oldest) })
 	index := make(map[Need]int, len(h.Rows))
 	for i := range h.Rows {
 		index[h.Rows[i].Need] = i
@@ -34,15 +71,10 @@ func (h *History) Merge(now, oldest time.Time, latest List) {
 	for _, r := range latest.Rows {
 		switch i, isKnown := index[r.Need]; {
 		case isKnown:
-			kept := &h.Rows[i]
-			kept.Work += r.Work
-			kept.Longest = max(kept.Longest, r.Longest)
-			if r.Last.After(kept.Last) {
-				kept.Last = r.Last
-			}
+			h.Rows[i].add(&r, oldest)
 		case hasRoom(len(h.Rows), &r.Need):
 			index[r.Need] = len(h.Rows)
-			h.Rows = append(h.Rows, r)
+			h.Rows = append(h.Rows, keptRow{Row: r})
 		default:
 			latest.Incomplete = true
 		}
@@ -57,7 +89,7 @@ func (h *History) ByModel(since time.Time) map[regions.ModelName][]Row {
 	out := map[regions.ModelName][]Row{}
 	for _, r := range h.Rows {
 		if !r.Last.Before(since) {
-			out[r.Model] = append(out[r.Model], r)
+			out[r.Model] = append(out[r.Model], r.since(since))
 		}
 	}
 	for _, rows := range out {

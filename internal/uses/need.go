@@ -4,6 +4,7 @@
 package uses
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -130,18 +131,21 @@ func mayOffer(listed []int64, suits func(int64) bool) bool {
 	return len(listed) == 0 || slices.Contains(listed, listing.Unknown) || slices.ContainsFunc(listed, suits)
 }
 
-// Uneven returns the names of which a client could need something that only one region has.
-func (f Fleet) Uneven() (out []regions.ModelName) {
+// Uneven returns a use for each name and region if a client could need something of that name that no other region has.
+func (f Fleet) Uneven() (out []Use) {
 	if f.Names == nil {
 		return nil
 	}
 	for _, e := range f.Names.Entries() {
-		copies := map[string]int{}
+		copies := map[string][]string{}
 		for _, h := range f.holders(e.Name, e.Name) {
-			copies[fmt.Sprint(h.Versions, h.Contexts, f.Snapshot.Region(h.Region).Geographies)]++
+			offer := fmt.Sprint(h.Versions, h.Contexts, f.Snapshot.Region(h.Region).Geographies)
+			copies[offer] = append(copies[offer], string(h.Region))
 		}
-		if slices.Contains(slices.Collect(maps.Values(copies)), 1) {
-			out = append(out, e.Name)
+		for _, offer := range slices.Sorted(maps.Keys(copies)) {
+			if len(copies[offer]) == 1 {
+				out = append(out, Use{Name: string(e.Name), Model: string(cmp.Or(e.Base, e.Name)), Regions: copies[offer]})
+			}
 		}
 	}
 	return out

@@ -34,20 +34,24 @@ type Tally struct {
 }
 
 type count struct {
-	last              time.Time
-	longest           int64
-	current, previous float64 // the work in the minute of last, and in the minute before
+	last    time.Time
+	work    periods[float64] // by minute
+	longest periods[int64]   // by hour
 }
 
-// at returns the work in the minute of now, and in the minute before.
-func (c *count) at(now time.Time) (current, previous float64) {
-	switch passed := now.Unix()/60 - c.last.Unix()/60; {
+// periods holds a figure for one period of the clock, and for the period before.
+type periods[T any] struct{ current, previous T }
+
+// moved returns the figures after the clock has gone from one time to another.
+func (p periods[T]) moved(from, to time.Time, length time.Duration) periods[T] {
+	seconds := int64(length / time.Second)
+	switch passed := to.Unix()/seconds - from.Unix()/seconds; {
 	case passed <= 0:
-		return c.current, c.previous
+		return p
 	case passed == 1:
-		return 0, c.current
+		return periods[T]{previous: p.current}
 	default:
-		return 0, 0
+		return periods[T]{}
 	}
 }
 
@@ -74,9 +78,10 @@ func (t *Tally) Add(now time.Time, n *Need, tokens int64, work float64) {
 		kept.Residency = regions.Residency(strings.Clone(string(n.Residency))) // it may be part of a large header
 		t.rows[kept] = c
 	}
-	c.current, c.previous = c.at(now)
-	c.current += work
-	c.longest = max(c.longest, tokens)
+	c.work = c.work.moved(c.last, now, time.Minute)
+	c.work.current += work
+	c.longest = c.longest.moved(c.last, now, tallyKeeps)
+	c.longest.current = max(c.longest.current, tokens)
 	c.last = now
 }
 
@@ -98,8 +103,9 @@ func (t *Tally) List(now time.Time, period time.Duration) List {
 	out := List{Rows: []Row{}, Incomplete: now.Sub(t.refused) <= period}
 	for n, c := range t.rows {
 		if now.Sub(c.last) <= period {
-			current, previous := c.at(now)
-			out.Rows = append(out.Rows, Row{Need: n, Last: c.last, Longest: c.longest, Work: current + previous})
+			work := c.work.moved(c.last, now, time.Minute)
+			longest := max(c.longest.current, c.longest.previous)
+			out.Rows = append(out.Rows, Row{Need: n, Last: c.last, Longest: longest, Work: work.current + work.previous})
 		}
 	}
 	return out

@@ -44,7 +44,11 @@ func TestLocate(t *testing.T) {
 			t.Errorf("got %+v, want %s", u, want)
 		}
 	}
-	if got := fmt.Sprint(unlikeFleet().Uneven()); got != "[legal m]" {
+	var uneven []string
+	for _, u := range unlikeFleet().Uneven() {
+		uneven = append(uneven, fmt.Sprint(u.Model, "/", u.Name, u.Regions))
+	}
+	if got := fmt.Sprint(uneven); got != "[m/legal[us] m/m[us] m/m[de] m/m[fr]]" {
 		t.Errorf("uneven: %s", got)
 	}
 }
@@ -84,5 +88,26 @@ func TestMadeUpGeographiesDoNotHideAnAdapter(t *testing.T) {
 	history.Merge(noon, noon, tally.List(noon, time.Hour))
 	if len(history.Rows) > maxBoundRows+1 || len(history.ByModel(noon)["other"]) != 1 || history.Gap.IsZero() {
 		t.Errorf("%d rows, and a gap at %s", len(history.Rows), history.Gap)
+	}
+}
+
+func TestLongRequestCountsOnlyForItsDay(t *testing.T) {
+	var tally Tally
+	var history History
+	need := &Need{Model: "m"}
+	tally.Add(noon, need, 60_000, 1)
+	for now := noon; now.Before(noon.AddDate(0, 0, 5)); now = now.Add(10 * time.Minute) {
+		tally.Add(now, need, 500, 1)
+		if now.Minute() == 50 {
+			history.Merge(now, noon, tally.List(now, time.Hour))
+		}
+	}
+	for days, want := range []int64{60_000, 500} {
+		if got := history.ByModel(noon.AddDate(0, 0, days))["m"][0].Longest; got != want {
+			t.Errorf("from day %d on, the longest request has %d tokens, want %d", days, got, want)
+		}
+	}
+	if kept := history.Rows[0].Longer; len(kept) != 1 {
+		t.Errorf("kept %v", kept)
 	}
 }

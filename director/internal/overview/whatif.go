@@ -138,6 +138,9 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 	out.AddIn = verdict.Load.AddIn
 	if verdict.Outcome == survives.Unproven {
 		out.Unproven = survival.HowToProve
+		if verdict.Load.Outcome == survives.Yes {
+			out.Unproven = survival.HowToRecord
+		}
 	}
 	return out
 }

@@ -94,3 +94,13 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		}
 	}
 }
+
+func TestSingleCopyOfUnknownUseIsUnproven(t *testing.T) {
+	loads := with(func(l *peaks.Load) { l.Unrecorded = []uses.Use{{Name: "legal", Regions: []string{"us"}}} })
+	for region, remedy := range map[regions.ID]string{"us": survival.HowToRecord, "ap": ""} {
+		whatIf := WhatIf(fleet(30), loads, noon, region)
+		if loss := whatIf.Models[0].Loss; loss.Unproven != remedy || loss.Survives != (remedy == "") || len(whatIf.Strains) > 0 {
+			t.Errorf("without %s: %+v", region, whatIf)
+		}
+	}
+}

@@ -17,6 +17,9 @@ import (
 // HowToProve is the remedy for a verdict that is unproven.
 const HowToProve = "A load test with a key of low priority shows what the pods can carry. To get its commands, run rhumb drill export, then rhumb drill run --size."
 
+// HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
+const HowToRecord = "Upgrade all agents. What if then needs 7 days of their records; a drill can be exported sooner, with a shorter --since."
+
 // chance is the number of requests by which the running ones may exceed the slots.
 const chance = 4
 
@@ -28,6 +31,7 @@ func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.Model
 	m = leaderOf(t, in, m)
 	load, isMeasured := loads[m]
 	c := &survives.Case{Model: string(m), Rate: load.Rate, Contexts: load.ContextTokens, Uses: WithHosts(load.Uses, t, in, m), Lost: lost}
+	c.Unrecorded = load.Unrecorded
 	if !isMeasured {
 		c.Guesses = []string{"its load has not been measured yet"}
 	}
