@@ -20,6 +20,7 @@ type proof struct {
 	confirmed           time.Time // when that was
 	backlogged          time.Time // when first tokens last showed it
 	backlogAt, backlogs int       // Running at the latest calls of Backlogged, and how many had that value
+	doubted             int       // how many calls of Started in a row were ignored
 }
 
 // fullTolerance is the divisor that gives how many more requests than when it was full a pod may run by chance.
@@ -48,8 +49,18 @@ func (p *proof) filled(now time.Time, running int) {
 	}
 }
 
-// Started records that the pod was seen to run so many requests.
-func (e *Estimator) Started(running int) { e.proof.ran(running) }
+// Started records that the pod was seen to run so many requests. A busy agent may see a stream begin before it sees its
+// predecessor end, so one request more refutes a size that the engine's gauges have shown only if it is seen repeatedly.
+func (e *Estimator) Started(running int) {
+	const convincing = 3
+	p := &e.proof
+	isDoubtful := p.Full && e.mostReported == p.Running && running == p.Running+1
+	if p.doubted++; isDoubtful && p.doubted < convincing {
+		return
+	}
+	p.doubted = 0
+	p.ran(running)
+}
 
 // Filled records that the pod started no more than so many requests, although it was sent more.
 func (e *Estimator) Filled(now time.Time, running int) {
