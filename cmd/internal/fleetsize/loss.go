@@ -57,6 +57,13 @@ func (m *model) shortage(pods []int, lost int) string {
 	return ""
 }
 
+// isShortAt reports whether the other regions lack anything after a loss, at a multiple of the rate.
+func (m *model) isShortAt(growth float64, pods []int, lost int) bool {
+	c := m.caseOf(pods, lost)
+	c.Rate *= growth
+	return survives.Judge(c).IsShort
+}
+
 func isLoss(f simulations.Fault) bool { return f.Do == simulations.LoseRegion }
 
 // losing returns the drill in which the given region is the one that is lost.

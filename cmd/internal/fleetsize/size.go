@@ -123,9 +123,10 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 	for _, r := range m.serving {
 		most += limits[r]
 	}
+	growth := m.growthToCarry(&present)
 	low := sort.Search(most, func(total int) bool {
 		pods := m.spread(total, limits)
-		return total >= len(m.serving) && !slices.ContainsFunc(m.serving, func(lost int) bool { return m.shortage(pods, lost) != "" })
+		return total >= len(m.serving) && !slices.ContainsFunc(m.serving, func(lost int) bool { return m.isShortAt(growth, pods, lost) })
 	})
 	most = min(most, hopeless*max(low, sum(m.present)))
 	var best trial
@@ -153,6 +154,20 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 			total = (low + sum(best.pods)) / 2
 		}
 	}
+}
+
+// growthToCarry returns the multiple of the load for which the needed pods must have the throughput. If the present pods are too
+// close to call, every loss must leave clearly more. Otherwise a size that is just as close could hold by chance.
+func (m *model) growthToCarry(present *trial) float64 {
+	const clearlyMore, mostPercent = 1.05, 10_000
+	if !present.isClose {
+		return 1
+	}
+	percent := sort.Search(mostPercent, func(percent int) bool { return m.isShortAt(float64(percent)/100, present.pods, present.lost) })
+	if percent <= 100 {
+		return 1
+	}
+	return clearlyMore * float64(percent) / 100
 }
 
 // trial is the result of losing each region with some pods.

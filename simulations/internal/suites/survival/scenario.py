@@ -52,9 +52,9 @@ class Scenario:
         peak = self.export()
         require(peak == self.first_peak, f"the peak was {self.first_peak}, and is now {peak}")
 
-    def export_and_size(self) -> str:
+    def export_and_size(self, *args: str) -> str:
         self.export()
-        flags = ("--size", "--html", "plan.html", "-o", "json", *self.flags)
+        flags = ("--size", "--html", "plan.html", "-o", "json", *self.flags, *args)
         self.answer = json.loads(self.site.drill("run", "q1.yaml", *flags))
         self.plan = self.answer["models"][0]
         return str(self.answer["verdict"])
@@ -86,7 +86,19 @@ class Scenario:
         with self.site.low_key() as key:
             self.clients.saturate(gateways * 2 * self.site.engine.slots, LOAD_TEST_SECONDS, key)
         time.sleep(QUIET_SECONDS)
-        return self.require_proof()
+        return self.settle_close_call() + self.require_proof()
+
+    def settle_close_call(self) -> str:
+        """Adds pods if the report advises that. Few small pods can queue by chance, even far below their throughput."""
+        if self.truth != "survives":
+            return ""
+        self.export_and_size("--seeds", str(SEEDS))
+        if not any("too close to call" in advice["text"] for advice in self.answer.get("advice", [])):
+            return ""
+        counts = [region["pods_needed"] for region in self.plan["regions"]]
+        self.site.resize(counts)
+        time.sleep(QUIET_SECONDS)
+        return f"too close to call, so resized to {counts} pods; "
 
     def require_proof(self) -> str:
         self.require_same_peak()
