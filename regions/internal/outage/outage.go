@@ -109,18 +109,22 @@ func (w *Watch) hit(begun, ended time.Time, mayHaveArrived bool) bool {
 // means that the whole response was written.
 func (w *Watch) Lost(ctx context.Context, c net.Conn, begun time.Time, written bool) bool {
 	ended := w.now()
+	// The gateway itself closes a connection that it has retired, so a close after silence is no sign of the client.
+	wasSilent := false
 	for checks := 1; checks <= maxChecks; checks++ {
 		stopping := !wakeup.Sleep(ctx, checkEvery)
 		switch state := w.State(c, w.now().Sub(ended)); {
 		case state == Alive:
 			return false
-		case state == Closed, stopping: // possibly after the client had it all
+		case state == Closed && !wasSilent, stopping: // possibly after the client had it all
 			lost := w.hit(begun, ended, written)
 			// After a repair, the client's reset arrives before the director's message that shows the end of the outage.
 			awaitsDirector := !lost && w.hit(begun, ended, false)
 			if !awaitsDirector || stopping || checks == maxChecks {
 				return lost
 			}
+		default:
+			wasSilent = true
 		}
 	}
 	return w.hit(begun, w.now(), false)

@@ -82,3 +82,35 @@ func TestResponseThatEndsAtTheRepairIsLost(t *testing.T) {
 		})
 	}
 }
+
+// The gateway itself closes a connection that it has retired, a second after the last response.
+func TestClosingASilentConnectionDoesNotShowThatTheResponseArrived(t *testing.T) {
+	for name, c := range map[string]struct {
+		running            time.Duration // after the last message of a director
+		hearsDirectorAgain bool
+		lost               bool
+	}{
+		"ends just after the cut":   {running: 100 * time.Millisecond, lost: true},
+		"ends long after the cut":   {running: 5 * time.Second, lost: true},
+		"only the client is silent": {running: 100 * time.Millisecond, hearsDirectorAgain: true},
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			w := NewWatch(time.Now)
+			w.State = func(_ net.Conn, age time.Duration) State {
+				if age < time.Second {
+					return Silent
+				}
+				return Closed
+			}
+			w.Heard()
+			begun := time.Now()
+			if c.hearsDirectorAgain {
+				defer time.AfterFunc(2*time.Second, w.Heard).Stop()
+			}
+			<-time.After(c.running)
+			if got := w.Lost(t.Context(), nil, begun, true); got != c.lost {
+				t.Errorf("%s: lost is %t", name, got)
+			}
+		})
+	}
+}
