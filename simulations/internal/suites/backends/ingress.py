@@ -74,7 +74,9 @@ def ingress(backends: Backends[Pod]) -> str:
     def traffic(side: Side) -> list[Exchange]:
         # On a slow CPU, another prompt would halt a stream for long enough to get it copied, as in behind_prompt.
         streams = [side.send(Request()) for _ in range(2)]
-        return streams + concurrently(side.send, [Request(stream=False)] * 4)
+        # The gateway keeps a conversation on one server, unless a salt says that the cache cannot be reused.
+        salted = [Request(stream=False, options={"extra_body": {"cache_salt": salt}}) for salt in "abcd"]
+        return streams + concurrently(side.send, salted)
 
     secret = secrets.token_hex()
     before = [pod.generations().requests for pod in backends.pods]
