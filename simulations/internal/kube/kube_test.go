@@ -246,22 +246,26 @@ func testDirectorRestart(t *testing.T) {
 // A user would see kubectl report that it is forwarding before typing the next command.
 const awaitForward = "timeout 60 sh -c 'until curl -sk -o /dev/null https://127.0.0.1:8088/healthz; do sleep 1; done'\n"
 
-const memberExpiry = `rhumb_certificate_expiry_timestamp_seconds{certificate="member"}`
+const (
+	memberExpiry = `rhumb_certificate_expiry_timestamp_seconds{certificate="member"}`
+	// A renewed certificate expires with the CA, as the old one did, so only the start of its validity shows that it is new.
+	memberValidFrom = memberExpiry + ` - rhumb_certificate_lifetime_seconds{certificate="member"}`
+)
 
 // testRenewAndRotate replaces all fleet certificates and the gossip key under load.
 func testRenewAndRotate(t *testing.T, monitor prometheus) {
 	awaitDaemons(t, monitor)
 	const listPods = `for region; do kubectl --context $region -n inference get pods -o jsonpath='{..uid}'; done`
 	pods, oldKey := sh(t, listPods, regions...), sh(t, `cat $1/gossip.key`, keys)
-	expiry, err := monitor.query(t.Context(), "max("+memberExpiry+")")
-	if err != nil || len(expiry) == 0 {
-		t.Fatalf("no data for %s (error: %v)", memberExpiry, err)
+	validFrom, err := monitor.query(t.Context(), "max("+memberValidFrom+")")
+	if err != nil || len(validFrom) == 0 {
+		t.Fatalf("no data for %s (error: %v)", memberValidFrom, err)
 	}
 	began, load := time.Now(), startSteadyLoad(t)
 	blocks := documented(t, "Renew and rotate")
 	run(t, blocks[0], awaitForward, blocks[1])
 
-	monitor.await(t, time.Minute, fmt.Sprintf(`count(%s > %s) == count(up)`, memberExpiry, expiry[0].value()))
+	monitor.await(t, time.Minute, fmt.Sprintf(`count(%s > %s) == count(up)`, memberValidFrom, validFrom[0].value()))
 	newKey := sh(t, `cat $1/gossip.key`, keys)
 	if strings.Contains(newKey, lastLines(oldKey, 1)) {
 		t.Error("gossip.key still holds the old key")
