@@ -20,6 +20,10 @@ SHORTEST_PROMPT = 80
 RECITE = {"role": "user", "content": "Say it."}
 RECITAL = {"role": "assistant", "content": SENTENCE}
 RECITATION: Messages = [RECITE, RECITAL, RECITE, RECITAL, RECITE]
+# The gateway keeps a conversation on one pod, so it takes two conversations to occupy two pods.
+TWO_RECITATIONS: list[Messages] = [
+    [{"role": "user", "content": opening}, *RECITATION[1:]] for opening in ("Please say it.", "Now say it.")
+]
 
 SAVE = {"role": "user", "content": "Save it."}
 WRITE_FILE = {"name": "write_file", "arguments": json.dumps({"text": SENTENCE})}

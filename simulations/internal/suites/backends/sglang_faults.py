@@ -42,10 +42,16 @@ def restart(pods: Sequence[SGLang], *flags: str) -> None:
     concurrently(lambda pod: Exchange(pod.url, Request()).run(), pods)
 
 
+def fill_cache(pod: SGLang) -> None:
+    for messages in prompts.TWO_RECITATIONS:
+        Exchange(pod.url, Request(messages=messages)).run()
+
+
 @contextlib.contextmanager
 def running_pods(backends: Backends[SGLang]) -> Iterator[Gateway]:
     """Yields a gateway, after starting the pods that an earlier step has stopped."""
     restart([pod for pod in backends.pods if pod.name not in backends.fleet.processes])
+    concurrently(fill_cache, backends.pods)
     with backends.gateway() as gateway:
         yield gateway
 
@@ -58,9 +64,9 @@ def check_answers(backends: Backends[SGLang], gateway: Gateway, exchanges: Seque
 
 
 def begin_on_both_pods(threads: ThreadPoolExecutor, side: Side, request: Request) -> list[Future[Exchange]]:
-    """Sends a request twice, and waits until each pod has it and each stream has text."""
+    """Sends a request in two conversations, and waits until each pod has it and each stream has text."""
     goals = [pod.generations().requests + 1 for pod in side.pods]
-    exchanges = [Exchange(side.url, request) for _ in side.pods]
+    exchanges = [Exchange(side.url, replace(request, messages=messages)) for messages in prompts.TWO_RECITATIONS]
     futures = [threads.submit(exchange.run) for exchange in exchanges]
 
     def begun() -> bool:
