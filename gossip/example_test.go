@@ -54,10 +54,16 @@ func Example() {
 	for _, n := range []*gossip.Node{d, a} {
 		go func() { done <- n.Run(ctx) }()
 	}
-	if err := a.PublishStatus(regions.Status{Region: "eu-west", Endpoints: []regions.Endpoint{endpoint}}); err != nil {
-		panic(err)
+	// An agent must keep renewing its status. A signal from Changes only says that the snapshot may have changed.
+	for len(d.Snapshot().Reports) == 0 {
+		if err := a.PublishStatus(regions.Status{Region: "eu-west", Endpoints: []regions.Endpoint{endpoint}}); err != nil {
+			panic(err)
+		}
+		select {
+		case <-d.Changes():
+		case <-time.After(regions.StatusEvery):
+		}
 	}
-	<-d.Changes()
 	for _, r := range d.Snapshot().Reports {
 		fmt.Println(r.Status.Agent, "epoch", r.Status.Epoch, r.Status.Endpoints[0].URL())
 	}
