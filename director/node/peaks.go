@@ -77,7 +77,7 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 		n.readUses(ctx, period)
 	}
 	w := n.loop.state.Load()
-	book.SetNames(w.directory)
+	book.SetFleet(snapshot, w.directory)
 	for _, o := range w.table.Orders.Holds {
 		book.NoteOverride(now, o.Reason)
 	}
@@ -160,7 +160,7 @@ func (n *Node) adminPeaks(r *http.Request) (any, error) {
 	}
 	unread := n.readUses(r.Context(), time.Hour)
 	w := n.loop.state.Load()
-	n.peaks.book.SetNames(w.directory)
+	n.peaks.book.SetFleet(n.snapshot(), w.directory)
 	out := n.peaks.book.ReportWithout(since, exclusion)
 	out.Warnings = append(out.Warnings, unread...)
 	for _, m := range out.Models {

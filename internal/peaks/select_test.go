@@ -133,7 +133,7 @@ func TestBusyWeeksTakeBoundedSpace(t *testing.T) {
 func TestUsesOfAnEarlierReleaseAreUnknown(t *testing.T) {
 	r := newRig()
 	r.run(2*time.Minute, 5, 0)
-	r.SetNames(names.Of("eu", listing.Model{Name: "legal", Base: "m"}, listing.Model{Name: "m"}))
+	r.SetFleet(r.snapshot, names.Of("eu", listing.Model{Name: "legal", Base: "m"}, listing.Model{Name: "m"}))
 	r.LearnUses(r.now, uses.List{Rows: []uses.Row{{Need: uses.Need{Model: "m"}, Last: r.now}}})
 	if got := r.Report(noon); len(got.Uses) != 1 || !strings.Contains(fmt.Sprint(got.LeftOut), "the regions differ for legal,") {
 		t.Errorf("since before the upgrade: %+v", got)

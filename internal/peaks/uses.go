@@ -12,10 +12,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// SetNames says what each region has now.
-func (b *Book) SetNames(table *names.Table) {
+// SetFleet says which pods and names each region has now. Unlike [Book.Sample], it may be called at any interval.
+func (b *Book) SetFleet(s regions.Snapshot, table *names.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.snapshot = s
 	b.names = table
 }
 

@@ -54,6 +54,17 @@ class Site:
                 settings |= {"models": [], "discovery": [{"type": "static", "pods": unlisted}]}
             self.fleet.start_region(region, LOCATION, [self.host(region, 1)], pods, **settings)
         self.fleet.wait_for_routes(self.engine.model, len(REGIONS))
+        self.fleet.wait_for(f"http://{self.admin}/api/v1/overview", self.has_all_pods)
+
+    def has_all_pods(self, overview: Any) -> bool:
+        """Reports whether the director has heard of every pod. A region has a route from its first pod on."""
+        heard = {
+            region["id"]: model["pods_taking"]
+            for region in overview["regions"]
+            for model in region["models"]
+            if model["name"] == self.engine.model
+        }
+        return heard == {region: len(pods) for region, pods in self.pods.items()}
 
     def run(self, *command: str, highest_status: int = 0) -> str:
         """Runs one of the operator's commands, and returns its output."""
