@@ -130,12 +130,19 @@ class Scenario:
         waits = self.clients.between(lost + MOVED, lost + JUDGED)
         return "survives" if percentile(waits, 99) < self.plan["ttft_p99_bound_seconds"] else "fails", waits, what_if
 
+    def predict(self) -> tuple[str, float]:
+        """Returns the drill's verdict, and its median wait in the judged period for the middle one of several seeds."""
+        lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
+        measure_median = f"  - {{from: {lost + MOVED}s, to: {lost + JUDGED}s, ttft_p50: <1h}}\n"
+        drill = self.folder / "q1.yaml"
+        drill.write_text(drill.read_text().replace("\nwant:\n", "\nwant:\n" + measure_median))
+        verdict, runs = self.recorded("--seeds", str(SEEDS))
+        medians = [check["value"] for run in runs for check in run["checks"] if "ttft_p50" in check["what"]]
+        return verdict, percentile(medians, 50)
+
     def loss(self) -> str:
         """The drill predicts the real loss."""
-        verdict, runs = self.recorded("--seeds", str(SEEDS))
-        lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
-        seconds = [second for run in runs for second in run["seconds"][lost + MOVED : lost + JUDGED]]
-        predicted = percentile([second["p50"] / 1000 for second in seconds for _ in range(second["requests"])], 50)
+        verdict, predicted = self.predict()
         live, waits, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
         median = percentile(waits, 50)
         detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"
