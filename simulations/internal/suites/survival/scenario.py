@@ -133,8 +133,8 @@ class Scenario:
     def predict_median(self) -> float:
         """Returns the drill's median wait in the judged period, for the middle one of several seeds.
 
-        An export assumes clients that use DNS. Their shared resolvers make the queues of an overloaded fleet less even
-        than this suite's clients do, each of which asks the director.
+        An export assumes clients that use DNS, but this suite's clients ask the director for a route. In an overloaded
+        fleet, the two kinds of client divide the backlog differently between the regions.
         """
         lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
         measure_median = f"  - {{from: {lost + MOVED}s, to: {lost + JUDGED}s, ttft_p50: <1h}}\n"
