@@ -94,28 +94,38 @@ func writeTotals(t *testing.T) {
 	last := beginRun()
 	last.NoteUncounted(now.Add(-time.Minute))
 	check(last.Maintain())
+	storeTotals(last, dir, "totals")
+}
 
+// storeTotals closes the agent's store in dir. It saves that store, a director's copy, and the responses that made the copy.
+func storeTotals(agent *totals.Store, dir, name string) {
 	director, responses := totals.New(directorTotalsIn(dir), clock), map[string][]byte{}
 	copyTotals(director, func(target string) ([]byte, error) {
-		body, err := last.Get(target)
+		body, err := agent.Get(target)
 		responses[resourceOf(target)] = body
 		return body, err
 	})
 	check(director.Close())
-	check(last.Close())
-	packTree(dir, "totals.tree")
-	writeFile("totals-responses.json", must(json.MarshalIndent(responses, "", "  ")))
+	check(agent.Close())
+	packTree(dir, name+".tree")
+	writeFile(name+"-responses.json", must(json.MarshalIndent(responses, "", "  ")))
 }
 
-func readTotals(t *testing.T, f *facts) {
-	dir := unpackTree(t, "totals.tree")
+// loadTotals returns a store for each of the forms that storeTotals has saved.
+func loadTotals(t *testing.T, name string) map[string]*totals.Store {
+	dir := unpackTree(t, name+".tree")
 	agent, director, copied := recoverAgentTotals(dir, clock), totals.New(directorTotalsIn(dir), clock), totals.New("", clock)
 	check(director.Save()) // loads the directory
 	var responses map[string][]byte
-	check(json.Unmarshal(readFile("totals-responses.json"), &responses))
+	check(json.Unmarshal(readFile(name+"-responses.json"), &responses))
 	copyTotals(copied, func(target string) ([]byte, error) { return responses[resourceOf(target)], nil })
-	f.add("agent.ledger", agent.Ledger)
-	for name, s := range map[string]*totals.Store{"agent": agent, "director": director, "copied": copied} {
+	return map[string]*totals.Store{"agent": agent, "director": director, "copied": copied}
+}
+
+func readTotals(t *testing.T, f *facts) {
+	stores := loadTotals(t, "totals")
+	f.add("agent.ledger", stores["agent"].Ledger)
+	for name, s := range stores {
 		for period, since := range map[string]string{"month": "2023-09-01", "day": "2024-01-01"} {
 			by := []string{period, "key", "team", "model", "region"}
 			report := must(s.Report(usage.Query{Since: since, Until: "2024-01-01", By: by}))

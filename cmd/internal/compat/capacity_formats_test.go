@@ -83,21 +83,26 @@ func requestsBefore(now time.Time) (requests []usage.Request) {
 	return requests
 }
 
+// sampleLoad records one status of a model, and its requests.
+func sampleLoad(book *peaks.Book, now time.Time, model regions.ModelStatus) {
+	places := []peaks.Place{{Cell: "IE", Lat: 53, Lon: -6, Share: 1}}
+	status := &regions.Status{Agent: "eu/a", Region: "eu", Models: []regions.ModelStatus{model}}
+	for _, name := range book.Sample(now, regions.NewSnapshot([]regions.Report{{Heard: now, Status: status}})) {
+		book.Learn(now, name, requestsBefore(now))
+	}
+	book.NotePeaks(now, func(regions.ModelName) []peaks.Place { return places })
+}
+
 // writePeaks stores two minutes of load on each of two days.
 func writePeaks() {
 	var book peaks.Book
 	model := regions.ModelStatus{Name: "llama", Slots: regions.Slots(4), Pods: regions.PodCounts{Ready: 1}}
-	places := []peaks.Place{{Cell: "IE", Lat: 53, Lon: -6, Share: 1}}
 	for day := range 2 {
 		now := written.AddDate(0, 0, day-2)
 		for range 2 * time.Minute / peaks.Step {
 			now = now.Add(peaks.Step)
 			model.Completions += uint64(50 - 10*day)
-			status := &regions.Status{Agent: "eu/a", Region: "eu", Models: []regions.ModelStatus{model}}
-			for _, name := range book.Sample(now, regions.NewSnapshot([]regions.Report{{Heard: now, Status: status}})) {
-				book.Learn(now, name, requestsBefore(now))
-			}
-			book.NotePeaks(now, func(regions.ModelName) []peaks.Place { return places })
+			sampleLoad(&book, now, model)
 		}
 	}
 	writeFile(peaksFile, must(book.Encode()))

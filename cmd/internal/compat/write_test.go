@@ -60,6 +60,8 @@ var constrainedFields = map[string]any{
 	"TicketKey":   slices.Repeat([]byte{7}, 32),
 	"ExtraPaths":  []string{"/v1/score"},
 	"Geographies": []string{"europe"},
+	"UserFrom":    "body",
+	"Imported":    false, // the sample keys get tokens from Rhumb
 }
 
 func fill(v reflect.Value, n *int, parents []reflect.Type) {

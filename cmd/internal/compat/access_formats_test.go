@@ -1,0 +1,147 @@
+//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350 && !release_fc170710
+
+package compat
+
+import (
+	"crypto/sha256"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/enduser"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// importedToken is the token of the key "imported" in input/access.yaml.
+const importedToken = "sk-imported-sample"
+
+// releasesSince070 returns 0.7.0 and the later releases.
+func releasesSince070() []release {
+	return slices.DeleteFunc(releasesSince060(), func(r release) bool { return r == "fc170710" })
+}
+
+// TestAccessFormats checks access files, keys with imported hashes, and the totals of users.
+func TestAccessFormats(t *testing.T) {
+	bin := must(filepath.Abs(build(t)))
+	for _, r := range releasesSince070() {
+		r.checkFormat(t, "access-files", readAccessFiles)
+		r.checkFormat(t, "gateway-imports", func(t *testing.T, f *facts) { readGatewayImports(t, f, bin) })
+		r.checkFormat(t, "fleet-imports", readFleetImports)
+		r.checkFormat(t, "user-totals", readUserTotals)
+	}
+}
+
+// TestWriteFixturesOfAccessFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
+func TestWriteFixturesOfAccessFormats(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run by the regenerate script")
+	}
+	bin := build(t)
+	t.Chdir(releases()[0].files())
+	writeGatewayImports(t, bin)
+	writeFleetImports(t)
+	writeUserTotals(t)
+}
+
+// writeGatewayImports applies an access file and exports the result. It then revokes one imported key, and stores the state directory.
+func writeGatewayImports(t *testing.T, bin string) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	run(t, bin, "apply", "--force", "../input/access.yaml")
+	writeFile("exported.yaml", []byte(run(t, bin, "export")))
+	run(t, bin, "keys", "revoke", "revoked")
+	writeFile("imported.token", []byte(importedToken))
+	packTree(dir, "imports.tree")
+}
+
+func snapshotOf(t *testing.T, stateDir string) *access.Snapshot {
+	store := filestore.Store{
+		KeysFile:    filepath.Join(stateDir, home.KeysName),
+		PepperFile:  filepath.Join(stateDir, home.PepperName),
+		RecordsFile: filepath.Join(stateDir, home.RoutesName),
+	}
+	return must(store.Snapshot(t.Context()))
+}
+
+func planAccess(name string, store *access.Snapshot) *accessfile.Plan {
+	file := must(accessfile.Parse(name, readFile(name)))
+	return must(file.Plan(store, true))
+}
+
+func readAccessFiles(t *testing.T, f *facts) {
+	for _, name := range []string{"access.yaml", "exported.yaml"} {
+		for _, edit := range planAccess(name, snapshotOf(t, t.TempDir())).Edits {
+			f.add(name+"."+edit.Kind+"."+edit.Name, edit.Record)
+		}
+	}
+}
+
+func readGatewayImports(t *testing.T, f *facts, bin string) {
+	dir := unpackTree(t, "imports.tree")
+	t.Setenv(home.Variable, dir)
+	store := snapshotOf(t, dir)
+	plan := planAccess("access.yaml", store)
+	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	f.add("marks", store.Used)
+	f.add("reapplied.edits", plan.Edits)
+	f.add("reapplied.revoked", plan.Revoked)
+	f.add("withoutKey", serveOnce(t, bin, "imported.token"))
+}
+
+func writeFleetImports(t *testing.T) {
+	key := keyring.Key{ID: "imported", Hash: sha256.Sum256([]byte(importedToken)), Imported: true}
+	changes := []gossip.Change{
+		{Kind: gossip.KeyChange, Name: key.ID},
+		{Kind: fleetchange.TokenKind, Name: keysfile.MarkOfToken(key.Hash), Record: []byte("{}")},
+	}
+	check(changes[0].SetRecord(key))
+	storeChanges(t, "imports.json", "imports.changes", changes)
+}
+
+func readFleetImports(t *testing.T, f *facts) {
+	var key keyring.Key
+	loadChanges(t, f, "imports.json", "imports.changes", map[string]any{gossip.KeyChange: &key, fleetchange.TokenKind: new(struct{})})
+	f.add("mark", keysfile.MarkOfToken(key.Hash))
+}
+
+// writeUserTotals stores one key's usage by two named users, by the users beyond the key's bound, and without a user.
+func writeUserTotals(t *testing.T) {
+	dir := t.TempDir()
+	store := recoverAgentTotals(dir, clock)
+	store.Begin("eu/a")
+	for i, user := range []string{"alice@example.test", "Zoë", enduser.Other, ""} {
+		store.Add(&usage.Record{
+			Time:    written,
+			Key:     "webui",
+			Team:    "research",
+			User:    user,
+			Model:   "llama",
+			Region:  "eu",
+			Pod:     "p",
+			Outcome: usage.Served,
+			Tokens:  usage.Tokens{Input: 100 << i, Cached: 20, Output: 7},
+			Cost:    budget.Unit << i,
+		})
+	}
+	check(store.Finish())
+	storeTotals(store, dir, "user-totals")
+}
+
+func readUserTotals(t *testing.T, f *facts) {
+	query := usage.Query{Since: "2024-01-01", Until: "2024-01-01", By: []string{"key", "user", "model"}}
+	for name, store := range loadTotals(t, "user-totals") {
+		report := must(store.Report(query))
+		f.add(name+".rows", report.Rows)
+		f.add(name+".warnings", len(report.Warnings))
+		check(store.Close())
+	}
+}

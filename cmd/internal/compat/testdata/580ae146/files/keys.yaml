@@ -1,0 +1,28 @@
+# API keys of the gateway (agent.auth.keys_file): hashes under the pepper, no secrets.
+keys:
+  - id: "s2"
+    hash: "b8247f75cd777711a779b0cddf73a69c0fecb76c53680a32fe34421e90c17496"
+    previous: {hash: "0101010101010101010101010101010101010101010101010101010101010101", until: "2024-01-01T11:58:47Z"}
+    team: "s89"
+    models: ["s75"]
+    regions: ["s77"]
+    geographies: ["europe"]
+    rate: 80
+    burst: 81
+    expires: "2024-01-01T11:58:22Z"
+    priority: high
+    limits:
+      requests_per_minute: 83
+      concurrent_streams: 84
+      tokens_per_minute: 85
+      tokens_per_day: 86
+      tokens_per_month: 87
+      budget: 0.000000088
+    user_from: "body"
+    user_limits:
+      requests_per_minute: 91
+      concurrent_streams: 92
+      tokens_per_minute: 93
+      tokens_per_day: 94
+      tokens_per_month: 95
+      budget: 0.000000096

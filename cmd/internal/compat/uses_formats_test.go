@@ -1,0 +1,70 @@
+//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350 && !release_fc170710
+
+package compat
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// TestUsesFormats checks the record of what clients have used, as an agent sends it and as a director stores it.
+func TestUsesFormats(t *testing.T) {
+	for _, r := range releasesSince070() {
+		r.checkFormat(t, "uses", readUses)
+	}
+}
+
+func TestWriteFixturesOfUsesFormats(t *testing.T) {
+	if !*writeFixtures {
+		t.Skip("run by the regenerate script")
+	}
+	t.Chdir(releases()[0].files())
+	now := written.Add(-time.Hour)
+	var tally uses.Tally
+	for i, need := range []uses.Need{
+		{Model: "llama"},
+		{Model: "llama", Adapter: "tuned"},
+		{Model: "llama", Version: 2},
+		{Model: "llama", Exceeds: 8192},
+		{Model: "llama", Residency: "europe"},
+		{Model: "llama", Only: "eu,us"},
+	} {
+		tally.Add(now, &need, int64(9000+i), float64(100+i))
+	}
+	list := tally.List(now, time.Hour)
+	list.Incomplete = true
+	writeFile("uses.json", must(json.Marshal(list)))
+
+	var book peaks.Book
+	model := regions.ModelStatus{
+		Name:          "llama",
+		Slots:         regions.Slots(4),
+		Pods:          regions.PodCounts{Ready: 1},
+		CacheTokens:   500_000,
+		ContextTokens: 200_000,
+	}
+	for range 2 * time.Minute / peaks.Step {
+		now = now.Add(peaks.Step)
+		model.Completions += 50
+		book.LearnUses(now, list)
+		sampleLoad(&book, now, model)
+	}
+	writeFile("uses.peaks", must(book.Encode()))
+}
+
+func readUses(_ *testing.T, f *facts) {
+	var list uses.List
+	check(json.Unmarshal(readFile("uses.json"), &list))
+	f.add("list", list)
+	for i, row := range list.Rows {
+		f.addf("id[%d] = %q", i, row.ID()) // the stored minutes refer to a need by its ID
+	}
+	var book peaks.Book
+	check(book.Restore(readFile("uses.peaks")))
+	f.addJSON("encoded", must(book.Encode()))
+}
