@@ -56,12 +56,17 @@ func (l *Ledger) AppendReport(report []byte, now time.Time, model Name) []byte {
 			blocks = t.blocks
 		}
 		t.synced = now
-		age := uint32(max(0, now.Sub(t.since).Milliseconds()))
-		// Values of a fixed size always encode.
-		report, _ = binary.Append(report, binary.LittleEndian, header{model, t.record, age, uint8(len(blocks))})
-		report, _ = binary.Append(report, binary.LittleEndian, blocks)
+		report = t.appendMessage(report, now, model, blocks)
 	}
 	l.changed = false
+	return report
+}
+
+func (t *Turn) appendMessage(report []byte, now time.Time, model Name, blocks []uint32) []byte {
+	age := uint32(max(0, now.Sub(t.since).Milliseconds()))
+	// Values of a fixed size always encode.
+	report, _ = binary.Append(report, binary.LittleEndian, header{model, t.record, age, uint8(len(blocks))})
+	report, _ = binary.Append(report, binary.LittleEndian, blocks)
 	return report
 }
 

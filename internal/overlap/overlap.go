@@ -2,6 +2,8 @@
 package overlap
 
 import (
+	"encoding/json"
+	"iter"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -18,6 +20,8 @@ type Gateway interface {
 
 	// Report returns what has changed since the last call. With whole, it adds all lasting counts.
 	Report(whole bool) Update
+	// CacheSnapshot returns where recent prompts were sent, in parts for [Update.CachePart].
+	CacheSnapshot() iter.Seq[[]byte]
 	// TakeRecords removes the usage records that wait in memory.
 	TakeRecords() []usage.Record
 	// NoteLostRecords makes usage reports warn that the other process has not sent all its records since that time.
@@ -48,10 +52,14 @@ type Update struct {
 	Counts map[string]Counts `json:"counts"`
 	// Serving is the number of pods that take requests, for each model that has any.
 	Serving map[regions.ModelName]int `json:"serving"`
+	// CacheChanges says where prompts were sent since the last update. Like CachePart, it is decoded separately, so that damage
+	// cannot fail a restart. Release 0.7.0 neither sends nor reads the two.
+	CacheChanges json.RawMessage `json:"cache_changes,omitempty"`
 
 	// Only the old process sends these.
-	Loads   []regions.PodLoad `json:"loads,omitempty"`
-	Records []usage.Record    `json:"records,omitempty"`
+	Loads     []regions.PodLoad `json:"loads,omitempty"`
+	Records   []usage.Record    `json:"records,omitempty"`
+	CachePart json.RawMessage   `json:"cache_part,omitempty"`
 }
 
 // Counts is the news of one [quota.Ledger].

@@ -31,7 +31,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/probe"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 	"github.com/rhumb-lb/rhumb/regions/scale"
 	"github.com/rhumb-lb/rhumb/regions/signals"
@@ -137,7 +136,6 @@ func New(o Options) (*Agent, error) {
 		publishNow: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]peerReport{},
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
-	a.overlap.agent, a.overlap.replies = a, map[string][]quota.Message{}
 	a.drain.Store(&drain{})
 	a.health.Store(&regionHealth{})
 	a.configuredEndpoints.Store(&o.Endpoints)
@@ -153,6 +151,7 @@ func New(o Options) (*Agent, error) {
 			return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 		}
 	}
+	a.overlap.attach(a)
 	return a, nil
 }
 

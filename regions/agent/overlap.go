@@ -1,12 +1,15 @@
 package agent
 
 import (
+	"errors"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/overlap"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/cachecopy"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -14,14 +17,23 @@ import (
 // Overlap returns the means by which rhumb restart replaces a standalone agent. Its type is private to that command.
 func (a *Agent) Overlap() any { return overlap.Gateway(&a.overlap) }
 
-// overlapping implements [overlap.Gateway]. The two processes share counts and loads as two agents of a region do.
+// overlapping implements [overlap.Gateway]. The two processes share counts, loads and prompt hashes as two agents of a region do.
 type overlapping struct {
-	agent       *Agent
-	beforeClose func() error
-	retired     atomic.Bool
+	agent        *Agent
+	beforeClose  func() error
+	retired      atomic.Bool
+	caches       *cachecopy.Copier
+	cacheWarning sync.Once
 
 	mu      sync.Mutex
 	replies map[string][]quota.Message // for the next report, by ledger
+}
+
+// attach connects o to an agent whose pool exists.
+func (o *overlapping) attach(a *Agent) {
+	o.agent = a
+	o.caches = cachecopy.New(cachecopy.IndexOf(&a.prefixes), cachecopy.PoolOf(a.pool), a.opts.Now)
+	o.replies = map[string][]quota.Message{}
 }
 
 func (o *overlapping) ledgers() map[string]*quota.Ledger {
@@ -57,6 +69,7 @@ func (o *overlapping) Release() error {
 func (o *overlapping) Report(whole bool) overlap.Update {
 	a, now := o.agent, o.agent.opts.Now()
 	u := overlap.Update{Agent: a.opts.Gossip.Name, Counts: map[string]overlap.Counts{}, Serving: map[regions.ModelName]int{}}
+	u.CacheChanges = o.caches.Changes()
 	for _, m := range a.health.Load().models {
 		if m.Pods.Taking() > 0 && m.AliasOf == "" {
 			u.Serving[m.Name] = m.Pods.Taking()
@@ -75,6 +88,8 @@ func (o *overlapping) Report(whole bool) overlap.Update {
 	return u
 }
 
+func (o *overlapping) CacheSnapshot() iter.Seq[[]byte] { return o.caches.Snapshot() }
+
 func (o *overlapping) TakeRecords() []usage.Record {
 	if o.agent.records.file == nil {
 		return nil
@@ -86,6 +101,11 @@ func (o *overlapping) Merge(u *overlap.Update) {
 	a, now := o.agent, o.agent.opts.Now()
 	for i := range u.Records {
 		a.records.add(&u.Records[i])
+	}
+	if err := errors.Join(o.caches.Merge(u.CachePart), o.caches.Merge(u.CacheChanges)); err != nil {
+		o.cacheWarning.Do(func() {
+			a.log.Warn("failed to decode prompt hashes from the other process; conversations may change pods", "error", err)
+		})
 	}
 	const peer = "previous process"
 	if len(u.Loads) > 0 {

@@ -3,11 +3,11 @@
 // The old process (restart.go) starts the executable with its listening sockets and its lock on the state directory, and
 // directs the new one (successor.go):
 //
-//  1. It waits until the new process has found the backends.
+//  1. It waits until the new process has found the backends, and sends it the hashes of the prompts that they have cached.
 //  2. It closes the usage and limits files, and the new process opens them. Each file has one writer at any time.
 //  3. The new process reads the keys again. From now on, a reload in either process also reloads the other.
 //  4. The new process starts to accept, systemd is told of it, and the old one stops accepting.
-//  5. The old process finishes its requests (retire.go). Meanwhile it sends their records, and both exchange counts.
+//  5. The old process finishes its requests (retire.go). Meanwhile it sends their records, and both exchange counts and hashes.
 //
 // If a step before the last fails, the old process ends the new one and goes on as before.
 package handover

@@ -1,7 +1,10 @@
 package handover
 
 import (
+	"bytes"
+	"iter"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,6 +62,10 @@ func (twoBackends) Report(bool) overlap.Update { return servedBy(2) }
 func (twoBackends) Merge(*overlap.Update)      {}
 func (twoBackends) Activity() overlap.Activity { return overlap.Activity{} }
 
+func (twoBackends) CacheSnapshot() iter.Seq[[]byte] {
+	return slices.Values([][]byte{[]byte(`"hashes"`)})
+}
+
 func servedBy(backends int) (u overlap.Update) {
 	if backends > 0 {
 		u.Serving = map[regions.ModelName]int{"m": backends}
@@ -110,6 +117,27 @@ func TestOtherProcessIsStalled(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
+		}
+	})
+}
+
+func TestNewProcessStallsWhileItGetsTheHashes(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		next := linkTo(t, func(call string, body []byte) (any, error) {
+			if call == callVersion {
+				return "v1", nil
+			}
+			if bytes.Contains(body, []byte("hashes")) {
+				<-t.Context().Done()
+			}
+			return servedBy(2), nil
+		})
+		p := &Process{host: Host{Gateway: twoBackends{}}}
+		if _, err := p.handOver(t.Context(), next); err == nil || !strings.Contains(err.Error(), "not ready within 30s") {
+			t.Errorf("got %v, want a timeout", err)
+		}
+		if current, _ := p.state(); current != serving {
+			t.Errorf("the old process has entered phase %d", current)
 		}
 	})
 }

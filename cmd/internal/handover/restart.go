@@ -107,6 +107,9 @@ func (p *Process) handOver(ctx context.Context, next *link) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.sendCaches(ctx, next); err != nil {
+		return nil, err
+	}
 	p.enter(replacing, next)
 	if err := p.host.Gateway.Release(); err != nil {
 		return nil, fmt.Errorf("it cannot have the state: %w", err)
@@ -156,6 +159,18 @@ func (p *Process) awaitBackends(ctx context.Context, next *link) (warnings []str
 			return lacking, nil
 		}
 	}
+}
+
+// sendCaches tells the next process where recent prompts were sent. That process must have found the backends.
+func (p *Process) sendCaches(ctx context.Context, next *link) error {
+	for part := range p.host.Gateway.CacheSnapshot() {
+		u := p.host.Gateway.Report(false)
+		u.CachePart = part
+		if _, err := p.exchange(ctx, next, u); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func lackingBackends(old, next map[regions.ModelName]int) (lacking []string) {

@@ -1,0 +1,71 @@
+package pool
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/cachecopy"
+)
+
+func init() {
+	cachecopy.PoolOf = func(pool any) cachecopy.Pool { return copiedPool{pool.(*Pool)} }
+}
+
+// copiedPool implements [cachecopy.Pool], for rhumb restart.
+type copiedPool struct{ *Pool }
+
+func (p copiedPool) PodCaches() (caches []cachecopy.PodCache) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		for _, b := range m.backends {
+			caches = append(caches, cachecopy.PodCache{ID: b.cacheID(), Fingerprint: b.facts.Fingerprint, Emptied: b.cache.emptied})
+		}
+	}
+	return caches
+}
+
+func (p copiedPool) AdoptPodCaches(caches []cachecopy.PodCache) {
+	if len(caches) == 0 {
+		return
+	}
+	byID := make(map[uint64]cachecopy.PodCache, len(caches))
+	for _, c := range caches {
+		byID[c.ID] = c
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		for _, b := range m.backends {
+			if c, ok := byID[b.cacheID()]; ok && !b.hasLostCache(c.Fingerprint) {
+				b.cache.emptied = c.Emptied
+			}
+		}
+	}
+}
+
+func (p copiedPool) AllContexts(now time.Time) (report []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		report = m.ledger.AppendSnapshot(report, now, m.hash)
+	}
+	return report
+}
+
+// cacheID returns the hash by which both processes know the backend's cache. A pod that has another address is another server.
+func (b *backend) cacheID() uint64 {
+	return xxhash.Sum64String(fmt.Sprintf("%q %q %v", b.pod.id, b.model.name, b.pod.spec.Addr()))
+}
+
+// hasLostCache reports whether this process has seen the pod restart, or run a model other than the one that filled the cache.
+// The previous process may not have noticed that yet.
+func (b *backend) hasLostCache(filledBy regions.Fingerprint) bool {
+	var unknown regions.Fingerprint
+	current := b.facts.Fingerprint
+	hasOtherModel := current != unknown && filledBy != unknown && current != filledBy
+	return b.outages > 0 || hasOtherModel
+}
