@@ -215,7 +215,7 @@ export RAPID_SEED ?= 1
 # The compiler and the linker are quicker with larger heaps. Tests keep the default.
 TOOLEXEC := -toolexec='env GOGC=400 $(if $(shell command -v nice),nice)'
 
-# Outside CI, make test runs fewer seeds and reuses passed results. Go's test cache does not notice RAPID_SEED.
+# Outside CI, make test skips slow tests, runs fewer seeds and reuses passed results. Go's test cache does not notice RAPID_SEED.
 CI ?=
 TEST_MODE = $(if $(CI),-count=1,-short $(if $(filter-out 1,$(RAPID_SEED)),-count=1))
 
@@ -230,11 +230,16 @@ SKIP_RACED = $(if $(RACE_LOG),-exec '"$(CURDIR)/$(TESTLOG)" exec "$(RACE_LOG)"')
 $(TESTLOG): $(wildcard cmd/internal/testlog/*.go)
 	go build -o $@ ./cmd/internal/testlog
 
+# Go's test cache depends on the binary's modification time, which go build always updates. This copy changes only with its contents.
+TEST_BINARY := bin/tested/rhumb
+$(TEST_BINARY): build
+	cmp -s bin/rhumb $@ || install -D bin/rhumb $@
+
 # make lint runs vet.
 .PHONY: test
-test: build $(if $(RESULTS),$(TESTLOG)) ## run all tests; CI=true runs every seed and ignores cached results, JOBS=2 runs fewer packages at once
+test: $(TEST_BINARY) $(if $(RESULTS),$(TESTLOG)) ## run the quick tests; CI=true runs every test and seed without cached results, JOBS=2 runs fewer packages at once
 	packages=$$(go list -find $(EVERYTHING) $(if $(RACE_LOG),| xargs $(TESTLOG) remaining "$(RACE_LOG)")); \
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) $(TEST_MODE) $(SKIP_RACED) -vet=off -p $(JOBS) $$packages $(RECORD_RESULTS)
+	RHUMB_TEST_BINARY="$(CURDIR)/$(TEST_BINARY)" go test $(TOOLEXEC) $(TEST_MODE) $(SKIP_RACED) -vet=off -p $(JOBS) $$packages $(RECORD_RESULTS)
 
 .PHONY: test-geoip
 test-geoip: ## read MaxMind's own test databases, good and corrupt; MAXMIND=folder
@@ -556,16 +561,17 @@ tidy: ## format the code and tidy the modules
 	cd .tools && go mod tidy
 
 .PHONY: check
+check: CI = true
 check: lint compat-api test race ## run all checks of the Go code
 
 BASE ?= main
 
 # A file in testdata counts for the package above it. Other modules are left out.
 .PHONY: check-changed
-check-changed: build ## test the packages that differ from BASE, and check links and layers; BASE=HEAD
+check-changed: $(TEST_BINARY) ## test the packages that differ from BASE, and check links and layers; BASE=HEAD
 	@files=$$(git diff --name-only --no-renames --merge-base $(BASE) && git ls-files --others --exclude-standard); \
 	packages=$$(printf '%s\n' cmd/internal/repocheck/ "$$files" | sed -nE 's,/(testdata/.*|[^/]*)$$,,p' | sort -u | \
 		while read -r dir; do if [[ -d $$dir && $$(go -C "$$dir" list -f '{{.Module.Dir}}' 2>/dev/null) -ef . ]]; then echo "./$$dir"; fi; done); \
 	unformatted=$$(gofmt -l $$packages); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi; \
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test $(TOOLEXEC) -p $(JOBS) $$packages
+	RHUMB_TEST_BINARY="$(CURDIR)/$(TEST_BINARY)" go test $(TOOLEXEC) -p $(JOBS) $$packages

@@ -1,4 +1,4 @@
-// Package racetest keeps slow tests out of routine runs of the race detector.
+// Package racetest keeps slow tests out of routine runs of the race detector, and out of the local make test.
 package racetest
 
 import (
@@ -8,9 +8,19 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/virtualtime"
 )
 
-// SkipSlow skips a test under the race detector, except in make race-all. reason says why little is lost by that.
+// SkipShort skips a test under go test -short, which make test uses outside CI. reason says why the test is slow.
+func SkipShort(tb testing.TB, reason string) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("left to make check and CI:", reason)
+	}
+}
+
+// SkipSlow is like [SkipShort], and also skips a test under the race detector, except in make race-all.
+// reason says why little is lost by that.
 func SkipSlow(t *testing.T, reason string) {
 	t.Helper()
+	SkipShort(t, reason)
 	if virtualtime.Raced && os.Getenv("RHUMB_TEST_RACE_ALL") == "" {
 		t.Skip("left to make race-all:", reason)
 	}

@@ -77,6 +77,7 @@ func TestFailoverTimes(t *testing.T) {
 // gossip in service, by probing its status. That no traffic moves in the meantime is
 // checked in virtual time, by the gossip-partition drill.
 func TestGossipPartitionKeepsRegionInService(t *testing.T) {
+	racetest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -114,6 +115,7 @@ func TestGossipPartitionKeepsRegionInService(t *testing.T) {
 }
 
 func TestControlCommands(t *testing.T) {
+	racetest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -231,6 +233,7 @@ func TestControlAddressInUse(t *testing.T) {
 
 // TestGatewayExitFailsRun closes a gateway's listener, which must fail the run.
 func TestGatewayExitFailsRun(t *testing.T) {
+	racetest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
@@ -261,6 +264,7 @@ func TestGatewayExitFailsRun(t *testing.T) {
 // TestWelcomeWorks sends the request that the welcome text suggests, and checks that
 // X-Forwarded-For is trusted from loopback.
 func TestWelcomeWorks(t *testing.T) {
+	racetest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	var out strings.Builder

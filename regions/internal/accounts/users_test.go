@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -57,9 +58,7 @@ func TestInventedUsersShareOneAccount(t *testing.T) {
 }
 
 func TestAMillionUsersOfManyKeysEvictNoCount(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills a ledger")
-	}
+	racetest.SkipShort(t, "it fills a ledger")
 	l, limits := ledgersOfRun(1), quota.Limits{TokensPerDay: 1}
 	subject := Payer{Key: Account{Name: "sso:bob", Limits: limits}}
 	l.servesToken(subject)
