@@ -81,6 +81,22 @@ func TestHashesMatchWhatAnEngineCanReuse(t *testing.T) {
 	}
 }
 
+func TestTokenIDsAreHashed(t *testing.T) {
+	const path = "/inference/v1/generate"
+	e := newEngines(t, gateway.Policy{})
+	e.gateway = gateway.New(gateway.Options{Forward: e, HashPrompts: true, Policy: gateway.Policy{ExtraPaths: []string{path}}})
+	hashesOf := func(token string, count int) []uint64 {
+		e.send("", "POST "+path, `{"model":"v1","token_ids":[`+strings.Repeat(token+",", count)+`2],"sampling_params":{}}`)
+		return e.reqs[len(e.reqs)-1].Blocks
+	}
+	first := hashesOf("1234", 100)
+	next := hashesOf("1234", 200)
+	other := hashesOf("4321", 100)
+	if len(first) == 0 || !slices.Equal(first, next[:len(first)]) || first[0] == other[0] {
+		t.Errorf("got %x, then %x, and %x for other tokens", first, next, other)
+	}
+}
+
 func TestHashTurnsStillFollowsConversations(t *testing.T) {
 	e := newEngines(t, gateway.Policy{})
 	e.gateway = gateway.New(gateway.Options{Forward: e, HashTurns: true})

@@ -40,7 +40,7 @@ var names = map[Kind][]string{
 	Candidates: {"best_of", "beam_width"},
 
 	Context: {"tools", "functions", "instructions", "system", "documents", "chat_template", "previous_input_messages"},
-	Prompt:  {"messages", "prompt", "input", "text_input"},
+	Prompt:  {"messages", "prompt", "input", "text_input", "token_ids"},
 	Extra: {
 		"suffix", "query", "texts", "content", "tokens", "instruction", "instruct", "chat_template_kwargs",
 		"input_ids", "prompt_token_ids", "token_data", "decoder_text_input", "rhumb_output",
