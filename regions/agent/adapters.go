@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/adapterpods"
+	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -24,6 +25,9 @@ func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.
 	}
 	if len(req.Only) > 0 {
 		p.agent.restricted.Store(true)
+	}
+	if req.Frontend == regions.GRPC && req.Streams {
+		meter.FromContext(r.Context()).Prefixes = &p.agent.prefixes
 	}
 	p.Proxy.Forward(w, r, req)
 }

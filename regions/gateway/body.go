@@ -43,7 +43,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 		err = inbound.readStream(r, limits)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
-		inbound.needsHashes = g.needsHashes(inbound)
+		inbound.needsHashes = inbound.route.frontend != regions.GRPC && g.needsHashes(inbound)
 		err = inbound.readBody(r, limits)
 	}
 	inbound.takeUserFromBody()

@@ -449,6 +449,7 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 	if no := g.checkAdapters(inbound.key, inbound.names, inbound.route, &inbound.fields); no != nil {
 		return no
 	}
+	g.hashCall(inbound, r)
 	if inbound.stream != nil {
 		inbound.stream.rights = &authorizedStream{ReadCloser: r.Body, gateway: g, request: inbound, checked: policy}
 		inbound.stream.rights.key.Store(inbound.key)
@@ -469,34 +470,32 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 // request collects the inputs for choosing a pod.
 func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Request {
 	state := inbound.state.of(inbound.route)
-	return regions.Request{
-		PromptBytes: inbound.promptBytes,
-		MaxTokens:   inbound.fields.MaxTokens(),
-		Prefix:      g.cacheableBlocks(inbound),
-		Blocks:      inbound.blocks,
-		Turns:       g.turns(inbound),
-		State:       state,
-		Model:       inbound.route.model,
-		Version:     inbound.modelVersion(),
-		Client:      inbound.client,
-		URI:         r.RequestURI,
-		Affinity:    affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
-		Frontend:    inbound.route.frontend,
-		Engine:      inbound.route.engine,
-		Aside:       inbound.route.takesNoSlot(),
-		Class:       inbound.class,
-		MaxWait:     inbound.maxWait,
-		Until:       inbound.deadline(),
-		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
-		Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
-		From:        inbound.spilled.From,
-		Same:        cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
-		Key:         keyLabel(inbound.key),
-		User:        inbound.user,
-		Team:        g.tariffOf(inbound).team(),
-		Controls:    g.policy.Load().controls,
-		Only:        inbound.key.Bound(),
-		Residency:   g.spillResidency(inbound),
-		OutOfReach:  inbound.spilled.From == "" && g.isOutOfReach(inbound, inbound.route.model),
+	req := regions.Request{
+		MaxTokens:  inbound.fields.MaxTokens(),
+		State:      state,
+		Model:      inbound.route.model,
+		Version:    inbound.modelVersion(),
+		Client:     inbound.client,
+		URI:        r.RequestURI,
+		Affinity:   affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Frontend:   inbound.route.frontend,
+		Engine:     inbound.route.engine,
+		Aside:      inbound.route.takesNoSlot(),
+		Class:      inbound.class,
+		MaxWait:    inbound.maxWait,
+		Until:      inbound.deadline(),
+		Replayable: inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
+		Streams:    inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
+		From:       inbound.spilled.From,
+		Same:       cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
+		Key:        keyLabel(inbound.key),
+		User:       inbound.user,
+		Team:       g.tariffOf(inbound).team(),
+		Controls:   g.policy.Load().controls,
+		Only:       inbound.key.Bound(),
+		Residency:  g.spillResidency(inbound),
+		OutOfReach: inbound.spilled.From == "" && g.isOutOfReach(inbound, inbound.route.model),
 	}
+	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)
+	return req
 }

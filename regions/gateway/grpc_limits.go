@@ -35,6 +35,8 @@ const (
 // of its key. If one is refused, it reports the end of the stream, so that the earlier requests can finish.
 type limitedStream struct {
 	io.ReadCloser
+	firstMessage *io.SectionReader // valid until the stream is read
+
 	gateway *Gateway // nil if the stream has no key to check
 	rights  *authorizedStream
 	keyID   string

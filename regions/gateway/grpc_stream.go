@@ -60,7 +60,7 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits) e
 	size := int64(binary.BigEndian.Uint32(prefix.Bytes()[1:]))
 	inbound.measureMessage(first.Reader, size)
 	messages = inbound.lanes.Divert(messages, scanner.Model, max(0, size-limits.Size))
-	inbound.stream = &limitedStream{limits: limits, ReadCloser: struct {
+	inbound.stream = &limitedStream{limits: limits, firstMessage: first.Reader(), ReadCloser: struct {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner)), messages}}

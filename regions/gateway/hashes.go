@@ -2,55 +2,54 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// needsHashes reports whether to hash the prompt of a request whose body has yet to be read.
+// needsHashes reports whether to hash the prompt of a JSON body that has yet to be read.
 func (g *Gateway) needsHashes(inbound *requestState) bool {
 	switch inbound.route.name {
 	case routeInfer, routeEmbeddings, routeRerank, routeAudio, routeTokenize:
 		return false // such requests have no prompt from which to generate text
 	}
-	if inbound.route.frontend == regions.GRPC {
-		return false
-	}
-	if g.opts.HashPrompts || g.opts.HashTurns {
-		return true
-	}
-	// If the body names the model or the path names a route, the serving model is not known yet. For an
-	// empty name, CacheAware reports whether any model needs prefix hashes.
+	// If the body names the model or the path names a route, the serving model is not known yet.
 	if inbound.names.Routes()[inbound.route.model] != nil {
-		return g.opts.CacheAware("")
+		return g.hashesPromptsOf("")
 	}
-	return g.opts.CacheAware(inbound.names.Canonical(inbound.route.model))
+	return g.hashesPromptsOf(inbound.names.Canonical(inbound.route.model))
 }
 
-// keepHashes stores the hashes of a single prompt's blocks. Prompts that the engine caches apart share none.
-func (inbound *requestState) keepHashes(blocks []uint64) {
-	if inbound.rec.Shape.Prompts > 1 {
-		return
-	}
+// hashesPromptsOf reports whether a model's prompts are hashed or, for an empty name, whether any model's are.
+func (g *Gateway) hashesPromptsOf(model regions.ModelName) bool {
+	return g.opts.HashPrompts || g.opts.HashTurns || g.opts.CacheAware(model)
+}
+
+// partition changes and returns the hashes of a prompt's blocks, so that prompts that the engine caches apart share none.
+func partition(blocks []uint64, settings *fields.Request) []uint64 {
 	for i := range blocks {
-		blocks[i] ^= inbound.fields.CachePartition
+		blocks[i] ^= settings.CachePartition
 	}
-	inbound.blocks = blocks
+	return blocks
 }
 
-// cacheableBlocks returns [regions.Request.Prefix].
-func (g *Gateway) cacheableBlocks(inbound *requestState) []uint64 {
-	if inbound.blocks == nil || inbound.fields.BypassesCache || !g.opts.CacheAware(inbound.route.model) {
-		return nil
+// setPrompt fills in the fields of req that describe a prompt of the given size and hashes.
+func (g *Gateway) setPrompt(req *regions.Request, inbound *requestState, size int, blocks []uint64) {
+	req.PromptBytes = size
+	req.Blocks = blocks
+	req.Prefix = nil
+	if blocks != nil && !inbound.fields.BypassesCache && g.opts.CacheAware(inbound.route.model) {
+		req.Prefix = blocks
 	}
-	return inbound.blocks
+	req.Turns = g.turns(size, blocks)
 }
 
 // turns returns [regions.Request.Turns].
-func (g *Gateway) turns(inbound *requestState) (turns []regions.Turn) {
+func (g *Gateway) turns(size int, blocks []uint64) (turns []regions.Turn) {
 	if !g.opts.HashTurns {
 		return nil
 	}
-	for i, hash := range inbound.blocks {
-		turns = append(turns, regions.Turn{Hash: hash, Bytes: min(prefix.Bytes(i+1), inbound.promptBytes)})
+	for i, hash := range blocks {
+		turns = append(turns, regions.Turn{Hash: hash, Bytes: min(prefix.Bytes(i+1), size)})
 	}
 	return turns
 }

@@ -17,14 +17,14 @@ import (
 func (inbound *requestState) measureText(body *client.Body) {
 	var text meter.Text
 	var hasher *prompthash.Hasher
-	if inbound.needsHashes {
+	if inbound.needsHashes && inbound.rec.Shape.Prompts <= 1 {
 		hasher = new(prompthash.Hasher)
 		text.To = hasher
 	}
 	inbound.fields.WriteText(&text, body, fields.Context)
 	inbound.fields.WriteText(&text, body, fields.Prompt)
 	if hasher != nil {
-		inbound.keepHashes(hasher.Blocks())
+		inbound.blocks = partition(hasher.Blocks(), &inbound.fields)
 	}
 	text.To = nil // what follows would keep a conversation's next turn from matching
 	inbound.fields.WriteText(&text, body, fields.Extra)

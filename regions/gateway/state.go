@@ -20,6 +20,7 @@ type stateFields struct {
 	sequence, previousResponse, id string
 	start, noStore, stop           bool
 	flex                           bool // the request asks for OpenAI's tier for work that can wait
+	generatesTokens                bool // a gRPC message is for TensorRT-LLM's engine, which has no profile
 	// version is the model version in a gRPC message.
 	version string
 	// message collects the small fields of a ModelInferRequest.
@@ -66,6 +67,7 @@ func (f *stateFields) decodeMessage() {
 	f.version = m.GetModelVersion()
 	f.message = nil
 	for i, input := range m.GetInputs() {
+		f.generatesTokens = f.generatesTokens || input.GetName() == outputLengthInput
 		if raw := m.GetRawInputContents(); input.GetName() == "stop" {
 			f.stop = slices.Contains(input.GetContents().GetBoolContents(), true) || len(raw) == len(m.GetInputs()) && string(raw[i]) == "\x01"
 		}

@@ -26,6 +26,8 @@ type stream struct {
 	openai *answer.Events // same as Answer, for a path in generations
 	calls  *answer.Calls  // same as Answer, for a gRPC stream
 
+	prompts *streamPrompts // set if calls is
+
 	head     *attempt      // attempt that supplied the headers of an assembled response
 	from     io.ReadCloser // current pod's response body
 	relaying bool          // the output goes to the client unchanged, so that follow may send it
@@ -67,7 +69,8 @@ func (x *exchange) newStream() *stream {
 			x.spreadStream()
 			return nil
 		}
-		s.calls = answer.NewCalls(x.body, answer.CallOptions{
+		s.prompts = &streamPrompts{Payload: x.body, x: x}
+		s.calls = answer.NewCalls(s.prompts, answer.CallOptions{
 			Profile: profile, Limits: limits, Keep: int(x.limits.Buffer), Resume: !x.route.NoResume, Replay: !x.route.NoReplay,
 			Arrived: func() { x.proxy.opts.Pool.Arrive(x.req.Model) },
 		})
@@ -253,6 +256,9 @@ func (s *stream) next() ([]byte, error) {
 		case !s.follow():
 			s.step()
 		}
+	}
+	if s.cut == nil && s.end == nil {
+		s.releaseIfIdle() // before the client sees its last response, or a quick next request would join this pod
 	}
 	out := s.out
 	s.out = nil

@@ -77,6 +77,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	}
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(a.slots())
+		x.stream.prompts.placed.Store(&placedRequest{request: x.req, pod: a.dest.PodID()})
 		x.stream.calls.DelegateCounts(false)
 	}
 }

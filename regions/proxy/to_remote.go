@@ -27,6 +27,7 @@ func (a *remoteAttempt) initRemote(to destination, kind retry.Kind, x *exchange,
 	a.seat.Pod = regions.PodID(at.String())
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(answer.Unbounded()) // the other region enforces its own limit
+		x.stream.prompts.placed.Store(nil)
 		x.stream.calls.DelegateCounts(true)
 	}
 }

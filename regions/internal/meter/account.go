@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -27,6 +29,10 @@ type Account struct {
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)
+	// SetPrompt, if not nil, makes req describe the prompt of a later message on a gRPC stream. Prefixes, if not nil,
+	// records the prompts of such messages that get no lease of their own. Any goroutine may use these two fields.
+	SetPrompt func(req *regions.Request, message []byte)
+	Prefixes  *prefix.Index
 
 	// Declined means that a request from another region was returned there unstarted, which is no failure.
 	Declined bool

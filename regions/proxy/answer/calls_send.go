@@ -45,6 +45,7 @@ type podBody struct {
 	calls      *Calls
 	onProgress func()
 	out        []byte // rest of the message being sent
+	hasLeader  bool   // a request has been sent
 	closed     bool
 	ended      bool // half-closed toward the pod, although the client's stream is open
 }
@@ -139,6 +140,7 @@ func (c *Calls) Await(ctx context.Context) error {
 	for {
 		switch {
 		case c.unsentLocked():
+			c.reportLeaderLocked()
 			return nil
 		case c.clientErr != nil:
 			return c.clientErr
@@ -173,6 +175,7 @@ func (c *Calls) nextLocked() []byte {
 			c.held++
 		}
 		t.sent = true
+		c.reportSentLocked(t)
 		return c.frameLocked(t)
 	}
 	out := c.unparsed

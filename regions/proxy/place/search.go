@@ -316,6 +316,8 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 func (s *Search) Renew() {
 	s.Probed()
 	s.comparedCaches = false
+	s.announced = time.Time{}
+	s.heldSince = time.Time{}
 	s.leaves, s.shunned = false, nil
 	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
 }

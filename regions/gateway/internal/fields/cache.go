@@ -19,3 +19,8 @@ func (in *object) addPartition(name string, value span) {
 	_ = in.body.WriteRange(digest, value.start, value.end) // a body that cannot be read is not sent either
 	in.CachePartition += digest.Sum64()
 }
+
+// addInputPartition is like addPartition for an input or a parameter of a request to Triton.
+func (r *Request) addInputPartition(name, value string) {
+	r.CachePartition += xxhash.Sum64String(name + "=" + value)
+}

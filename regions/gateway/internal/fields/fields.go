@@ -48,7 +48,13 @@ const MaxCount = 1 << 24
 const SamplingParameters = "sampling_parameters"
 
 // SetInput records an input or a parameter of a request to Triton.
-func (r *Request) SetInput(name, value string) { r.set(name, tritonKind(name), value) }
+func (r *Request) SetInput(name, value string) {
+	kind := tritonKind(name)
+	if partitionsCache(name, kind) {
+		r.addInputPartition(name, value)
+	}
+	r.set(name, kind, value)
+}
 
 func (r *Request) set(name string, kind Kind, value string) {
 	switch {

@@ -1,0 +1,41 @@
+package proxy
+
+import (
+	"sync/atomic"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
+)
+
+// streamPrompts is the body of a gRPC stream to a text model. answer.Calls shows it the requests after the first, which
+// may belong to other conversations.
+type streamPrompts struct {
+	answer.Payload
+	x      *exchange
+	placed atomic.Pointer[placedRequest] // nil while the stream goes to another region
+}
+
+// placedRequest is a copy of the request for which a stream's pod was chosen.
+type placedRequest struct {
+	request regions.Request
+	pod     regions.PodID
+}
+
+// Leads makes the prompt of a message choose the next pod.
+func (p *streamPrompts) Leads(message []byte) {
+	if setPrompt := p.x.account.SetPrompt; setPrompt != nil {
+		setPrompt(&p.x.req, message)
+	}
+}
+
+// Joins records that the current pod has the prompt of a message, so that the conversation's next turn finds that pod.
+func (p *streamPrompts) Joins(message []byte) {
+	account := p.x.account
+	placed := p.placed.Load()
+	if placed == nil || account.SetPrompt == nil {
+		return
+	}
+	request := placed.request
+	account.SetPrompt(&request, message)
+	account.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request)
+}
