@@ -6,6 +6,8 @@ slow     takes 250 ms, and has two instances.
 history  returns all inputs of the request's sequence so far.
 words    streams the words of its input.
 
+llm and streaming_llm are echo and words with the inputs of the vLLM backend. All models log the IDs of their requests.
+
 The word "!fail" produces an error. In words, "!wait" blocks until the request is
 canceled, and "!waiting" is replaced by the number of requests blocked that way.
 """
@@ -17,7 +19,7 @@ from typing import Any
 import numpy as np
 import triton_python_backend_utils as pb
 
-ECHO_SECONDS = {"echo": 0, "paced": 0.05, "slow": 0.25}
+ECHO_SECONDS = {"echo": 0, "llm": 0, "paced": 0.05, "slow": 0.25}
 
 
 def read_text(request: Any) -> str:
@@ -37,6 +39,9 @@ class TritonPythonModel:
         self.waiting: set[int] = set()
 
     def execute(self, requests: list[Any]) -> list[Any] | None:
+        for request in requests:
+            if request.request_id():
+                print(f"request {request.request_id()}", flush=True)
         if self.name in ECHO_SECONDS:
             time.sleep(ECHO_SECONDS[self.name] * len(requests))
             return [make_response(read_text(request)) for request in requests]

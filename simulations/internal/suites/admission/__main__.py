@@ -7,10 +7,11 @@ from pathlib import Path
 from harness.fleet import ROOT, open_fleet
 from harness.steps import Steps
 from suites.admission.context import long_context
+from suites.admission.grpc_caches import grpc_caches
 from suites.admission.on_demand import burst, loading
 from suites.admission.priority import priority
 
-STEPS = {step.__name__.replace("_", "-"): step for step in (long_context, priority, burst, loading)}
+STEPS = {step.__name__.replace("_", "-"): step for step in (long_context, priority, grpc_caches, burst, loading)}
 
 
 def main() -> None:
