@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
-from benchmarks.routing import agents, capacity, mooncake
+from benchmarks.routing import agents, capacity, mixed, mooncake
 from benchmarks.routing.engine import CACHE_WORDS, TOKENS_PER_WORD
 from benchmarks.routing.prompts import Call, Message, make_text, reply_words, system_prompt
 from harness.fleet import Failure
@@ -53,6 +53,7 @@ LOADS = {
     "documents": Load("Questions on 64 documents", 0.6, questions=Questions(2000, texts=64, text_tokens=20_000)),
     "conversation": Load("Mooncake's conversation trace", 0.8, trace="conversation_trace.jsonl"),
     "hot": Load("One hot prefix", 0.6, questions=Questions(6000, texts=1, text_tokens=12_000)),
+    "mixed": Load("Coding agents beside chats", 0.2),
     "unique": Load("Unique prompts", 0.6, questions=Questions(10_000)),
 }
 
@@ -76,6 +77,8 @@ def build(name: str, traces: Path, pods: int, seconds: float, seed: int) -> list
     load = LOADS[name]
     if load.questions:
         return pace(load.questions.sample, load.level, pods, seconds, seed)
+    if name == "mixed":
+        return mixed.sample(Random(seed), load.level * pods * CACHE_WORDS, seconds)
     if name == "agents":
         return agents.sample(traces / load.trace, Random(seed), load.level * pods * CACHE_WORDS, seconds)
     return pace(partial(mooncake.sample, traces / load.trace), load.level, pods, seconds, seed)

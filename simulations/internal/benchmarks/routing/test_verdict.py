@@ -37,8 +37,17 @@ class VerdictTest(unittest.TestCase):
         runs = [race(RIVAL, load) for load in LOADS]
         (shortfall,) = find_shortfalls(runs)
         self.assertIn("1.000 times smg's", shortfall)
-        runs[0] = race(replace(RIVAL, duration=7), runs[0].load)
+        runs[0] = race(replace(RIVAL, duration=6.5), runs[0].load)
         self.assertFalse(list(find_shortfalls(runs)))
+
+    def test_bound_against_the_previous_release(self) -> None:
+        def judge(duration: float) -> list[str]:
+            routers = {"rhumb": replace(RIVAL, duration=duration), "previous": RIVAL}
+            return list(find_shortfalls([replace(race(RIVAL, load), routers=routers) for load in LOADS]))
+
+        self.assertFalse(judge(10.2))
+        (shortfall,) = judge(10.4)
+        self.assertIn("1.040 times previous's", shortfall)
 
     def test_what_did_not_run_is_named(self) -> None:
         gaps = " ".join(find_gaps([race(RIVAL)]))

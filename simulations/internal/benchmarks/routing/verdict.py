@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from statistics import geometric_mean
 
-from benchmarks.routing.lanes import CANDIDATES, RIVALS
+from benchmarks.routing.lanes import CANDIDATES, PREVIOUS, RIVALS
 from benchmarks.routing.loads import LOADS
 from benchmarks.routing.results import Run
 
 DURATION_BOUND = 1.05
 TTFT_BOUND = 1.25
-OVERALL_BOUND = 0.95
+OVERALL_BOUNDS = dict.fromkeys(RIVALS, 0.95) | {PREVIOUS: 1.03}
 
 MAX_CPU_BUSY = 0.85
 MAX_LATE_SECONDS = 0.1  # about one step of the engine
@@ -25,8 +25,8 @@ def find_unfairness(run: Run) -> Iterator[str]:
 
 
 def pairings(run: Run) -> set[tuple[str, str]]:
-    """Returns the pairs of a candidate and a rival that both ran."""
-    return {(name, rival) for name in CANDIDATES for rival in RIVALS if {name, rival} <= run.routers.keys()}
+    """Returns the pairs of a candidate and a rival that both ran. The previous release counts as a rival."""
+    return {(name, rival) for name in CANDIDATES for rival in OVERALL_BOUNDS if {name, rival} <= run.routers.keys()}
 
 
 def overall_ratios(runs: list[Run]) -> dict[tuple[str, str], float]:
@@ -62,14 +62,14 @@ def find_shortfalls(runs: list[Run]) -> Iterator[str]:
     if missing_loads(runs):  # on some loads, no router can lead
         return
     for (name, rival), ratio in overall_ratios(runs).items():
-        if ratio > OVERALL_BOUND:
-            yield f"the geometric mean of {name}'s durations is {ratio:.3f} times {rival}'s, over {OVERALL_BOUND}"
+        if ratio > (bound := OVERALL_BOUNDS[rival]):
+            yield f"the geometric mean of {name}'s durations is {ratio:.3f} times {rival}'s, over {bound}"
 
 
 def find_gaps(runs: list[Run]) -> Iterator[str]:
     """Yields what the runs cannot show."""
     if loads := missing_loads(runs):
         yield f"the geometric mean, because these loads were left out: {', '.join(loads)}"
-    for rival in RIVALS:
+    for rival in OVERALL_BOUNDS:
         if loads := [run.load for run in runs if all(other != rival for _, other in pairings(run))]:
             yield f"Rhumb against {rival} on {', '.join(loads)}"
