@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/racetest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -61,6 +62,7 @@ func mustRun(t *testing.T, want string, args ...string) {
 
 // TestJoinRunRenewRevoke follows one machine, which is both region and director, through its life.
 func TestJoinRunRenewRevoke(t *testing.T) {
+	racetest.SkipShort(t, "it runs a fleet in real time")
 	t.Chdir(t.TempDir())
 	t.Setenv(home.Variable, "home")
 	a := layout.Random().Net.Addr().As4()

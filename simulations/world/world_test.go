@@ -182,6 +182,7 @@ func checkAddressesFree(t *testing.T, l layout.Layout) {
 // TestCancelWhileItStarts cancels a cluster before startup and as each region starts.
 // Nothing may keep running or start afterwards.
 func TestCancelWhileItStarts(t *testing.T) {
+	racetest.SkipShort(t, "it starts many fleets in real time")
 	for at := -1; at < len(layout.Places); at++ {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
