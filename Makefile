@@ -403,8 +403,8 @@ PREVIOUS ?=
 SCORECARD := go test -count=1 -timeout 30m -v ./simulations/internal/scorecard
 
 .PHONY: scorecard
-scorecard: ## compare untuned pods with least connections and true slots on 300 workloads; ARGS="-first 5000 -traces FILE"
-	$(SCORECARD) -run TestScorecard -args -all-crowds -seeds 300 $(ARGS)
+scorecard: ## compare untuned pods with least connections and true slots on 300 workloads and 300 mixtures; ARGS="-first 5000 -traces FILE"
+	$(SCORECARD) -run TestScorecard -args -all-crowds -seeds 300 -mixtures 300 $(ARGS)
 
 .PHONY: scorecard-live
 scorecard-live: build ## run ten of the scorecard's workloads beside NGINX and the previous release; ARGS="-first 5000" PREVIOUS=binary

@@ -17,7 +17,7 @@ type call struct {
 	streamed       bool
 	chat           bool    // of the second key
 	tenant         *tenant // only in a Contest or Crowd
-	user           string  // the kind of user in a Crowd
+	user           string  // the kind of user in a Crowd or Mixture
 	// document names the text of so many shared tokens with which the prompt begins, or is 0.
 	document uint64
 	shared   int

@@ -8,9 +8,9 @@ import (
 )
 
 var (
-	saveFile    = flag.String("save", "", "a file to which TestScorecardChange writes the durations")
+	saveFile    = flag.String("save", "", "a file for the durations of the workloads; those of the mixtures are written beside it")
 	againstFile = flag.String("against", "", "a file that another commit has written with -save")
-	changeDraws = flag.Int("draws", 3, "the sets of calls for each workload, with -save and -against")
+	changeDraws = flag.Int("draws", 3, "the sets of calls for each mixture, and for each workload with -save and -against")
 )
 
 // A change may make maxFaultyPercent of the workloads slower than slowerRatio, and none slower than slowestRatio.
@@ -46,29 +46,32 @@ func TestScorecardChange(t *testing.T) {
 	}
 	durations := forEachWorkload(t, measureDuration)
 	if *againstFile != "" {
-		compareDurations(t, durations, readDurations(t, *againstFile))
+		compareDurations(t, durations, readResults[duration](t, *againstFile))
 	}
-	if *saveFile == "" {
-		return
+	if *saveFile != "" {
+		saveResults(t, *saveFile, durations)
 	}
-	data, err := json.Marshal(durations)
+}
+
+func saveResults[T any](t *testing.T, path string, results []T) {
+	data, err := json.Marshal(results)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(*saveFile, data, 0o600); err != nil {
+	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func readDurations(t *testing.T, path string) (durations []duration) {
+func readResults[T any](t *testing.T, path string) (results []T) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(data, &durations); err != nil {
+	if err := json.Unmarshal(data, &results); err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
-	return durations
+	return results
 }
 
 func compareDurations(t *testing.T, after, before []duration) {

@@ -3,5 +3,6 @@
 // [Generate] makes a seeded workload, and [Score] sends it through the production queue, pool and copies in virtual time.
 // It compares the default settings with plain least connections, with true slots and with our reimplementation of llm-d's
 // rule, for each class of request.
+// A [Mixture] puts several kinds of traffic on one model.
 // The tests are the entry points; see "make scorecard" and "make scorecard-live".
 package scorecard

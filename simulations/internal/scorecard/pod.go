@@ -43,9 +43,13 @@ func (w Workload) kv(slots int) int { return max(minKV, slots/w.replicas()*w.KVP
 
 func (r *run) newPod(slots int) *pod {
 	p := &pod{id: regions.PodID(fmt.Sprintf("p%02d", len(r.pods))), slots: slots, slowdown: 1, listed: true}
+	kv := r.kv(slots)
+	if len(r.pods)%2 == 1 {
+		kv *= max(1, r.LargerCaches)
+	}
 	for range r.replicas() {
 		p.schedulers = append(p.schedulers, &scheduler{
-			run: r, pod: p, slots: slots / r.replicas(), kv: r.kv(slots),
+			run: r, pod: p, slots: slots / r.replicas(), kv: kv,
 			loaded: len(r.pods) % r.Models, cache: newPrefixCache(),
 		})
 	}

@@ -73,16 +73,15 @@ func (s *scheduler) step() {
 	s.running = slices.DeleteFunc(s.running, s.advance)
 	s.waiting = slices.DeleteFunc(s.waiting, func(j *job) bool { return j.gone })
 	took, budget := s.schedule(), promptBudget
-	onH100s := 3 * time.Millisecond
+	speed := &speeds[s.run.Hardware]
+	took += speed.perStep
 	for _, j := range s.running {
 		part := min(budget, j.unread)
-		onH100s += j.timeOnH100s(part)
+		took += speed.timeFor(j, part)
 		j.unread -= part
 		budget -= part
 	}
-	if s.run.Hardware == H100s {
-		took += onH100s
-	} else {
+	if s.run.Hardware == FixedSteps {
 		took += s.stepTime(len(s.running), s.slots) + time.Duration(promptBudget-budget)*promptPerToken
 	}
 	if s.stepping = len(s.running) > 0; s.stepping {
@@ -90,21 +89,16 @@ func (s *scheduler) step() {
 	}
 }
 
-// timeOnH100s returns what a job adds to a step in which so many tokens of its prompt are read.
-func (j *job) timeOnH100s(read int) time.Duration {
-	position := time.Duration(j.prompt + j.made - j.unread)
-	if j.unread == 0 {
-		return 100*time.Microsecond + 23*position
-	}
-	return time.Duration(read) * (10*time.Microsecond + position*42/100)
-}
-
 // cacheRoom returns the tokens that the texts of ended jobs may take.
 func (s *scheduler) cacheRoom() int {
-	if s.run.Offloads {
+	switch {
+	case s.run.Offloads:
 		return 3*s.kv - s.used
+	case s.run.KeepsLast && s.used > 0:
+		return 0
+	default:
+		return s.kv - s.used
 	}
-	return s.kv - s.used
 }
 
 // advance gives a job its next token, and reports whether it has ended.

@@ -31,6 +31,9 @@ func (f figures) meanFirst() time.Duration { return f.first / time.Duration(max(
 
 // classesOf returns the classes to which a call belongs.
 func (w Workload) classesOf(c call) []string {
+	if c.user != "" {
+		return []string{c.user}
+	}
 	if c.chat {
 		return []string{chatClass}
 	}

@@ -24,15 +24,6 @@ const (
 
 func (e Engine) generates() bool { return e != Batches && e != Instances }
 
-// Hardware decides how long a step of continuous batching takes.
-type Hardware uint8
-
-// The kinds of hardware.
-const (
-	FixedSteps Hardware = iota // see Workload.Step
-	H100s                      // Qwen3-Coder-30B-A3B on two H100s: long contexts slow each step
-)
-
 // Disclosure is what a pod tells about itself.
 type Disclosure string
 
@@ -119,6 +110,10 @@ type Workload struct {
 	Hardware  Hardware
 	Cache     Cache
 	Offloads  bool // a pod keeps evicted texts in CPU memory, and does not report that
+	KeepsLast bool // a pod caches only its last prompt, as Ollama does
+	// LargerCaches is how many times as large the cache of every second pod is, or 0.
+	LargerCaches int
+
 	Models    int
 	ModelLoad time.Duration
 	Event     Event
