@@ -27,6 +27,8 @@ type Facts struct {
 	KV              Permille
 	// CacheTokens is how many tokens the pod's prefix cache holds, or 0 if that is unknown.
 	CacheTokens int64
+	// CacheOff means that the engine says that it keeps no prompts.
+	CacheOff bool
 	// Generated is a counter that rises while the engine generates, or 0 if it has none.
 	Generated int64
 	// Open is the number of requests that the engine's HTTP server holds, or 0 if it does not say. Unlike Active, it

@@ -6,13 +6,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// CacheAware is the default algorithm. If no candidate has any of the prompt cached, it is [LeastConnections]. Otherwise
-// it also counts the text that a pod would have to read although another pod has it. A conversation or a document
-// therefore stays on its pod unless the wait there far outweighs reading it again.
+// CacheAware is the default algorithm. If no candidate has any of the prompt cached, it is [LeastConnections], and among idle
+// pods prefers the emptiest cache. Otherwise it also counts the text that a pod would have to read although another pod
+// has it. A conversation or a document therefore stays on its pod unless the wait there far outweighs reading it again.
 //
-// Reading a text again is paid once, whereas a crowded pod costs every request. So a pod that is passed over because of
-// its cache collects what those requests lose, and gets the text when that sum pays for the reading. This spreads a
-// popular prefix and fills a new pod, and moves little between pods that all get requests.
+// A copy of a text is paid for once, whereas a crowded pod costs every request. So a copy is cheaper, the less text the
+// new pod has in use, compared with the pod that has the text. A text that many conversations share counts for each of its
+// uses. This spreads a common system prompt and fills a new pod, and moves little between pods that are all in use.
 //
 // All costs are times, in the prompt bytes that a pod reads meanwhile. Judge a change with "make scorecard" and "make
 // bench-routing".
@@ -24,25 +24,27 @@ type CacheAware struct{}
 const RereadCost = 3
 
 const (
-	// rereadWeight is the cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
+	// rereadWeight is the full cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
 	// The copy also evicts other prompts. With a low weight, a busy region tips into a state in which requests move because
 	// of the waits that other moved requests cause.
 	rereadWeight = 16
 
-	// On a pod that has a whole such prompt to read first, reading again costs 1 + behindWeight times as much. While all pods
-	// are behind, as after a cold start, a move only adds to their work.
+	// On a pod that has a whole such prompt to read first, reading again costs 1 + behindWeight times as much. Unread bytes
+	// also count behindWeight times as text in use. While all pods are behind, as after a cold start, a move only adds to their work.
 	behindWeight = 3
 
-	// New bytes cost 1 + churnWeight times as much on a pod that was sent the mean of recent bytes as on one that was sent
+	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size.
+	usesPerCopy = 8
+
+	// Up to copyShare of a copy counts as text in use on its new pod. A long history therefore does not move to an empty pod
+	// only to avoid a few short chats.
+	copyShare = 0.15
+
+	// New bytes cost 1 + churnWeight times as much on a pod that has the mean of recent text as on one that has
 	// none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
 	// may have had all requests.
 	churnWeight = 3
 	maxChurn    = 2
-
-	// A new conversation that shares at most shortHead bytes, such as a system prompt, may begin on a pod below unusedChurn at
-	// no cost. Otherwise users who never collide would all share one cache, which on a small server holds one conversation.
-	shortHead   = 8192
-	unusedChurn = 0.25
 
 	// Reading delays the pod's running requests, and about laterRequests that arrive meanwhile.
 	laterRequests = 3
@@ -50,6 +52,9 @@ const (
 	// crowdingWeight is the cost of the share of a request's service time that one slot stands for. Each request in a batch
 	// slows the others by about that share.
 	crowdingWeight = 3
+
+	// halvingBytes is about the context that halves the speed of a batch, whether or not the context was cached.
+	halvingBytes = 650_000
 
 	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
 	// about twice as long as an idle pod would need to read the text.
@@ -61,32 +66,19 @@ const (
 	// maxAhead bounds the requests for whose slots a wait is counted. Pods with longer queues are all overloaded, and a move
 	// between them would only add work.
 	maxAhead = 6
-
-	// forgoneShare is the part of the requests' losses that pays for reading a text again. The rest may be chance.
-	forgoneShare = 0.2
-
-	// minRereadShare of the cost of reading again always counts, so that a cache decides between otherwise equal pods.
-	minRereadShare = 0.001
 )
 
 // Select implements [Selector].
 func (CacheAware) Select(now time.Time, req regions.Request, among []Candidate) int {
-	if len(req.Prefix) == 0 || !anyCached(among) {
+	switch {
+	case len(req.Prefix) == 0:
 		return LeastConnections{}.Select(now, req, among)
+	case !anyCached(among):
+		return emptiestLike(among, LeastConnections{}.Select(now, req, among))
+	default:
+		p := newPlacement(&req, among)
+		return cheapest(among, p.cost)
 	}
-	p := newPlacement(&req, among)
-	best := cheapest(among, func(c *Candidate) float64 {
-		ifCached, reread := p.costs(c)
-		return ifCached + max(reread-c.Record.credit(), minRereadShare*reread)
-	})
-	paid, _ := p.costs(&among[best])
-	for i := range among {
-		if c := &among[i]; c.Cached < p.longest {
-			ifCached, _ := p.costs(c)
-			c.Record.addCredit(forgoneShare * max(0, paid-ifCached))
-		}
-	}
-	return best
 }
 
 func anyCached(among []Candidate) bool {
@@ -98,29 +90,42 @@ func anyCached(among []Candidate) bool {
 	return false
 }
 
+// emptiestLike returns the index of the pod with the least recent text, among the chosen one and the idle pods that are as good.
+// On servers that cache only their last prompt, taking turns would evict every conversation.
+func emptiestLike(among []Candidate, chosen int) int {
+	for i := range among {
+		c, best := &among[i], &among[chosen]
+		isAsGood := c.InFlight == 0 && load(c) <= load(best) && slowness(c) <= slowness(best)
+		if isAsGood && c.RecentBytes < best.RecentBytes {
+			chosen = i
+		}
+	}
+	return chosen
+}
+
 // placement holds what the candidates for one request have in common.
 type placement struct {
 	promptBytes int
 	streams     bool
-	longest     int                // the most bytes that a candidate has cached
-	holder      *Candidate         // the least loaded of those that have so many
+	holder      *Candidate         // the least loaded of the candidates that have the most bytes cached
+	copies      int                // the candidates that have most of the shared text
 	largest     regions.MilliSlots // the highest weight
-	meanLoad    float64
-	meanRecent  float64 // of recentPerSlot
+	meanRecent  float64            // of recentPerSlot
 }
 
 func newPlacement(req *regions.Request, among []Candidate) placement {
 	p := placement{promptBytes: req.PromptBytes, streams: req.Streams, holder: &among[0]}
 	for i := range among {
 		c := &among[i]
-		isLessLoadedHolder := c.Cached == p.longest && load(c) < load(p.holder)
-		if c.Cached > p.longest || isLessLoadedHolder {
-			p.longest = c.Cached
+		isLessLoadedHolder := c.Cached == p.holder.Cached && load(c) < load(p.holder)
+		if c.Cached > p.holder.Cached || isLessLoadedHolder {
 			p.holder = c
+		}
+		if 2*c.Cached > c.SharedBytes {
+			p.copies++
 		}
 		p.largest = max(p.largest, c.ModelSlots)
 		p.meanRecent += recentPerSlot(c)
-		p.meanLoad += load(c) / float64(len(among))
 	}
 	p.meanRecent /= float64(len(among))
 	return p
@@ -128,49 +133,66 @@ func newPlacement(req *regions.Request, among []Candidate) placement {
 
 func recentPerSlot(c *Candidate) float64 { return float64(c.RecentBytes) / float64(c.ModelSlots) }
 
-// costs returns what the request would cost on a candidate if that had the longest cached text, and the cost of reading
-// the part of this text that it lacks.
-func (p *placement) costs(c *Candidate) (ifCached, reread float64) {
-	slowness := float64(max(c.Pace, regions.Whole)) / float64(regions.Whole)
-	delayed := slowness * (load(c)*float64(p.largest) + laterRequests)
-	churn := p.churn(c)
-	service := float64(c.ServiceBytes)
+// slowness returns a pod's relative service time, which is at least 1.
+func slowness(c *Candidate) float64 {
+	return float64(max(c.Pace, regions.Whole)) / float64(regions.Whole)
+}
 
-	work := float64(max(1, p.promptBytes-p.longest))
-	if staysUndisturbed := p.holder.Continues && p.holder.InFlight == 0 && 2*p.longest > p.promptBytes; !staysUndisturbed {
-		work *= 1 + churnWeight*max(churn, p.excessLoad(c))
-	}
-	work += crowdingWeight * service * float64(regions.Slots(1)) / float64(p.largest)
-	ownDelay := slowness*(1+roundsAhead(c))*service - service
+// cost returns the time that the request and the others would lose on a candidate.
+func (p *placement) cost(c *Candidate) float64 {
+	service := float64(c.ServiceBytes)
+	reading := float64(max(1, p.promptBytes-p.holder.Cached)) * (1 + churnWeight*p.churn(c))
+	slotShare := float64(regions.Slots(1)) / float64(p.largest)
+	crowding := service * (crowdingWeight*slotShare + float64(p.promptBytes)/halvingBytes)
+	delayed := slowness(c) * (load(c)*float64(p.largest) + laterRequests)
+
+	ownDelay := slowness(c)*(1+roundsAhead(c))*service - service
 	if p.streams {
 		ownDelay += backlogShare * float64(c.Prefill)
 	}
-	ifCached = delayed*work + ownDelayWeight*ownDelay
-
-	missing := p.longest - c.Cached
-	opensUnusedPod := !p.holder.Continues && churn < unusedChurn && missing <= shortHead
-	if opensUnusedPod {
-		return ifCached, 0
-	}
-	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
-	return ifCached, delayed * rereadWeight * float64(missing) * (1 + behindWeight*behind)
+	return delayed*(reading+crowding+p.copyCost(c)) + ownDelayWeight*ownDelay
 }
 
-// churn returns the bytes that a pod was recently sent, relative to the candidates' mean.
+// copyCost returns the cost of reading the text that the holder has and a candidate lacks.
+func (p *placement) copyCost(c *Candidate) float64 {
+	missing := float64(p.holder.Cached - c.Cached)
+	if missing == 0 {
+		return 0
+	}
+	shared := min(missing, float64(max(0, c.SharedBytes-c.Cached)))
+	history := missing - shared
+
+	readingShare := missing / (missing + float64(c.ServiceBytes)) // of the request's duration
+	onCandidate := float64(c.RecentBytes+behindWeight*c.Prefill) + copyShare*readingShare*missing
+	onHolder := float64(p.holder.RecentBytes)
+	usesOnHolder := c.SharedUses / float64(max(1, p.copies)) * square(load(p.holder)/load(c))
+	paid := history*paidShare(onCandidate, onHolder) + shared*paidShare(onCandidate, onHolder+shared*usesOnHolder/usesPerCopy)
+
+	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
+	return rereadWeight * paid * (1 + behindWeight*behind)
+}
+
+// paidShare returns how much of a copy's cost counts, given the text in use on the pod that would get the copy and on the
+// pod that has the text. Later requests make up for the rest.
+func paidShare(onCandidate, onHolder float64) float64 {
+	return square(onCandidate / max(onCandidate, onHolder))
+}
+
+func square(x float64) float64 { return x * x }
+
+// churn returns a pod's recent text, relative to the candidates' mean, or 0 if that should not matter.
 func (p *placement) churn(c *Candidate) float64 {
-	if p.meanRecent == 0 {
+	if p.meanRecent == 0 || p.isUndisturbed() {
 		return 0
 	}
 	return min(recentPerSlot(c)/p.meanRecent, maxChurn)
 }
 
-// excessLoad returns a pod's load relative to the candidates' mean if it is higher by over a request, and otherwise 0. Such a pod
-// may have been sent few bytes only because it is slow.
-func (p *placement) excessLoad(c *Candidate) float64 {
-	if load(c) <= p.meanLoad+1/float64(c.ModelSlots) {
-		return 0
-	}
-	return min(load(c)/p.meanLoad, maxChurn)
+// isUndisturbed reports whether the request's own history is on an idle pod that has room for several prompts. An emptier cache
+// is then no reason to move. A pod that runs one request at a time may cache only its last prompt.
+func (p *placement) isUndisturbed() bool {
+	hasHistory := p.holder.Cached > max(p.holder.SharedBytes, p.promptBytes/2)
+	return hasHistory && p.holder.InFlight == 0 && p.holder.Parallel > 1
 }
 
 // roundsAhead returns how many service times the request would wait for a slot inside the pod.

@@ -26,19 +26,49 @@ func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
 	})
 }
 
-func TestTextIsCopiedOnlyToAPodThatKeepsBeingPassedOver(t *testing.T) {
-	for _, getsOtherRequests := range []bool{false, true} {
-		cold := Candidate{ModelSlots: regions.Slots(64), ServiceBytes: 100_000, Record: new(Record)}
-		warm := Candidate{ModelSlots: regions.Slots(64), ServiceBytes: 100_000, InFlight: 10, Cached: 50_000}
-		req := regions.Request{Prefix: []uint64{1}, PromptBytes: 52_000}
-		stayed := 0
-		for ; stayed < 1000 && (CacheAware{}).Select(time.Time{}, req, []Candidate{warm, cold}) == 0; stayed++ {
-			if getsOtherRequests && stayed%20 == 0 {
-				cold.Record.Claimed()
-			}
+func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {
+	for name, c := range map[string]struct {
+		onHolder, onOther int     // bytes of other recent text
+		unread            int     // on the other pod
+		uses              float64 // of the cached text, by other conversations
+		wantCopy          bool
+	}{
+		"a history, among pods in use":       {onHolder: 500_000, onOther: 400_000},
+		"a history, to a new pod":            {onHolder: 500_000, wantCopy: true},
+		"a history, to a pod with chats":     {onHolder: 500_000, onOther: 30_000, wantCopy: true},
+		"a history, away from chats":         {onHolder: 3000},
+		"a history, to a pod that is behind": {onHolder: 500_000, onOther: 30_000, unread: 30_000},
+		"one document of many":               {onHolder: 500_000, onOther: 400_000, uses: 8},
+		"a common system prompt":             {onHolder: 500_000, onOther: 400_000, uses: 200, wantCopy: true},
+	} {
+		holder := Candidate{ModelSlots: regions.Slots(64), ServiceBytes: 100_000, SharedUses: c.uses}
+		if c.uses > 0 {
+			holder.SharedBytes = 50_000
 		}
-		if copiedSoon := stayed > 30 && stayed < 100; copiedSoon == getsOtherRequests {
-			t.Errorf("other requests %t: %d requests stayed", getsOtherRequests, stayed)
+		other := holder
+		holder.InFlight, holder.RecentBytes, holder.Cached = 10, c.onHolder, 50_000
+		other.InFlight, other.RecentBytes, other.Prefill = 4, c.onOther, c.unread
+		req := regions.Request{Prefix: []uint64{1}, PromptBytes: 52_000}
+		if copied := (CacheAware{}).Select(time.Time{}, req, []Candidate{holder, other}) == 1; copied != c.wantCopy {
+			t.Errorf("%s: copied is %t", name, copied)
+		}
+	}
+}
+
+func TestNewTextGoesToTheEmptiestOfEqualIdlePods(t *testing.T) {
+	used := Candidate{ModelSlots: regions.Slots(2), RecentBytes: 50_000}
+	for name, c := range map[string]struct {
+		empty Candidate
+		want  int
+	}{
+		"equal":   {Candidate{ModelSlots: regions.Slots(2), LastClaim: 1}, 1},
+		"busy":    {Candidate{ModelSlots: regions.Slots(2), InFlight: 1}, 0},
+		"smaller": {Candidate{ModelSlots: regions.Slots(1)}, 0},
+		"slower":  {Candidate{ModelSlots: regions.Slots(2), Pace: 2 * regions.Whole}, 0},
+	} {
+		req := regions.Request{Prefix: []uint64{1}, PromptBytes: 200}
+		if got := (CacheAware{}).Select(time.Time{}, req, []Candidate{used, c.empty}); got != c.want {
+			t.Errorf("%s: got candidate %d, want %d", name, got, c.want)
 		}
 	}
 }

@@ -23,8 +23,6 @@ type Record struct {
 	cost  float64 // peak EWMA of relative latency
 	stamp time.Time
 
-	forgone float64 // what requests have lost by avoiding the pod since it last got one; see CacheAware
-
 	cached cachedPace
 	median median
 }
@@ -86,24 +84,7 @@ const (
 )
 
 // Claimed counts a new request as awaiting its first byte.
-func (r *Record) Claimed() {
-	r.pending++
-	r.forgone = 0
-}
-
-// credit returns how much of the cost of reading a text again is paid for.
-func (r *Record) credit() float64 {
-	if r == nil {
-		return 0
-	}
-	return r.forgone
-}
-
-func (r *Record) addCredit(cost float64) {
-	if r != nil {
-		r.forgone += cost
-	}
-}
+func (r *Record) Claimed() { r.pending++ }
 
 // Answered records a request's relative time to first byte. inFlight is the
 // number of other requests that were on the pod when it was assigned.

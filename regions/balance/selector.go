@@ -44,8 +44,12 @@ type Candidate struct {
 	Cached    int
 	Continues bool
 	// RecentBytes is a decayed sum of the prompt bytes that this agent has sent to the pod. The more a
-	// pod is sent, the sooner it evicts a prompt.
+	// pod is sent, the sooner it evicts a prompt. Repeated text counts once, and the request's own history is left out.
 	RecentBytes int
+	// SharedBytes is how many leading bytes of the prompt other conversations have too, as with a system prompt. SharedUses is a
+	// decayed count of the requests that had them. Both are the same for all candidates.
+	SharedBytes int
+	SharedUses  float64
 	// ServiceBytes is the mean time for which a request of the model holds a slot, as the prompt bytes that a pod reads
 	// in that time. Parallel is how many requests the pod runs at once. Both are 0 if they are unknown.
 	ServiceBytes int

@@ -8,15 +8,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
 // cache is what an agent knows about a pod's prefix cache.
 type cache struct {
 	tokens    int64 // its size, as last reported
+	isOff     bool  // as last reported
 	retention kvcache.Retention
-	sent      kvcache.Fading // prompt bytes
-	emptied   time.Time      // when the engine last started or loaded another version
-	match     kvcache.Match  // scratch space for Claim
+	recent    kvcache.RecentText
+	emptied   time.Time     // when the engine last started or loaded another version
+	match     kvcache.Match // scratch space for Claim
 }
 
 // describeCache fills in what a candidate has cached of the request's prompt.
@@ -27,9 +29,33 @@ func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c 
 	b.cache.match = p.matchLocked(now, b, req)
 	c.Cached = b.cache.retention.Expect(now, b.cache.match)
 	c.Continues = b.cache.match.Continues
-	c.RecentBytes = int(b.cache.sent.Value(now))
 	c.ServiceBytes = b.model.serviceBytes()
 	c.Parallel = b.parallel()
+}
+
+// describeSharingLocked fills in how much of the request's prompt other conversations share, and how much other text each
+// candidate has in use. It returns the longest match of any candidate.
+func (p *Pool) describeSharingLocked(now time.Time, req *regions.Request) (longest kvcache.Match) {
+	if len(req.Prefix) == 0 {
+		return longest
+	}
+	for _, b := range p.backends {
+		if b.cache.match.Whole.Bytes > longest.Whole.Bytes {
+			longest = b.cache.match
+		}
+	}
+	sharedBytes, sharedUses := p.sharedTexts.Find(now, req, longest.Whole.Bytes)
+	for i, b := range p.backends {
+		var own kvcache.Match
+		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
+			own = b.cache.match
+		}
+		c := &p.candidates[i]
+		c.RecentBytes = b.cache.recent.Besides(now, own)
+		c.SharedBytes = sharedBytes
+		c.SharedUses = sharedUses
+	}
+	return longest
 }
 
 // recordPrompt records that the lease's pod is sent the request's prompt.
@@ -42,7 +68,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	l.pool.recordHintsLocked(now, b, req)
 	l.startTurn(now, req)
 	l.forecast = &kvcache.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
-	b.cache.sent.Add(now, float64(req.PromptBytes))
+	b.cache.recent.Add(now, b.cache.match, prefix.Bytes(len(req.Prefix)))
 }
 
 // mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted its

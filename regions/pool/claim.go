@@ -84,6 +84,8 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	p.doubtCrowdedCachesLocked(now, req, withRoom)
 	p.keepToRoomLocked(now, m, req)
 	p.preferLargeContextsLocked(m, req)
+	p.preferRoomyCachesLocked(m, req)
+	longest := p.describeSharingLocked(now, req)
 	i := p.trialPodLocked(req)
 	if i < 0 {
 		i = m.selector.Select(now, *req, p.candidates)
@@ -91,6 +93,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if slices.Contains(p.awaited, p.backends[i]) {
 		return nil, HeldForCache
 	}
+	p.sharedTexts.Add(now, req, longest)
 	reuses := p.prefersConnected(m, req)
 	if reuses {
 		i = p.preferConnectedLocked(now, m, i)

@@ -160,8 +160,27 @@ func (p *Pool) keepToRoomLocked(now time.Time, m *model, req *regions.Request) {
 		p.candidates = append(p.candidates, c)
 		p.backends = append(p.backends, reserved)
 	}
+	p.preferLocked(hasRoom)
+}
+
+// preferRoomyCachesLocked drops the candidates whose caches a long conversation would overfill, unless that leaves none or the request
+// has reserved cache memory.
+func (p *Pool) preferRoomyCachesLocked(m *model, req *regions.Request) {
+	t := m.ledger.Waiting(req.Announced)
+	if t == nil || m.ledger.Reserved(t) != 0 {
+		return
+	}
+	meanFill := m.ledger.MeanFill(t)
+	p.preferLocked(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.name(), meanFill) })
+}
+
+// preferLocked keeps only the candidates for which suits is true, if there are any.
+func (p *Pool) preferLocked(suits func(*backend) bool) {
+	if !slices.ContainsFunc(p.backends, suits) {
+		return
+	}
 	for i, b := range slices.Backward(p.backends) {
-		if !hasRoom(b) {
+		if !suits(b) {
 			p.candidates = slices.Delete(p.candidates, i, i+1)
 			p.backends = slices.Delete(p.backends, i, i+1)
 		}

@@ -85,6 +85,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	}
 	if fresh {
 		b.cache.tokens = f.CacheTokens
+		b.cache.isOff = f.CacheOff
 		b.applyGauges(now, f, &p.options)
 	}
 	b.updateSlots(now, &p.options)

@@ -108,8 +108,12 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 
 func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
 
-// matchLocked returns what a pod was sent of the request's prompt since its cache was last empty.
+// matchLocked returns what a pod was sent of the request's prompt since its cache was last empty. A pod whose cache is off
+// has nothing.
 func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvcache.Match {
+	if b.cache.isOff {
+		return kvcache.Match{}
+	}
 	maxAge := now.Sub(b.cache.emptied)
 	if len(b.model.backends) <= scanLimit {
 		return kvcache.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))

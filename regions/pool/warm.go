@@ -23,9 +23,6 @@ func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
 	longest := 0
 	for i := range p.candidates {
 		longest = max(longest, p.candidates[i].Cached)
-		if held > 0 {
-			p.candidates[i].Record = nil // a pod is credited once for each request that passes it over
-		}
 	}
 	for _, b := range p.full {
 		if !b.trusted() || b.open() < b.slots {

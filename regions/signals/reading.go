@@ -124,6 +124,7 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	}
 	if kv := w.modelMetricsLocked(name).KV; kv != nil {
 		f.CacheTokens = kv.PrefixTokens
+		f.CacheOff = kv.PrefixOff
 	}
 	// Facts has a single timestamp, so omit data that is much older than f.At.
 	if full, at := w.kvUsageLocked(name, m); full > 0 && f.At.Sub(at) <= staleAfter {

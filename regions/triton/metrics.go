@@ -60,6 +60,8 @@ type KVCache struct {
 	Fraction  float64 // reported utilization from 0 to 1; -1 if not reported
 	// PrefixTokens is how many tokens of earlier prompts the cache can keep, or 0 if that is unknown.
 	PrefixTokens int64
+	// PrefixOff means that the engine says that it keeps no earlier prompts.
+	PrefixOff bool
 }
 
 // Full returns the cache utilization, or false if unknown. It prefers Used/Max

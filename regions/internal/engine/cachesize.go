@@ -20,6 +20,7 @@ const (
 type cacheSize struct {
 	total     float64
 	isUnknown bool
+	isOff     bool // the engine says that it keeps no prefixes
 	mayBeOff  bool // the engine does not say whether it keeps prefixes
 }
 
@@ -41,10 +42,12 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 
 // addVLLM records the CacheConfig of one data-parallel engine.
 func (c *cacheSize) addVLLM(config model.Metric) {
-	isOff := strings.EqualFold(string(config["enable_prefix_caching"]), "false")
 	switch {
-	case isOff, isSet(config["kv_offloading_size"]):
+	case isSet(config["kv_offloading_size"]):
 		c.isUnknown = true
+	case strings.EqualFold(string(config["enable_prefix_caching"]), "false"):
+		c.isUnknown = true
+		c.isOff = true
 	case isSet(config["kv_cache_size_tokens"]): // allows for hybrid models and context parallelism
 		c.addReplica(countIn(config["kv_cache_size_tokens"]))
 	case isSet(config["sliding_window"]), isSet(config["mamba_block_size"]), isSet(config["mamba_page_size_padded"]):

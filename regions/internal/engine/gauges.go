@@ -89,6 +89,8 @@ type Page struct {
 	Cache hitrate.Tokens
 	// CacheTokens is the size of the prefix caches of all replicas, or 0 if it is unknown.
 	CacheTokens int64
+	// CacheOff means that the engine says that it keeps no prompts, and has never reported a hit.
+	CacheOff bool
 	// Open is the number of requests for generation that the server holds, or 0 if it does not say.
 	Open int
 	// Slots, Pool, Workers, Held and WorkerNames are from a router's gauges; see [Metrics].
@@ -162,6 +164,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		page.Models[of] = g
 	}
 	page.CacheTokens = size.tokens(page.Cache)
+	page.CacheOff = size.isOff && page.Cache.Cached == 0
 	if !isPipelined {
 		page.countUnscheduledAsWaiting(scheduled)
 	}

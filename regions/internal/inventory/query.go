@@ -68,6 +68,7 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 		m := triton.ModelMetrics{Pending: -1, KV: &triton.KVCache{Fraction: g.KVCache}}
 		if e.Router == nil {
 			m.KV.PrefixTokens = gauges.CacheTokens
+			m.KV.PrefixOff = gauges.CacheOff
 		}
 		if g.Running >= 0 && g.Waiting >= 0 {
 			m.Batch = &triton.Batch{

@@ -17,10 +17,18 @@ type Fading struct {
 
 // Value returns the sum at now.
 func (f *Fading) Value(now time.Time) float64 {
-	if f.sum == 0 || !now.After(f.at) {
-		return f.sum
+	if f.sum == 0 {
+		return 0 // the time since the zero time is slow to compute
 	}
-	return f.sum * math.Exp2(-float64(now.Sub(f.at))/float64(halfLife))
+	return faded(f.sum, now.Sub(f.at))
+}
+
+// faded returns what is left of a term at an age.
+func faded(term float64, age time.Duration) float64 {
+	if age <= 0 {
+		return term
+	}
+	return term * math.Exp2(-float64(age)/float64(halfLife))
 }
 
 // Add adds a term.

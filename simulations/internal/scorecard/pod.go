@@ -113,7 +113,7 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 	case r.Tells == TellsConfig:
 		f.Slots, f.Source = p.slots, regions.SlotsReported
 	default:
-		f = regions.Facts{At: r.clock.Time()}
+		f = regions.Facts{At: r.clock.Time(), CacheOff: r.Cache == NoCache}
 		for _, s := range p.schedulers {
 			f.Active += s.gauges.running
 			f.Waiting += s.gauges.waiting

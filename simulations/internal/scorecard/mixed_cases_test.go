@@ -1,0 +1,86 @@
+package scorecard
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/racetest"
+)
+
+// mix returns a mixture that starts over 100 s, and lasts for six minutes.
+func mix(t *testing.T, pods Workload, traffic ...Traffic) Mixture {
+	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
+	pods.Lasts = 6 * time.Minute
+	return Mixture{Workload: pods, Traffic: traffic, Ramp: 100 * time.Second}
+}
+
+func codingAgents(users, shared int) Traffic {
+	return Traffic{
+		Name: agentUser, Streamed: true, Texts: 1, Shared: shared, First: 500, Answer: 200,
+		Users: users, Turns: 40, Growth: 800, Pause: 10 * time.Second,
+	}
+}
+
+// afterRamp returns a run without the calls that were sent while the traffic was starting.
+func (m Mixture) afterRamp(policy Policy) *run {
+	r := m.simulate(policy)
+	r.outcomes = slices.DeleteFunc(r.outcomes, func(o outcome) bool { return o.at < m.Ramp+3*time.Second })
+	return r
+}
+
+// expectRatio checks the agents' mean duration, relative to least connections, on three seeds.
+func (m Mixture) expectRatio(t *testing.T, atMost float64) {
+	t.Helper()
+	for m.Seed = range uint64(3) {
+		ours := m.afterRamp(Untuned).classes()[agentUser].mean()
+		plain := m.afterRamp(LeastConnections).classes()[agentUser].mean()
+		if ours.Seconds() > atMost*plain.Seconds() {
+			t.Errorf("%v: a call takes %v, and %v with least connections", m, ours, plain)
+		}
+	}
+}
+
+// expectHits checks the share of the agents' prompt tokens that were cached, on three seeds.
+func (m Mixture) expectHits(t *testing.T, atLeast float64) {
+	t.Helper()
+	for m.Seed = range uint64(3) {
+		if hits := m.afterRamp(Untuned).experience(agentUser, m.Lasts).HitRate; hits < atLeast {
+			t.Errorf("%v: %.0f%% of the tokens are cached", m, 100*hits)
+		}
+	}
+}
+
+func TestMixedAgentsUseAllPodsBesideChats(t *testing.T) {
+	chats := Traffic{Name: chatUser, Streamed: true, First: 200, Answer: 30, PerSecond: 1}
+	mix(t, gpuPods(4, DenseH100s, 320_000), codingAgents(24, 15_000), chats).expectRatio(t, 1)
+}
+
+func TestMixedAgentsEachKeepADesktop(t *testing.T) {
+	for _, servers := range []int{2, 3} {
+		agents := codingAgents(servers, 12_000)
+		agents.Pause = 20 * time.Second
+		mix(t, desktops(servers), agents).expectHits(t, 0.9)
+	}
+}
+
+func TestMixedCallsFollowTheLoadWithoutACache(t *testing.T) {
+	pods := gpuPods(4, DenseH100s, 320_000)
+	pods.Cache = NoCache
+	chats := Traffic{Name: chatUser, Streamed: true, First: 200, Answer: 30, PerSecond: 1}
+	mix(t, pods, codingAgents(12, 15_000), chats).expectRatio(t, 1.03)
+}
+
+func TestMixedCachesFillInProportion(t *testing.T) {
+	pods := gpuPods(2, H100s, 400_000)
+	pods.LargerCaches = 4
+	for _, shared := range []int{0, 5000} {
+		agents := codingAgents(20, shared)
+		agents.First = 55_000
+		agents.Turns = 1000
+		agents.Growth = 100
+		for _, pods.Gateways = range []int{1, 2} {
+			mix(t, pods, agents).expectHits(t, 0.95)
+		}
+	}
+}
