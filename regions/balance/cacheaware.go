@@ -34,10 +34,10 @@ const (
 	behindWeight = 3
 
 	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size.
-	usesPerCopy = 8
+	usesPerCopy = 4
 
-	// Up to copyShare of a copy counts as text in use on its new pod. A long history therefore does not move to an empty pod
-	// only to avoid a few short chats.
+	// Up to copyShare of a copy counts as text in use on its new pod, for each request there. A long history therefore does not move
+	// to an empty pod only to avoid a few short chats.
 	copyShare = 0.15
 
 	// New bytes cost 1 + churnWeight times as much on a pod that has the mean of recent text as on one that has
@@ -54,7 +54,7 @@ const (
 	crowdingWeight = 3
 
 	// halvingBytes is about the context that halves the speed of a batch, whether or not the context was cached.
-	halvingBytes = 650_000
+	halvingBytes = 1_000_000
 
 	// ownDelayWeight is the cost of a delay that affects only the request itself. The request then waits for its own pod
 	// about twice as long as an idle pod would need to read the text.
@@ -163,13 +163,21 @@ func (p *placement) copyCost(c *Candidate) float64 {
 	history := missing - shared
 
 	readingShare := missing / (missing + float64(c.ServiceBytes)) // of the request's duration
-	onCandidate := float64(c.RecentBytes+behindWeight*c.Prefill) + copyShare*readingShare*missing
+	onCandidate := float64(c.RecentBytes + behindWeight*c.Prefill)
+	onCandidate += copyShare * readingShare * missing * float64(1+c.InFlight)
 	onHolder := float64(p.holder.RecentBytes)
-	usesOnHolder := c.SharedUses / float64(max(1, p.copies)) * square(load(p.holder)/load(c))
-	paid := history*paidShare(onCandidate, onHolder) + shared*paidShare(onCandidate, onHolder+shared*usesOnHolder/usesPerCopy)
+	paid := history * paidShare(onCandidate, onHolder)
+	paid += shared * paidShare(onCandidate, onHolder+shared*p.demand(c))
 
 	behind := min(1, float64(c.Prefill)/float64(max(1, p.promptBytes)))
 	return rereadWeight * paid * (1 + behindWeight*behind)
+}
+
+// demand returns how many times the shared text counts on its holder, because of its uses. They weigh more if the holder is
+// busier than the candidate, as when a group of identical prompts arrives.
+func (p *placement) demand(c *Candidate) float64 {
+	usesOnHolder := c.SharedUses / float64(max(1, p.copies))
+	return usesOnHolder / usesPerCopy * square(load(p.holder)/load(c))
 }
 
 // paidShare returns how much of a copy's cost counts, given the text in use on the pod that would get the copy and on the

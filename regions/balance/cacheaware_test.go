@@ -38,8 +38,8 @@ func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {
 		"a history, to a pod with chats":     {onHolder: 500_000, onOther: 30_000, wantCopy: true},
 		"a history, away from chats":         {onHolder: 3000},
 		"a history, to a pod that is behind": {onHolder: 500_000, onOther: 30_000, unread: 30_000},
-		"one document of many":               {onHolder: 500_000, onOther: 400_000, uses: 8},
-		"a common system prompt":             {onHolder: 500_000, onOther: 400_000, uses: 200, wantCopy: true},
+		"one document of many":               {onHolder: 500_000, onOther: 400_000, uses: 2},
+		"a common system prompt":             {onHolder: 500_000, onOther: 400_000, uses: 100, wantCopy: true},
 	} {
 		holder := Candidate{ModelSlots: regions.Slots(64), ServiceBytes: 100_000, SharedUses: c.uses}
 		if c.uses > 0 {

@@ -4,6 +4,7 @@ package sharedtext
 
 import (
 	"cmp"
+	"math"
 	"sort"
 	"time"
 
@@ -17,6 +18,10 @@ import (
 // tableSize is the number of texts that a [Table] holds, in 96 KiB. Only the most used texts matter.
 const tableSize = 2048
 
+// halfLife is the time in which a use loses half its weight. It is about the duration of a request, so a burst
+// counts for more than as many uses that never overlap.
+const halfLife = 5 * time.Second
+
 // Table counts the recent uses of shared texts. The zero value is ready to use.
 type Table struct{ texts *[tableSize]text }
 
@@ -24,7 +29,20 @@ type Table struct{ texts *[tableSize]text }
 type text struct {
 	key           uint64
 	longestPrompt int // in bytes, of the prompts whose match ended with the text
-	uses          kvcache.Fading
+	uses          float64
+	counted       time.Time // when uses was last updated
+}
+
+func (t *text) usesAt(now time.Time) float64 {
+	if t.uses == 0 || !now.After(t.counted) {
+		return t.uses
+	}
+	return t.uses * math.Exp2(-float64(now.Sub(t.counted))/float64(halfLife))
+}
+
+func (t *text) addUses(now time.Time, count float64) {
+	t.uses = t.usesAt(now) + count
+	t.counted = now
 }
 
 // saltOf keeps the texts of each model and adapter apart.
@@ -51,7 +69,7 @@ func (t *Table) Add(now time.Time, req *regions.Request, longest kvcache.Match) 
 		shared = t.claim(now, req, longest.Head.Bytes)
 	}
 	if shared != nil {
-		shared.uses.Add(now, 1)
+		shared.addUses(now, 1)
 	}
 }
 
@@ -69,8 +87,8 @@ func (t *Table) claim(now time.Time, req *regions.Request, bytes int) *text {
 	entry := &t.texts[key%tableSize]
 	switch {
 	case entry.key == key:
-	case entry.uses.Value(now) > 1:
-		entry.uses.Add(now, -1)
+	case entry.usesAt(now) > 1:
+		entry.addUses(now, -1)
 		return nil
 	default:
 		*entry = text{key: key}
@@ -91,7 +109,7 @@ func (t *Table) Find(now time.Time, req *regions.Request, matched int) (bytes in
 		if entry.key != key {
 			continue
 		}
-		length, count := prefix.Bytes(i+1), entry.uses.Value(now)
+		length, count := prefix.Bytes(i+1), entry.usesAt(now)
 		if float64(length)*count > float64(bytes)*uses {
 			bytes, uses = length, count
 		}

@@ -84,3 +84,39 @@ func TestMixedCachesFillInProportion(t *testing.T) {
 		}
 	}
 }
+
+func TestMixedAgentsUseAllPodsBesideDocuments(t *testing.T) {
+	documents := Traffic{Name: documentUser, Streamed: true, Texts: 24, Shared: 15_000, First: 200, Answer: 50, PerSecond: 2}
+	mix(t, gpuPods(4, DenseH100s, 640_000), codingAgents(24, 15_000), documents).expectRatio(t, 1)
+}
+
+func TestMixedAgentsMoveToAnAddedPodThatGetsChats(t *testing.T) {
+	pods := gpuPods(3, DenseH100s, 960_000)
+	pods.Event = PodAdded
+	agents := codingAgents(30, 15_000)
+	agents.Turns = 1000
+	m := mix(t, pods, agents, Traffic{Name: chatUser, Streamed: true, First: 200, Answer: 5, PerSecond: 1})
+	for m.Seed = range uint64(3) {
+		r := m.simulate(Untuned)
+		// An even share of the last two thirds would be over a fifth.
+		if share := float64(r.pods[2].schedulers[0].generated) / float64(r.work); share < 0.15 {
+			t.Errorf("seed %d: the new pod did %.0f%% of the work", m.Seed, 100*share)
+		}
+	}
+}
+
+func TestMixedLoneUserIsReadOnlyOnce(t *testing.T) {
+	reader := Traffic{Name: agentUser, Streamed: true, Texts: 1, Shared: 25_000, First: 50, Answer: 200, Users: 1, Pause: 10 * time.Second}
+	agent := codingAgents(1, 12_000)
+	agent.Turns = 1000
+	for _, user := range []Traffic{reader, agent} {
+		for _, pods := range []Workload{desktops(3), gpuPods(3, DenseH100s, 320_000)} {
+			m := mix(t, pods, user)
+			for i, o := range m.simulate(Untuned).outcomes[1:] {
+				if o.cached < user.Shared {
+					t.Errorf("%v: call %d was read again", m, 2+i)
+				}
+			}
+		}
+	}
+}

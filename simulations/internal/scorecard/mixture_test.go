@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/racetest"
 )
 
-var mixtures = flag.Int("mixtures", 4, "the number of mixed workloads")
+var mixtures = flag.Int("mixtures", 50, "the number of mixed workloads")
 
 // maxFaultyPercent of the mixtures may have a class that is slower than slowerRatio, and none a class slower than slowestClassRatio.
 const slowestClassRatio = 1.3
