@@ -87,71 +87,6 @@ func (s *Search) Begin(now time.Time) {
 	s.begun, s.found, s.refusal, s.tried, s.none = now, Place{}, pool.Claimed, false, false
 }
 
-// Try implements [admit.Try]. It returns Done once a destination is found or the request is
-// rejected.
-func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
-	req := s.Request
-	if req.State.Kind == regions.StateResponse {
-		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
-	}
-	if req.From != "" && s.sendsBack(now) {
-		return s.refuse(pool.NoPod)
-	}
-	if verdict, decided := s.divert(now); decided {
-		return verdict
-	}
-	if s.followCache(now) {
-		return admit.Done
-	}
-	req.Overtakes = line.Ahead > 0
-	refusal := s.claim(now, line.MayHold)
-	if refusal == pool.Claimed {
-		return admit.Done
-	}
-	if refusal == pool.HeldForCache {
-		s.heldSince = cmp.Or(s.heldSince, now)
-		s.known = true
-		s.tried = true
-		s.none = false
-		return admit.Hold
-	}
-	s.known = s.known || refusal != pool.UnknownModel
-	s.tried, s.none = true, refusal != pool.Full
-	if refusal == pool.NoPod {
-		refusal = cmp.Or(s.check(), refusal)
-	}
-	switch {
-	case refusal == pool.PinnedOut, refusal == pool.UnknownModel && pool.Pinned(*req):
-		return s.refuse(refusal)
-	case req.From != "" && s.handsBack(now, refusal):
-		return s.refuse(refusal)
-	case (refusal != pool.Full || line.Overflow) && s.resort(now):
-		return admit.Done
-	case s.spillable(now, refusal, line) && s.spillOrForward(now, refusal):
-		return admit.Done
-	case refusal == pool.Full && !line.Overflow && s.spillIfSooner(now, line):
-		return admit.Done
-	case refusal == pool.Full && line.Owed && s.claimOwed(now):
-		return admit.Done
-	case refusal == pool.UnknownModel && req.LastResort != nil:
-		return admit.Pass
-	case refusal == pool.UnknownModel && !s.isKnownElsewhere():
-		return s.refuse(refusal)
-	case refusal == pool.NoPort && !s.CanSpill(now) && !s.hasPortElsewhere():
-		return s.refuse(refusal)
-	case s.claimSilentPod(now):
-		return admit.Done
-	case req.Same != (regions.Fingerprint{}) && refusal != pool.Full && now.Sub(s.begun) >= s.Rest:
-		return s.refuse(refusal)
-	case len(req.Only) > 0 || req.Residency != "":
-		return admit.Pass // requests further back may have regions to spill over to
-	case refusal == pool.Full && s.takesAnyPod() && req.Frontend == regions.HTTP && s.allServe():
-		return admit.Wait
-	default:
-		return admit.Pass
-	}
-}
-
 // takesAnyPod reports whether the request rules out none of its model's pods.
 func (s *Search) takesAnyPod() bool {
 	req := s.Request
@@ -219,15 +154,12 @@ func (s *Search) claimOwed(now time.Time) bool {
 	return s.claim(now, false) == pool.Claimed
 }
 
-// spillable reports whether the request may spill over, because no local pod can serve it or
-// the queue overflows.
-func (s *Search) spillable(now time.Time, refusal pool.Refusal, line admit.Line) bool {
+// maySpillNow reports whether the request may go to another region, and its next spillover attempt is due.
+func (s *Search) maySpillNow(now time.Time) bool {
 	if s.Places.Spill == nil || s.Request.From != "" || pool.Pinned(*s.Request) {
 		return false
 	}
-	isNeeded := refusal != pool.Full || line.Overflow
-	isDue := s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)
-	return isNeeded && isDue
+	return s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)
 }
 
 // spill tries to lease a peer region. Unless must is set, it skips regions that are spilling over
