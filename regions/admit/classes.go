@@ -85,7 +85,7 @@ func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
 
 // largest returns the waiting member that has the most of a limit, or nil if no member waits.
 func (s *share) largest(part partOfLimit) (largest *share) {
-	for _, m := range s.turns {
+	for _, m := range s.rotation {
 		if largest == nil || part(m) >= part(largest) {
 			largest = m
 		}
@@ -95,7 +95,7 @@ func (s *share) largest(part partOfLimit) (largest *share) {
 
 // lastOfLargest descends from a waiting share through the largest members, and returns that user's last ticket.
 func (s *share) lastOfLargest(part partOfLimit) *Ticket {
-	for len(s.turns) > 0 {
+	for len(s.rotation) > 0 {
 		s = s.largest(part)
 	}
 	return s.lane.tickets[len(s.lane.tickets)-1]

@@ -74,7 +74,7 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 
 // admit removes a ticket that has been served.
 func (l *queue) admit(now time.Time, t *Ticket) {
-	t.user.endTurn()
+	t.user.moveToBack()
 	l.remove(now, t)
 	l.all.drained.serve()
 	if t.class != regions.ClassLow {

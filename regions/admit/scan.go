@@ -62,11 +62,11 @@ func (s *scan) next(cs classes) *Ticket {
 
 // nextIn returns the next ticket to try of a settled share, or nil.
 func (s *scan) nextIn(parent *share) (next *Ticket) {
-	if len(parent.turns) == 0 {
+	if len(parent.rotation) == 0 {
 		return s.nextInLane(&parent.lane)
 	}
 	var first *share
-	for i, m := range parent.turns {
+	for i, m := range parent.rotation {
 		if i >= maxCompared && first != nil && first.places() == 0 {
 			break
 		}

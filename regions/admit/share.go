@@ -16,12 +16,12 @@ const maxIdleMembers = 64
 // The next free place goes to the member that holds the fewest. Places cannot be divided, so members that hold equally
 // many are ordered by their debt, and then take turns.
 type share struct {
-	parent  *share // nil for a class
-	members map[string]*share
-	turns   []*share // the members that have queued requests
-	active  int      // the number of members that have any requests
-	holder  holder   // set only for a key
-	lane    lane     // empty except for a user
+	parent   *share // nil for a class
+	members  map[string]*share
+	rotation []*share // the members that have queued requests
+	active   int      // the number of members that have any requests
+	holder   holder   // set only for a key
+	lane     lane     // empty except for a user
 
 	open   int   // requests that wait or run; see [Lines.Count]
 	queued int   // requests that wait
@@ -125,7 +125,7 @@ func (s *share) apply(now time.Time, c change) {
 	parent.membersWork -= s.work
 	s.work = s.currentWork()
 	parent.membersWork += s.work
-	if c.open > 0 && len(parent.turns) == 0 {
+	if c.open > 0 && len(parent.rotation) == 0 {
 		s.debt = 0 // its places have kept nobody waiting
 	}
 	switch {
@@ -136,23 +136,23 @@ func (s *share) apply(now time.Time, c change) {
 	}
 	switch {
 	case !wasWaiting && s.queued > 0:
-		parent.turns = append(parent.turns, s)
+		parent.rotation = append(parent.rotation, s)
 	case wasWaiting && s.queued == 0:
-		parent.turns = without(parent.turns, s)
+		parent.rotation = without(parent.rotation, s)
 	}
 }
 
-// endTurn moves s and its ancestors behind the other waiting members of their parents.
-func (s *share) endTurn() {
+// moveToBack moves s and its ancestors behind the other waiting members of their parents.
+func (s *share) moveToBack() {
 	for ; s.parent != nil; s = s.parent {
 		s.debt = min(0, s.debt)
-		s.parent.turns = append(without(s.parent.turns, s), s)
+		s.parent.rotation = append(without(s.parent.rotation, s), s)
 	}
 }
 
-func without(turns []*share, s *share) []*share {
-	i := slices.Index(turns, s)
-	return slices.Delete(turns, i, i+1)
+func without(rotation []*share, s *share) []*share {
+	i := slices.Index(rotation, s)
+	return slices.Delete(rotation, i, i+1)
 }
 
 // aheadInParent estimates how many queued requests of the parent are served before a new request of s, given so many of
@@ -161,7 +161,7 @@ func (s *share) aheadInParent(own int) int {
 	willHold := max(0, s.places()-1) + own // the new request has been counted as open
 	ahead := own
 	tie := 1 // the members before s win a tie
-	for _, m := range s.parent.turns {
+	for _, m := range s.parent.rotation {
 		if m == s {
 			tie = 0
 			continue

@@ -40,12 +40,12 @@ type attempt struct {
 	awake sync.Mutex
 
 	// The request.
-	sent       payload // the request's body
-	resuming   bool    // the attempt resumes an interrupted response
-	terms      terms
-	wire       wireState
-	turn       peerTurn
-	endPodTurn func() // stops what reportPodTurn has started; may be nil
+	sent           payload // the request's body
+	resuming       bool    // the attempt resumes an interrupted response
+	terms          terms
+	wire           wireState
+	remoteWait     remoteWait
+	stopWaitReport func() // stops what reportPodWait has started; may be nil
 
 	// The response.
 	res        *http.Response // has trailers once its body ends
@@ -102,8 +102,8 @@ func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Pl
 // begin sends the request and waits until its response begins, which for a stream means its first event.
 func (a *attempt) begin() (*http.Response, error) {
 	res, err := a.fetchHead()
-	if a.endPodTurn != nil {
-		defer a.endPodTurn()
+	if a.stopWaitReport != nil {
+		defer a.stopWaitReport()
 	}
 	switch s := a.x.stream; {
 	case err != nil:
@@ -120,7 +120,7 @@ func (a *attempt) begin() (*http.Response, error) {
 func (a *attempt) fetchHead() (*http.Response, error) {
 	x := a.x
 	a.ctx, a.stop = context.WithCancelCause(a.ctx)
-	firstByte := x.limits.FirstByte + a.turn.limit
+	firstByte := x.limits.FirstByte + a.remoteWait.limit
 	a.tokenDue = time.Now().Add(firstByte)
 	x.proxy.inFlight.begin(a)
 
@@ -158,7 +158,7 @@ func (a *attempt) receive(res *http.Response) *http.Response {
 	if x.stream != nil && x.stream.calls != nil {
 		x.prompt = x.stream.calls.Size()
 	}
-	a.turn.place.Store(runningThere)
+	a.remoteWait.state.Store(runningThere)
 	a.body = a.grpc.load.responses(res.Body)
 	a.res = res
 	if !a.awaitsToken() {

@@ -47,7 +47,7 @@ func (x *exchange) choose() (place.Place, error) {
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
 	}
-	return x.leaveQueue(arrived, x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.turn.age), x.try))
+	return x.leaveQueue(arrived, x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.try))
 }
 
 // leaveQueue returns the result of a wait that has ended with err.
@@ -56,10 +56,10 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
-	case isRefusal && x.req.From != "" && !x.turn.granted:
+	case isRefusal && x.req.From != "" && !x.forwardedWait.granted:
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
-		x.turn.over = x.turn.granted
+		x.forwardedWait.over = x.forwardedWait.granted
 		return place.Place{}, queueError(refused, x.search.Podless(), x.req.Model)
 	default:
 		return place.Place{}, x.cause()
@@ -92,7 +92,7 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 
 // returnsToOrigin reports whether the region of origin keeps a forwarded request while this agent restarts.
 func (x *exchange) returnsToOrigin() bool {
-	return x.turn.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced
+	return x.forwardedWait.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced
 }
 
 // found returns the search's destination, or an error if it has none.

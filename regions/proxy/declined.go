@@ -10,6 +10,6 @@ import (
 func (x *exchange) declined() bool {
 	lacksPod := x.failure.reason == pool.NoPod.String() || x.failure.reason == pool.NoPort.String()
 	isHandedBack := x.req.From != "" && x.failure.notStarted && lacksPod
-	isReturned := isHandedBack || x.turn.over
+	isReturned := isHandedBack || x.forwardedWait.over
 	return isReturned && x.end == regions.EndNotStarted
 }

@@ -170,8 +170,8 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 	if f.notStarted {
 		h.Set(NotStartedHeader, "1")
 	}
-	if x.turn.over {
-		h.Set(NotStartedHeader, turnOver)
+	if x.forwardedWait.over {
+		h.Set(NotStartedHeader, refusedByQueue)
 	}
 	if f.status == http.StatusNotImplemented {
 		h.Set(shouldRetryHeader, "false")

@@ -40,7 +40,7 @@ type exchange struct {
 
 	search          place.Search // chooses destinations for req
 	policy          retry.Policy // decides what follows a failed attempt
-	turn            guestTurn
+	forwardedWait   forwardedWait
 	outlastsRestart bool // see awaitsRestart
 	known           bool // some region has the model
 	resumed         int  // number of resumptions
@@ -88,7 +88,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 // roundTrip makes attempts until a response begins or no retry is allowed.
 func (x *exchange) roundTrip() (res *http.Response, err error) {
 	defer x.end1xx()
-	x.grantTurn()
+	x.allowQueueing()
 	x.pin()
 	x.carryKill()
 	var body payload = x.body

@@ -76,7 +76,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		a.cause = retry.Told
 		a.bodyErr = err
 		return regions.EndFailed, a.lost(err)
-	case a.turn.limit > 0 && errors.As(err, new(errorResponse)): // see queueRefusal
+	case a.remoteWait.limit > 0 && errors.As(err, new(errorResponse)): // see queueRefusal
 		return regions.EndNotStarted, err
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, a.lost(err)

@@ -16,7 +16,7 @@ import (
 func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
 	x := a.x
 	f := &a.x.proxy.inFlight
-	if a.router != nil || !a.takesTurnInPod() {
+	if a.router != nil || !a.queuesInPod() {
 		return
 	}
 	r := podqueue.Request{Sent: a.begun, Ended: a.begun.Add(outcome.Took)}
@@ -67,13 +67,13 @@ func (a *podAttempt) podWait(r podqueue.Request) meter.PodWait {
 	return meter.PodWait{Took: took, Only: only, Presumed: presumed}
 }
 
-// podTurnEvery is how often the wait of another region's request is examined. It bounds the work that goes unbilled.
-const podTurnEvery = 100 * time.Millisecond
+// podWaitEvery is how often the wait of another region's request is examined. It bounds the work that goes unbilled.
+const podWaitEvery = 100 * time.Millisecond
 
-// reportPodTurn tells the region that bills the request when the pod starts it. That region cannot ask once its client has left.
-func (a *podAttempt) reportPodTurn() {
+// reportPodWait tells the region that bills the request when the pod starts it. That region cannot ask once its client has left.
+func (a *podAttempt) reportPodWait() {
 	x := a.x
-	if !x.turn.granted {
+	if !x.forwardedWait.granted {
 		return
 	}
 	var width int
@@ -82,35 +82,35 @@ func (a *podAttempt) reportPodTurn() {
 		width, presumed = a.podWidth(podqueue.Request{Sent: a.begun, Ended: a.begun})
 	}
 	if width == 0 || x.proxy.inFlight.count(a.seat) <= width {
-		x.reportTurn(turnStarted)
+		x.reportWaitState(stateStarted)
 		return
 	}
 	if presumed {
-		x.reportTurn(turnPresumed)
+		x.reportWaitState(statePresumedWaiting)
 	}
 	ctx, cancel := context.WithCancel(a.ctx)
 	var watching sync.WaitGroup
-	watching.Go(func() { a.awaitPodTurn(ctx) })
-	a.endPodTurn = func() {
+	watching.Go(func() { a.awaitPodStart(ctx) })
+	a.stopWaitReport = func() {
 		cancel()
 		watching.Wait()
 	}
 }
 
-func (a *podAttempt) awaitPodTurn(ctx context.Context) {
+func (a *podAttempt) awaitPodStart(ctx context.Context) {
 	for waits := true; waits; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(podTurnEvery):
+		case <-time.After(podWaitEvery):
 			waits = a.podWait(podqueue.Request{Sent: a.begun, Ended: a.x.proxy.opts.Now()}).Only
 		}
 	}
-	a.x.reportTurn(turnStarted)
+	a.x.reportWaitState(stateStarted)
 }
 
-// takesTurnInPod reports whether an attempt at an engine is one request in its line. It is safe for any goroutine.
-func (a *attempt) takesTurnInPod() bool {
+// queuesInPod reports whether an attempt at an engine is one request in its line. It is safe for any goroutine.
+func (a *attempt) queuesInPod() bool {
 	return !a.terms.bound && a.grpc.load == nil && a.wire.delivered.Load()
 }
 
@@ -128,7 +128,7 @@ func (f *inFlight) historyLocked(at regions.Seat) *podqueue.History {
 func (f *inFlight) othersLocked(a *podAttempt) (held []podqueue.Request) {
 	for other := range f.at[a.seat] {
 		isComplete := other.answered() && !other.readsEvents() // only its client is slow
-		if other == &a.attempt || isComplete || !other.takesTurnInPod() {
+		if other == &a.attempt || isComplete || !other.queuesInPod() {
 			continue
 		}
 		r := podqueue.Request{Sent: other.begun}

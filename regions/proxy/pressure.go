@@ -77,7 +77,7 @@ func (a *podAttempt) recordWait() {
 		mean = &x.series().firstToken
 	}
 	now := a.begun.Add(a.ttft())
-	mean.Add(now, x.turn.age+now.Sub(x.begun))
+	mean.Add(now, x.forwardedWait.age+now.Sub(x.begun))
 }
 
 // judgeAttempts passes the attempts that have ended since its last call to package poderrors.

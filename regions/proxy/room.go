@@ -19,7 +19,7 @@ func newRoomQueue(o admit.Options) *admit.Admission {
 func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
 	x.count(-1) // the wait does not count against its key's share of the slots
 	defer x.count(1)
-	err = x.proxy.roomQueue.Enter(x.ctx, x.queued(now), x.begun.Add(-x.turn.age), x.tryRoom)
+	err = x.proxy.roomQueue.Enter(x.ctx, x.queued(now), x.begun.Add(-x.forwardedWait.age), x.tryRoom)
 	x.markKnown()
 	to, _ := x.search.Found()
 	return err != nil || !to.None() || x.search.Resorted(), err

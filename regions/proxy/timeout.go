@@ -29,7 +29,7 @@ func (x *exchange) clientTimeout() time.Duration {
 	if x.req.Until.IsZero() {
 		return statedTimeout(x.in.Header)
 	}
-	return x.req.Until.Sub(x.begun) + x.turn.age
+	return x.req.Until.Sub(x.begun) + x.forwardedWait.age
 }
 
 // notableWait spares the requests that were not queued the lock of the queues.
@@ -53,6 +53,6 @@ func (x *exchange) reportWait() {
 		if a != nil {
 			ran = a.took
 		}
-		x.proxy.admission.Ended(&x.req, x.proxy.opts.Now().Sub(x.begun)+x.turn.age, ran, true)
+		x.proxy.admission.Ended(&x.req, x.proxy.opts.Now().Sub(x.begun)+x.forwardedWait.age, ran, true)
 	}
 }

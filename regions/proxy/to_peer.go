@@ -28,7 +28,7 @@ type peerAttempt struct{ remoteAttempt }
 func newPeerAttempt(x *exchange, at place.Place, body payload) *attempt {
 	a := new(peerAttempt)
 	a.initRemote(a, retry.Peer, x, at, body)
-	a.expectTurn()
+	a.setRemoteWaitLimit()
 	return &a.attempt
 }
 
@@ -44,7 +44,7 @@ func (a *peerAttempt) prepare(out *http.Request) {
 	if choice != "" { // the peer can then generate a cut call again by itself
 		out.Header.Set(toolCallsHeader, choice)
 	}
-	a.askForTurn(out.Header)
+	a.requestQueueing(out.Header)
 	x.shareCopy(out.Header)
 	a.askPeerForUsage(out.Header)
 	x.shareKill(out.Header)
@@ -67,9 +67,9 @@ func (a *peerAttempt) check(res *http.Response) error {
 	reason := res.Header.Get(ReasonHeader)
 	willNeverServe := reason == pool.NoPort.String() || reason == stalledReason
 	switch {
-	case a.turn.limit > 0 && notStarted == turnOver:
+	case a.remoteWait.limit > 0 && notStarted == refusedByQueue:
 		return a.x.queueRefusal(res.Header)
-	case a.turn.limit > 0 && reason == pool.UnknownModel.String():
+	case a.remoteWait.limit > 0 && reason == pool.UnknownModel.String():
 		return errNoRoom // the peer has restarted, or this region is about to learn that the model is gone
 	case notStarted != "" && willNeverServe:
 		return a.unfit()

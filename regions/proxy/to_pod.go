@@ -59,7 +59,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	x := a.x
 	opts := &x.proxy.opts
 	pod := a.dest.PodID()
-	a.reportPodTurn()
+	a.reportPodWait()
 	a.askUsage(func(r answer.UsageRequest) answer.UsageRequest {
 		if opts.AskUsage && a.acceptsUsageOption() {
 			askEngine(&r, opts.Engine(pod))

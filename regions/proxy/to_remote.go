@@ -78,11 +78,11 @@ type remoteTrace struct{ attemptTrace }
 
 func (a *remoteAttempt) trace() remoteTrace { return remoteTrace{attemptTrace{&a.attempt}} }
 
-// Got1xx notes a region's report on the request's turn or its demand for a copy, and relays any other informational response.
+// Got1xx notes a region's report on the request's wait or its demand for a copy, and relays any other informational response.
 func (t remoteTrace) Got1xx(status int, h http.Header) {
 	switch {
-	case h[turnHeader] != nil:
-		t.a.hearTurn(h.Get(turnHeader))
+	case h[queueingHeader] != nil:
+		t.a.recordWaitState(h.Get(queueingHeader))
 	case h[copyHeader] != nil:
 		t.a.departure.CompareAndSwap(staying, copyDemanded)
 	default:

@@ -108,7 +108,7 @@ func (t attemptTrace) GotFirstByte() {
 
 // Got1xx relays an informational response, except for those that only gateways may send.
 func (t attemptTrace) Got1xx(status int, h http.Header) {
-	if h[copyHeader] == nil && h[turnHeader] == nil {
+	if h[copyHeader] == nil && h[queueingHeader] == nil {
 		t.a.x.relay1xx(status, h)
 	}
 }
@@ -140,6 +140,6 @@ func (a *attempt) onInput() {
 	if a.answered() {
 		a.watchdog.Wait(a.x.limits.Token, errStalled)
 	} else {
-		a.watchdog.Wait(a.x.limits.FirstByte+a.turn.limit, errFirstByteTimeout)
+		a.watchdog.Wait(a.x.limits.FirstByte+a.remoteWait.limit, errFirstByteTimeout)
 	}
 }

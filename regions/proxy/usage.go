@@ -258,7 +258,7 @@ func (a *attempt) addToAccount(outcome *regions.Outcome, try meter.Attempt) {
 	if a.x.duplex() { // a stream's next attempt may be for another request
 		a.x.judgeAttempts()
 	}
-	waitedInPeer := a.turn.place.Load() == presumedWaiting && !a.x.produced
+	waitedInPeer := a.remoteWait.state.Load() == presumedWaiting && !a.x.produced
 	account.PodWait = meter.PodWait{Only: waitedInPeer, Presumed: waitedInPeer}
 	account.Streamed = account.Streamed || a.streamed && outcome.TTFT > 0
 }
@@ -287,7 +287,7 @@ func (x *exchange) fillRecord() {
 	gaveUp := (rec.Outcome == usage.Abandoned || rec.Reason == "deadline") && a.status < http.StatusBadRequest
 	// So has one whose handover is rejected after a probe.
 	rejected := x.probed && (rec.Reason == notResumableReason || rec.Reason == "pod-error")
-	hasStarted := a.wire.delivered.Load() && a.turn.place.Load() != waitingThere
+	hasStarted := a.wire.delivered.Load() && a.remoteWait.state.Load() != waitingThere
 	reachedPod := hasStarted || x.produced
 	usedPod := rec.Outcome == usage.Served || rec.Outcome == usage.Interrupted || rejected || gaveUp && reachedPod
 	switch wait := &x.account.PodWait; {
@@ -306,7 +306,7 @@ func (x *exchange) fillRecord() {
 func (x *exchange) timeOnPod(gaveUp bool) {
 	account := x.account
 	a := x.current
-	queued := time.Duration(a.turn.waited.Load()) + account.PodWait.Took
+	queued := time.Duration(a.remoteWait.waited.Load()) + account.PodWait.Took
 	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.to.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began

@@ -16,7 +16,7 @@ func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	} else {
 		req.MaxWait = max(s.deadline.Sub(now), time.Nanosecond) // at least 1 ns, since zero selects the default
 	}
-	if s.takesTurn() {
+	if s.mayQueueHere() {
 		req.From = ""
 	}
 	if s.BusyWait > 0 {

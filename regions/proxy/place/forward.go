@@ -67,14 +67,14 @@ func (s *Search) expectsRegion(now time.Time) bool {
 	return ok && s.Request.From == "" && s.Podless() && peers.Expects(now, *s.Request)
 }
 
-func (s *Search) takesTurn() bool { return !s.staysUntil.IsZero() }
+func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }
 
 // handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 	req := s.Request
 	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	switch {
-	case !s.takesTurn(), !forwards, refusal == pool.UnknownModel, refusal == pool.NoPort:
+	case !s.mayQueueHere(), !forwards, refusal == pool.UnknownModel, refusal == pool.NoPort:
 		return true
 	case refusal != pool.Full:
 		return spilling.Targets(s.Places.Spill).HasTarget(now, *req)

@@ -26,7 +26,7 @@ func (s *Search) announce(now time.Time) bool {
 		return false
 	}
 	req := s.local()
-	if s.takesTurn() {
+	if s.mayQueueHere() {
 		req.From = ""
 	}
 	s.announced = cmp.Or(s.announced, now)

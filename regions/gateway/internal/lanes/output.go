@@ -19,7 +19,7 @@ const finishTimeout = 30 * time.Second
 
 // output is the response to the client.
 type output struct {
-	turn   sync.Mutex // guards the rest; a lane holds it from the first byte of a message to the last
+	mu     sync.Mutex // guards the rest; a lane holds it from the first byte of a message to the last
 	to     http.ResponseWriter
 	begun  bool // the headers were written
 	broken bool // a message was cut short, so no other can follow
@@ -77,8 +77,8 @@ func (l *lane) WriteHeader(status int) {
 	if _, l.refused = rpc.Answered(l.header); l.refused {
 		return
 	}
-	out := l.takeTurn()
-	defer l.yieldTurn()
+	out := l.lockOutput()
+	defer l.unlockOutput()
 	if !out.begun {
 		out.begun = true
 		maps.Copy(out.to.Header(), l.header)
@@ -101,8 +101,8 @@ func (l *lane) Write(p []byte) (written int, err error) {
 
 // writeMessage writes p up to the end of the current message.
 func (l *lane) writeMessage(p []byte) (int, error) {
-	out := l.takeTurn()
-	defer l.yieldTurn()
+	out := l.lockOutput()
+	defer l.unlockOutput()
 	if out.broken {
 		return 0, io.ErrClosedPipe
 	}
@@ -125,31 +125,31 @@ func (l *lane) FlushError() error {
 	if l.WriteHeader(http.StatusOK); l.refused {
 		return nil
 	}
-	out := l.takeTurn()
-	defer l.yieldTurn()
+	out := l.lockOutput()
+	defer l.unlockOutput()
 	return http.NewResponseController(out.to).Flush()
 }
 
-func (l *lane) takeTurn() *output {
+func (l *lane) lockOutput() *output {
 	if len(l.prefix) == 0 {
-		l.stream.out.turn.Lock()
+		l.stream.out.mu.Lock()
 	}
 	return &l.stream.out
 }
 
-func (l *lane) yieldTurn() {
+func (l *lane) unlockOutput() {
 	if len(l.prefix) == 0 {
-		l.stream.out.turn.Unlock()
+		l.stream.out.mu.Unlock()
 	}
 }
 
-// abandonMessage gives up the turn of a lane that has ended within a message, and reports whether it has.
+// abandonMessage releases the output lock of a lane that has ended within a message, and reports whether it has.
 func (l *lane) abandonMessage() bool {
 	if len(l.prefix) == 0 {
 		return false
 	}
 	l.stream.out.broken, l.prefix = true, nil
-	l.yieldTurn()
+	l.unlockOutput()
 	return true
 }
 
