@@ -45,7 +45,7 @@ func (b answerBody) received(p []byte, err error) error {
 	} else {
 		b.a.watchdog.Pause()
 		if len(p) > 0 && b.a.status < http.StatusBadRequest && !b.a.awaitsToken() && !b.a.x.req.Aside {
-			b.a.dest.Pod.Progress().Mark()
+			b.a.place.Pod.Progress().Mark()
 		}
 		b.a.lastRead = b.a.lastRead.after(p)
 	}

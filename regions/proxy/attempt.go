@@ -22,12 +22,12 @@ import (
 // attempt is one try of a request at one destination, from claiming a place to releasing it. It holds what all kinds of
 // destination have in common.
 type attempt struct {
-	x      *exchange
-	to     destination // embeds this attempt
-	kind   retry.Kind
-	dest   place.Place
-	seat   regions.Seat // the pod or region, and the model
-	region regions.ID   // empty for a pod
+	x       *exchange
+	handler destination // embeds this attempt
+	kind    retry.Kind
+	place   place.Place
+	seat    regions.Seat // the pod or region, and the model
+	region  regions.ID   // empty for a pod
 
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
@@ -83,9 +83,9 @@ type attempt struct {
 // init sets up the attempt that to embeds, and locks awake.
 func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Place, body payload) {
 	a.x = x
-	a.to = to
+	a.handler = to
 	a.kind = kind
-	a.dest = at
+	a.place = at
 	a.seat.Model = x.req.Model
 	a.begun = x.proxy.opts.Now()
 	a.ctx = x.ctx
@@ -125,14 +125,14 @@ func (a *attempt) fetchHead() (*http.Response, error) {
 	x.proxy.inFlight.begin(a)
 
 	target, out := a.newRequest()
-	a.to.prepare(out)
+	a.handler.prepare(out)
 	if x.awaitsPod() {
 		a.watchdog.Wait(firstByte, errFirstByteTimeout)
 	}
 	a.complete(out)
 	target.Whole = a.sent.Length() <= x.limits.Buffer
 
-	res, err := a.to.send(target, out)
+	res, err := a.handler.send(target, out)
 	if err != nil {
 		return nil, link.Begun(a.withCause(err))
 	}
@@ -143,7 +143,7 @@ func (a *attempt) fetchHead() (*http.Response, error) {
 
 	err = errSwitched
 	if res.StatusCode != http.StatusSwitchingProtocols {
-		err = a.to.check(res)
+		err = a.handler.check(res)
 	}
 	if err != nil {
 		_ = res.Body.Close()
@@ -198,7 +198,7 @@ func (a *attempt) reportOutput() {
 	// Metadata requests are no evidence of health: a pod that cannot generate
 	// still serves them.
 	if a.classifyResponse() == regions.EndServed && !a.x.req.Aside {
-		a.to.began()
+		a.handler.began()
 	}
 }
 

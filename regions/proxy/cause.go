@@ -20,7 +20,7 @@ func (a *attempt) readCause(res *http.Response) retry.Cause {
 	case a.x.lacksState(res):
 		return retry.NoState
 	default:
-		return a.to.causeOf(res)
+		return a.handler.causeOf(res)
 	}
 }
 
@@ -60,7 +60,7 @@ func gatewayCause(h http.Header) retry.Cause {
 
 // needsLargerContext reports whether the request is too long for its pod, and perhaps not for another.
 func (a *attempt) needsLargerContext(res *http.Response) bool {
-	if !engine.MayMeanTooLong(res.StatusCode) || !a.x.search.HasLargerContext(a.dest) {
+	if !engine.MayMeanTooLong(res.StatusCode) || !a.x.search.HasLargerContext(a.place) {
 		return false
 	}
 	text, _ := peekError(res) // a part may be enough

@@ -118,7 +118,7 @@ func (a *attempt) startCopy(now time.Time, why evict.Reason) {
 		to = c.fork.claimed.String()
 		c.stake()
 	}
-	x.proxy.log.Info("request copied", "model", x.req.Model, "from", a.dest.String(), "to", to, "why", why)
+	x.proxy.log.Info("request copied", "model", x.req.Model, "from", a.place.String(), "to", to, "why", why)
 	go c.run()
 }
 
@@ -380,7 +380,7 @@ func (x *exchange) adopt(c *copyRun) {
 	x.req.Affinity = y.req.Affinity
 	x.continued = y.continued
 	x.copied.Store(false)
-	x.trackRunning(x.holder(b.dest))
+	x.trackRunning(x.holder(b.place))
 	if x.stream != nil {
 		x.stream.takeOver(y.stream)
 		if c.res.Body == y.stream {
@@ -395,5 +395,5 @@ func (x *exchange) leaveStalled(a *attempt, why evict.Reason) {
 	if a.x.outputSent(a) {
 		stage = retry.Shown
 	}
-	x.policy.Shun(x.proxy.opts.Now(), retry.Result{Dest: a.dest, At: a.kind, Stage: stage}, why != evict.ProbesFail)
+	x.policy.Shun(x.proxy.opts.Now(), retry.Result{Dest: a.place, At: a.kind, Stage: stage}, why != evict.ProbesFail)
 }

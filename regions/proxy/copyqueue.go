@@ -23,7 +23,7 @@ func (x *exchange) claimSpare(now time.Time) place.Place {
 func (x *exchange) claimSpareAfter(now time.Time, previous *copyRun) place.Place {
 	if previous != nil && previous.fork.current != nil {
 		tried := x.req.Tried
-		x.search.Avoid(previous.fork.current.dest.PodID(), false)
+		x.search.Avoid(previous.fork.current.place.PodID(), false)
 		if to := x.claimSpare(now); !to.None() {
 			return to
 		}
@@ -56,7 +56,7 @@ func (x *exchange) awaitSpare() (place.Place, error) {
 // try implements [admit.Try]. The copy leaves the queue without a slot if it is not needed, or has nothing to wait for.
 func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 	y := c.fork
-	if !evict.KeepsWaiting(c.first.to.condition(now), c.why, y.proxy.copies.Credit(now, y.req.Model)) {
+	if !evict.KeepsWaiting(c.first.handler.condition(now), c.why, y.proxy.copies.Credit(now, y.req.Model)) {
 		return admit.Done
 	}
 	if y.current == nil || now.Sub(y.current.begun) >= copyPause {
@@ -74,7 +74,7 @@ func (c *copyRun) try(now time.Time, line admit.Line) admit.Verdict {
 // mayGetSlot reports whether the copy has a pod or region to wait for.
 func (c *copyRun) mayGetSlot(now time.Time) bool {
 	y := c.fork
-	return y.proxy.opts.Pool.HasAlternative(y.req, c.first.dest.PodID()) || y.search.CanSpill(now)
+	return y.proxy.opts.Pool.HasAlternative(y.req, c.first.place.PodID()) || y.search.CanSpill(now)
 }
 
 // hasFreeSlot reports whether a copy of the request would find a slot at once.
@@ -95,7 +95,7 @@ func (a *attempt) hasQueueToJoin(now time.Time) bool {
 	p := a.x.proxy
 	resumes := a.mobility() == evict.Resumable
 	req := a.elsewhere(resumes)
-	if p.opts.Pool.HasAlternative(req, a.dest.PodID()) {
+	if p.opts.Pool.HasAlternative(req, a.place.PodID()) {
 		return p.opts.Pool.Working(now, req.Model)
 	}
 	return req.From != "" && p.places.CanMove(now, req, pool.Stall{}, resumes && a.x.copyOf == nil)

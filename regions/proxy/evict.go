@@ -29,7 +29,7 @@ func (p *Proxy) MoveStalled() {
 	passed := min(now.Sub(p.reviewed), time.Second)
 	p.reviewed = now
 	for seat, attempts := range p.inFlight.list() {
-		at := attempts[0].to.condition(now)
+		at := attempts[0].handler.condition(now)
 		if at.Kind == evict.Remote {
 			continue
 		}
@@ -68,7 +68,7 @@ func (a *attempt) timeOut(why error) {
 	r := a.describe(now)
 	r.TimedOut = true
 	r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
-	if do, _ := evict.Decide(a.to.condition(now), r); do == evict.Move {
+	if do, _ := evict.Decide(a.handler.condition(now), r); do == evict.Move {
 		a.abandon()
 		return
 	}
@@ -83,12 +83,12 @@ func (a *attempt) abandon() {
 
 // review applies the decision about a silent attempt.
 func (a *attempt) review(now time.Time) {
-	at := a.to.condition(now)
+	at := a.handler.condition(now)
 	r := a.describe(now)
 	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
-	if a.dest.Pod != nil && at.Health != evict.Working {
+	if a.place.Pod != nil && at.Health != evict.Working {
 		streams := a.x.stream != nil && r.EveryToken
-		r.Usual = a.dest.Pod.Usual(now, a.terms.size, streams)
+		r.Usual = a.place.Pod.Usual(now, a.terms.size, streams)
 	}
 	if at.Health == evict.Frozen {
 		r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
@@ -136,7 +136,7 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 		// Only the pod's recovery would show that its work on the request was worth keeping.
 		p := a.x.proxy
 		model := a.x.req.Model
-		lease := a.dest.Pod
+		lease := a.place.Pod
 		time.AfterFunc(evict.LongSilence, func() {
 			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.Lost() {
 				p.copies.Waste(model, r.Silence)
@@ -149,7 +149,7 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 // describe describes the attempt's request.
 func (a *attempt) describe(now time.Time) evict.Request {
 	x := a.x
-	name, _ := a.to.engineName()
+	name, _ := a.handler.engineName()
 	r := evict.Request{
 		Stage:      a.stage(),
 		Mobility:   a.mobility(),
@@ -228,7 +228,7 @@ func (a *attempt) elsewhere(resumes bool) regions.Request {
 func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	p := a.x.proxy
 	req := a.elsewhere(resumes)
-	others := local && p.opts.Pool.HasOther(req, a.dest.PodID())
+	others := local && p.opts.Pool.HasOther(req, a.place.PodID())
 	return !a.terms.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
 }
 
@@ -245,7 +245,7 @@ func holdCauses(running map[*attempt]struct{}) {
 	if len(attempts) == 0 {
 		return
 	}
-	if answered, paused := attempts[0].dest.Pod.LastAnswered(); paused {
+	if answered, paused := attempts[0].place.Pod.LastAnswered(); paused {
 		for i, hold := range vigil.Holds(requests, answered) {
 			attempts[i].hold.Store(int64(hold))
 		}

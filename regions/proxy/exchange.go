@@ -184,7 +184,7 @@ func (x *exchange) finish() {
 		end := a.classifyEnd()
 		a.settle(end)
 		if end == regions.EndPodLost || end == regions.EndTimeout || end == regions.EndOverdue {
-			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.dest.String(), "end", end.String(), "err", a.bodyErr)
+			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
 			if !x.in.ProtoAtLeast(1, 1) {
 				x.w.Reset()
 			}

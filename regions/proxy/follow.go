@@ -24,7 +24,7 @@ func (s *stream) follow() bool {
 	limit := s.x.limits.Token
 	read := new(0)
 	a := body.a
-	progress := body.a.dest.Pod.Progress()
+	progress := body.a.place.Pod.Progress()
 	s.buf = nil
 	body.await()
 	a.awake.Unlock()

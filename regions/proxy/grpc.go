@@ -55,7 +55,7 @@ func (a *attempt) callEnded(err error) error {
 		return err // the client has disconnected
 	}
 	a.grpc.clientRes.Trailer = a.callTrailer(err)
-	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.dest.String(), "err", err)
+	x.proxy.log.Warn("gRPC call interrupted", "model", x.req.Model, "at", a.place.String(), "err", err)
 	return io.EOF
 }
 
@@ -121,7 +121,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 // slots returns the functions that claim and release a slot for each additional
 // concurrent request on a gRPC stream.
 func (a *podAttempt) slots() answer.Slots {
-	return answer.Slots{Take: func() bool { return a.dest.Pod.More(a.x.proxy.opts.Now()) }, Give: a.dest.Pod.Less}
+	return answer.Slots{Take: func() bool { return a.place.Pod.More(a.x.proxy.opts.Now()) }, Give: a.place.Pod.Less}
 }
 
 // halfCloseTimeout is how long a pod may take to end a stream with no outstanding requests. A healthy

@@ -34,8 +34,8 @@ type streamLoad struct {
 // newStreamLoad returns the load of a gRPC stream to a pod.
 func newStreamLoad(a *attempt) *streamLoad {
 	first := &a.x.req
-	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.dest.Pod: 0}, reported: 1, request: regions.Request{
-		Model: first.Model, Frontend: first.Frontend, Pods: []regions.PodID{a.dest.PodID()},
+	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.place.Pod: 0}, reported: 1, request: regions.Request{
+		Model: first.Model, Frontend: first.Frontend, Pods: []regions.PodID{a.place.PodID()},
 		Key: first.Key, User: first.User, Client: first.Client, Class: first.Class,
 	}}
 }
@@ -49,7 +49,7 @@ func (l *streamLoad) requests(body io.ReadCloser) io.ReadCloser {
 	defer l.mu.Unlock()
 	for lease := range l.leases {
 		l.leases[lease] = 0
-		if lease != l.a.dest.Pod {
+		if lease != l.a.place.Pod {
 			l.endLocked(lease, regions.Outcome{End: regions.EndNotStarted})
 		}
 	}
@@ -89,7 +89,7 @@ func (l *streamLoad) movable() bool {
 func (l *streamLoad) begin(ctx context.Context, r tally.Request) (func(tally.Response), error) {
 	x := l.a.x
 	if l.joinFirst() {
-		return l.follow(l.a.dest.Pod, l.a.begun, r), nil
+		return l.follow(l.a.place.Pod, l.a.begun, r), nil
 	}
 	if !x.tracksRequests() { // answer.Calls reports the requests that it has parsed
 		x.proxy.opts.Pool.Arrive(l.request.Model)
@@ -100,7 +100,7 @@ func (l *streamLoad) begin(ctx context.Context, r tally.Request) (func(tally.Res
 	}
 	now := x.proxy.opts.Now()
 	if lease == nil {
-		lease = l.a.dest.Pod.Beside(now, l.request)
+		lease = l.a.place.Pod.Beside(now, l.request)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,11 +118,11 @@ func (l *streamLoad) joinFirst() bool {
 	movable := l.movable()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	users, held := l.leases[l.a.dest.Pod]
+	users, held := l.leases[l.a.place.Pod]
 	if taken := users > 0 && !movable; !held || taken {
 		return false
 	}
-	l.leases[l.a.dest.Pod]++
+	l.leases[l.a.place.Pod]++
 	return true
 }
 
@@ -220,8 +220,8 @@ func (l *streamLoad) close(outcome regions.Outcome) (wasIdle bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	wasIdle = len(l.leases) == 0
-	if _, held := l.leases[l.a.dest.Pod]; held {
-		l.endLocked(l.a.dest.Pod, outcome)
+	if _, held := l.leases[l.a.place.Pod]; held {
+		l.endLocked(l.a.place.Pod, outcome)
 		outcome.End = regions.EndClientGone
 	}
 	for lease := range l.leases {

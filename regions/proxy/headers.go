@@ -131,7 +131,7 @@ func (x *exchange) editResponse(res *http.Response) {
 			delete(res.Header, name)
 		}
 	}
-	a.to.editResponse(res)
+	a.handler.editResponse(res)
 	x.makeOffer(a, res.Header)
 	if a.cause != retry.Final {
 		x.reportKills(res.Header)

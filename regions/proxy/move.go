@@ -41,7 +41,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 	maps.DeleteFunc(p.notices, func(at regions.Seat, _ time.Time) bool { return running[at] == nil })
 	var claimed []*pool.Lease
 	for at, attempts := range running {
-		if attempts[0].dest.Pod == nil {
+		if attempts[0].place.Pod == nil {
 			continue
 		}
 		deadline := emptyBy
@@ -59,7 +59,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 
 // stopsAt returns when the pod of an attempt will be stopped, or the zero time if it has had no notice.
 func (p *Proxy) stopsAt(now time.Time, at regions.Seat, a *attempt, grace time.Duration) time.Time {
-	if a.dest.Pod.Verdict(now).State != regions.PodDraining {
+	if a.place.Pod.Verdict(now).State != regions.PodDraining {
 		delete(p.notices, at)
 		return time.Time{}
 	}
@@ -102,7 +102,7 @@ func (p *Proxy) moveOff(now, deadline time.Time, attempts []*attempt, emptying b
 		}
 		// Without a free slot the stream stays, because waiting for one could fail it early. A region that is
 		// being emptied takes a stream back if its peers are full.
-		leavesRegion := lease == nil && (emptying || !p.opts.Pool.HasOther(a.elsewhere(true), a.dest.PodID()))
+		leavesRegion := lease == nil && (emptying || !p.opts.Pool.HasOther(a.elsewhere(true), a.place.PodID()))
 		if lease != nil || leavesRegion && a.hasDestination(now, true, false) {
 			a.departure.CompareAndSwap(staying, moving)
 			due--
@@ -121,7 +121,7 @@ func (p *Proxy) reportStranded(a *attempt, why evict.Reason) {
 		why = evict.NoDestination
 	}
 	p.metrics.moves.WithLabelValues(string(a.x.req.Model), string(why)).Inc()
-	p.log.Warn("request could not move before its deadline", "model", a.x.req.Model, "at", a.dest.String(), "request_id", a.x.account.ID, "why", why)
+	p.log.Warn("request could not move before its deadline", "model", a.x.req.Model, "at", a.place.String(), "request_id", a.x.account.ID, "why", why)
 }
 
 // movesNow reports whether a stream that was asked to move can be interrupted at this point.

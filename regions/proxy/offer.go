@@ -15,7 +15,7 @@ func (a *attempt) fingerprint() regions.Fingerprint {
 	if o := a.offer.Load(); o != nil {
 		return o.Weights
 	}
-	return a.dest.Fingerprint()
+	return a.place.Fingerprint()
 }
 
 // needsOffer reports whether this proxy or its caller may continue the response elsewhere.
@@ -48,7 +48,7 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 		return
 	}
 	o := offer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}
-	o.Engine, _ = a.to.engineName()
+	o.Engine, _ = a.handler.engineName()
 	if x.stream != nil && x.stream.openai != nil {
 		o.PromptTokens = int(x.stream.openai.Usage().Input)
 		o.Measures = true

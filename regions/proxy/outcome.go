@@ -81,7 +81,7 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 	case errors.Is(err, errSwitched):
 		return regions.EndPodError, a.lost(err)
 	case errors.Is(err, errDraining):
-		a.to.observe(regions.SawClosed, took)
+		a.handler.observe(regions.SawClosed, took)
 		fallthrough
 	case errors.Is(err, link.ErrNotBegun):
 		a.cause = retry.NotBegun
@@ -103,21 +103,21 @@ func (a *attempt) classifyFailure(err error) (regions.End, error) {
 		return regions.EndNotStarted, fmt.Errorf("%w: %w", errLocalResources, err)
 	case a.wire.connection == noConn && link.TimedOut(err):
 		a.cause = retry.Unreached
-		a.to.observe(regions.SawTimeout, took)
+		a.handler.observe(regions.SawTimeout, took)
 		err = fmt.Errorf("%w: %w", errNoConnection, err)
 	case a.wire.connection == noConn:
 		a.cause = retry.Lost
-		a.to.observe(regions.SawRefused, took)
-	case a.to.mayBeRejected():
+		a.handler.observe(regions.SawRefused, took)
+	case a.handler.mayBeRejected():
 		a.cause = retry.Aborted
-		a.to.observe(regions.SawAborted, took)
+		a.handler.observe(regions.SawAborted, took)
 		err = fmt.Errorf("%w: %w", errAborted, err)
 	case a.wire.connection == newConn && a.first.Load() == 0 && took < quickClose:
 		a.cause = retry.Lost
-		a.to.observe(regions.SawClosed, took)
+		a.handler.observe(regions.SawClosed, took)
 	default:
 		a.cause = retry.Lost
-		a.to.observe(regions.SawLost, took)
+		a.handler.observe(regions.SawLost, took)
 	}
 	return regions.EndPodLost, a.lost(err)
 }
@@ -160,13 +160,13 @@ func (a *attempt) classifyEnd() regions.End {
 		return regions.EndOverdue
 	case a.bodyErr == nil, errors.Is(a.bodyErr, errOvertaken), a.x.w.Failed() != nil, a.x.cause() != nil, a.x.body.Failure() != nil:
 		return regions.EndClientGone
-	case a.to.mayBeRejected(), a.to.leftUnfinished():
+	case a.handler.mayBeRejected(), a.handler.leftUnfinished():
 		a.cause = retry.Aborted
-		a.to.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		a.handler.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	default:
 		a.cause = retry.Lost
-		a.to.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
+		a.handler.observe(regions.SawLost, a.x.proxy.opts.Now().Sub(a.begun))
 		return regions.EndPodLost
 	}
 }

@@ -32,7 +32,7 @@ func (x *exchange) shareCopy(h http.Header) {
 
 // peerMakesCopies reports whether the attempt's region is in charge of copying it.
 func (a *attempt) peerMakesCopies() bool {
-	return a.dest.Region != nil && !a.peerNeedsCopy()
+	return a.place.Region != nil && !a.peerNeedsCopy()
 }
 
 // peerNeedsCopy reports whether the attempt's region has demanded a copy, or may be unable to.
@@ -62,7 +62,7 @@ func (a *attempt) demandCopy(now time.Time) {
 
 // hearComment notes a peer's demand for a copy among the comments of its stream.
 func (a *attempt) hearComment(p []byte) {
-	if a.dest.Region != nil && bytes.Contains(p, []byte(copyDemand)) {
+	if a.place.Region != nil && bytes.Contains(p, []byte(copyDemand)) {
 		a.departure.CompareAndSwap(staying, copyDemanded)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // This file has the [evidence] of a pod.
 
 func (a *podAttempt) condition(now time.Time) evict.Destination {
-	at := a.dest.Pod.Condition(now)
+	at := a.place.Pod.Condition(now)
 	if a.router != nil {
 		at.Kind = evict.Router
 	}
@@ -29,12 +29,12 @@ func (a *podAttempt) condition(now time.Time) evict.Destination {
 }
 
 func (a *podAttempt) engineName() (name string, known bool) {
-	return a.x.proxy.opts.Engine(a.dest.PodID()), true
+	return a.x.proxy.opts.Engine(a.place.PodID()), true
 }
 
 func (a *podAttempt) findFate() retry.Fate {
 	switch {
-	case a.x.isDead(a.dest.Pod):
+	case a.x.isDead(a.place.Pod):
 		for _, earlier := range a.x.policy.FailedOn() { // an earlier pod may have been dying when it was checked
 			a.x.isDead(earlier)
 		}
@@ -50,18 +50,18 @@ func (*podAttempt) reportedKills() int { return 0 }
 
 // observe reports a passive health observation.
 func (a *podAttempt) observe(s regions.Sight, took time.Duration) {
-	a.x.proxy.opts.Observe(regions.Observation{Pod: a.dest.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+	a.x.proxy.opts.Observe(regions.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
 }
 
 // podIsDead reports whether the attempt's pod is down.
 func (a *podAttempt) podIsDead() bool {
 	a.checkHealth()
-	return a.dest.Pod.Lost()
+	return a.place.Pod.Lost()
 }
 
 // podIsPaused reports whether the attempt's pod may yet go on with its requests.
 func (a *podAttempt) podIsPaused() bool {
-	return a.dest.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
+	return a.place.Pod.Verdict(a.x.proxy.opts.Now()).Kind == verdict.Paused
 }
 
 // mayBeRejected reports whether the engine may have closed the connection to reject the request. If so,
@@ -87,7 +87,7 @@ func (a *podAttempt) leftUnfinished() bool {
 	if !a.producing.Load() || !errors.Is(a.bodyErr, resume.ErrCut) {
 		return false
 	}
-	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).LeavesUnfinished
+	return engine.Named(a.x.proxy.opts.Engine(a.place.PodID())).LeavesUnfinished
 }
 
 // checkWait bounds how long a failed request waits for a health check of a nearby pod.

@@ -42,12 +42,12 @@ func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
 }
 
 func (a *podAttempt) podIsSerial() bool {
-	return engine.Named(a.x.proxy.opts.Engine(a.dest.PodID())).Serial
+	return engine.Named(a.x.proxy.opts.Engine(a.place.PodID())).Serial
 }
 
 // podWidth returns how many requests the pod runs at once while it holds r, or 0 if that is unknown.
 func (a *podAttempt) podWidth(r podqueue.Request) (width int, presumed bool) {
-	facts, configured := a.dest.Pod.Facts()
+	facts, configured := a.place.Pod.Facts()
 	if width := podqueue.ReportedWidth(&facts, r); width > 0 || !a.podIsSerial() {
 		return width, false
 	}

@@ -41,7 +41,7 @@ const (
 
 // setRemoteWaitLimit sets the longest that the request may wait, if the peer may queue it.
 func (a *peerAttempt) setRemoteWaitLimit() {
-	if lease, ok := a.dest.Region.(*remotequeue.Lease); ok && lease.MayWait {
+	if lease, ok := a.place.Region.(*remotequeue.Lease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
 		a.remoteWait.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
 		if lease.IsFull {

@@ -195,7 +195,7 @@ func (s *stream) countResume(from *attempt) {
 	// Each request of a gRPC stream has its own count.
 	s.spent.Store(s.calls == nil && s.resumes > resume.DefaultLimits().Resumes)
 	x.proxy.metrics.resumed(x.req.Model, nil)
-	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", from.dest.String(), "at", x.current.dest.String(), "resumes", x.resumed)
+	x.proxy.log.Info("stream resumed", "model", x.req.Model, "from", from.place.String(), "at", x.current.place.String(), "resumes", x.resumed)
 }
 
 // endWithError ends the stream with an error event. cut is the error that
@@ -220,7 +220,7 @@ func (s *stream) endWithError(cut, why error) {
 	s.cut = nil
 	s.end = io.EOF
 	if s.object == nil {
-		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.dest.String(), "err", cut, "why", why)
+		s.x.proxy.log.Warn("stream interrupted", "model", s.x.req.Model, "at", s.x.current.place.String(), "err", cut, "why", why)
 	}
 }
 
@@ -260,7 +260,7 @@ func interruptionMessage(cut error) string {
 // supports resumption.
 func (s *stream) noteEngine() {
 	x := s.x
-	name, known := x.current.to.engineName()
+	name, known := x.current.handler.engineName()
 	if s.openai == nil || !known {
 		return
 	}
@@ -293,7 +293,7 @@ func (s *stream) relaunch() error {
 		}
 		_ = res.Body.Close()
 		a.settle(a.classifyResponse())
-		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.dest, a.status)
+		err := fmt.Errorf("%s: status %d in response to the request that resumes the stream", a.place, a.status)
 		invalid := a.status == http.StatusBadRequest || a.status == http.StatusUnprocessableEntity
 		if invalid && a.cause == retry.Final { // every pod would reject the continuation
 			err = fmt.Errorf("%w: %w", err, refusal)

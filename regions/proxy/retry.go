@@ -93,7 +93,7 @@ func (x *exchange) accept(a *attempt, res *http.Response) {
 	if !a.awaitsToken() {
 		a.resolveSuspicion()
 	}
-	x.rememberOwner(x.holder(a.dest), res)
+	x.rememberOwner(x.holder(a.place), res)
 	a.relaying = true
 }
 
@@ -116,7 +116,7 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 		return step
 	}
 	if step.Distrust {
-		a.to.observe(regions.SawAborted, x.proxy.opts.Now().Sub(a.begun))
+		a.handler.observe(regions.SawAborted, x.proxy.opts.Now().Sub(a.begun))
 		x.proxy.opts.Pool.Suspect(x.req.Model)
 	}
 	switch {
@@ -134,10 +134,10 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 
 // result describes the attempt, which has got as far as stage.
 func (a *attempt) result(stage retry.Stage) retry.Result {
-	r := retry.Result{Dest: a.dest, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.wire.connection == keptConn}
+	r := retry.Result{Dest: a.place, At: a.kind, Stage: stage, Cause: a.cause, Begun: a.begun, Reused: a.wire.connection == keptConn}
 	if a.cause != retry.Final {
 		r.Flowed = a.flowed
-		r.Kills = a.to.reportedKills()
+		r.Kills = a.handler.reportedKills()
 	}
 	return r
 }
@@ -161,7 +161,7 @@ func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
 		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id regions.ID) bool {
-			return id != a.dest.Region.Region() && !slices.Contains(x.req.Not, id)
+			return id != a.place.Region.Region() && !slices.Contains(x.req.Not, id)
 		})
 	}
 	return f
@@ -193,13 +193,13 @@ func (a *attempt) rerun() retry.Rerun {
 // checkHealth finds out what has become of the attempt's destination. It checks only once.
 func (a *attempt) checkHealth() {
 	if a.fate == retry.Unchecked {
-		a.fate = a.to.findFate()
+		a.fate = a.handler.findFate()
 	}
 }
 
 // explain returns the client's error for an attempt that is not retried. A dead pod has not rejected the request.
 func (a *attempt) explain(err error) error {
-	if errors.Is(err, errAborted) && a.to.podIsDead() {
+	if errors.Is(err, errAborted) && a.handler.podIsDead() {
 		return a.lost(errPodDied)
 	}
 	return err
@@ -209,7 +209,7 @@ func (a *attempt) explain(err error) error {
 // suspicion in any case.
 func (a *attempt) resolveSuspicion() {
 	if x := a.x; a.status < http.StatusBadRequest && a.classifyResponse() == regions.EndServed {
-		x.policy.Served(x.proxy.opts.Now(), a.dest)
+		x.policy.Served(x.proxy.opts.Now(), a.place)
 	} else {
 		x.policy.Acquit()
 	}

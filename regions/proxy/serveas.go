@@ -18,7 +18,7 @@ func (a *podAttempt) ownName() string {
 	if a.x.req.Adapter != "" {
 		return ""
 	}
-	if pod := a.dest.Pod.Pod(); pod.ServeAs == a.x.req.Model && pod.OwnName != pod.ServeAs {
+	if pod := a.place.Pod.Pod(); pod.ServeAs == a.x.req.Model && pod.OwnName != pod.ServeAs {
 		return string(pod.OwnName)
 	}
 	return ""

@@ -38,7 +38,7 @@ func (a *attempt) settle(end regions.End) {
 	}
 	x.account.Queue += usage.Duration(a.remoteWait.waited.Load())
 	a.addCacheReport(&outcome)
-	a.to.finish(now, outcome)
+	a.handler.finish(now, outcome)
 }
 
 // recordLoss tells the search if the destination has lost a request that it had received.
@@ -48,8 +48,8 @@ func (a *attempt) recordLoss(outcome *regions.Outcome) {
 	}
 	search := &a.x.search
 	search.Ran(outcome.Took, a.hasOutput())
-	search.Failed(a.dest, outcome.End, a.hasOutput())
-	if a.to.leftUnfinished() {
+	search.Failed(a.place, outcome.End, a.hasOutput())
+	if a.handler.leftUnfinished() {
 		search.Unfinished()
 	}
 }

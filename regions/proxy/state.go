@@ -77,7 +77,7 @@ func (x *exchange) mayBeInAnotherRegion() bool {
 }
 
 func (x *exchange) attemptedRegion() regions.ID {
-	if peer := x.current.dest.Region; peer != nil {
+	if peer := x.current.place.Region; peer != nil {
 		return peer.Region()
 	}
 	return x.proxy.opts.Region

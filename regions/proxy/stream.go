@@ -108,7 +108,7 @@ func (s *stream) use(a answer.Answer) {
 	switch {
 	case s.openai != nil:
 		s.openai = a.(*answer.Events)
-		s.openai.PodFailed = func() bool { return s.x.current.to.podIsDead() }
+		s.openai.PodFailed = func() bool { return s.x.current.handler.podIsDead() }
 	case s.object != nil:
 		s.object = a.(*answer.Object)
 	}
@@ -299,7 +299,7 @@ func (s *stream) setTrailers() {
 // resumed returns the number of resumptions, including those in a peer region.
 func (s *stream) resumed() int {
 	a := s.x.current
-	if a.dest.Pod != nil {
+	if a.place.Pod != nil {
 		return s.resumes
 	}
 	there, _ := strconv.Atoi(a.trailer().Get(ResumedHeader))

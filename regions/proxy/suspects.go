@@ -47,9 +47,9 @@ func (a *podAttempt) compareWithPeers(now time.Time, end regions.End) {
 	switch x := a.x; {
 	case x.req.Aside:
 	case a.hasUnexplainedError(end):
-		x.proxy.suspects.Erred(now, x.requestOn(a.dest.PodID(), a.begun), attemptPool{a})
+		x.proxy.suspects.Erred(now, x.requestOn(a.place.PodID(), a.begun), attemptPool{a})
 	case x.proxy.suspects.Any() && end == regions.EndServed && a.hasOutput():
-		x.proxy.suspects.Served(now, x.requestOn(a.dest.PodID(), a.begun))
+		x.proxy.suspects.Served(now, x.requestOn(a.place.PodID(), a.begun))
 	}
 }
 
@@ -64,7 +64,7 @@ func (a *podAttempt) hasUnexplainedError(end regions.End) bool {
 		code, answered := rpc.Answered(a.trailers())
 		return answered && code == rpc.Unknown
 	default: // trtllm-serve has this status for any exception
-		return a.status == http.StatusBadRequest && x.proxy.opts.Engine(a.dest.PodID()) == engine.TRTLLM
+		return a.status == http.StatusBadRequest && x.proxy.opts.Engine(a.place.PodID()) == engine.TRTLLM
 	}
 }
 
@@ -74,5 +74,5 @@ type attemptPool struct{ a *podAttempt }
 func (p attemptPool) HasOther(than []regions.PodID) bool { return p.a.x.hasPodBesides(than) }
 
 func (p attemptPool) Eject(now time.Time, senders, errors, contrasts int) bool {
-	return p.a.dest.Pod.EjectBroken(now, senders, errors, contrasts)
+	return p.a.place.Pod.EjectBroken(now, senders, errors, contrasts)
 }

@@ -58,7 +58,7 @@ func newPodAttempt(x *exchange, at place.Place, body payload) *attempt {
 func (a *podAttempt) prepare(out *http.Request) {
 	x := a.x
 	opts := &x.proxy.opts
-	pod := a.dest.PodID()
+	pod := a.place.PodID()
 	a.reportPodWait()
 	a.askUsage(func(r answer.UsageRequest) answer.UsageRequest {
 		if opts.AskUsage && a.acceptsUsageOption() {
@@ -77,7 +77,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	}
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(a.slots())
-		x.stream.prompts.placed.Store(&placedRequest{request: x.req, pod: a.dest.PodID()})
+		x.stream.prompts.placed.Store(&placedRequest{request: x.req, pod: a.place.PodID()})
 		x.stream.calls.DelegateCounts(false)
 	}
 }
@@ -143,12 +143,12 @@ func (a *podAttempt) began() {
 	}
 	a.recordWait()
 	if a.streamed {
-		a.dest.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
+		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
 	}
 }
 
 func (a *podAttempt) causeOf(res *http.Response) retry.Cause {
-	if a.hasUnloadedModel(res) && a.x.hasAlternative(a.dest) {
+	if a.hasUnloadedModel(res) && a.x.hasAlternative(a.place) {
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return retry.NotBegun
 	}
@@ -173,12 +173,12 @@ func (a *podAttempt) editResponse(res *http.Response) {
 	x.shareEcho(res)
 	res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
 	if x.proxy.opts.ExposePod {
-		res.Header.Set(PodHeader, string(a.dest.PodID()))
+		res.Header.Set(PodHeader, string(a.place.PodID()))
 	}
 }
 
 func (a *podAttempt) finish(now time.Time, outcome regions.Outcome) {
-	a.addToAccount(&outcome, meter.Attempt{To: string(a.dest.PodID()), Error: a.errorText()})
+	a.addToAccount(&outcome, meter.Attempt{To: string(a.place.PodID()), Error: a.errorText()})
 	a.notePodWait(&outcome)
 	a.reportWork(now, outcome)
 	hasClientLeft := outcome.End == regions.EndClientGone || outcome.End == regions.EndOverdue
@@ -201,7 +201,7 @@ func (a *podAttempt) release(outcome regions.Outcome) {
 	}
 	x.count(-1)
 	now := x.proxy.opts.Now()
-	a.dest.Done(now, outcome)
+	a.place.Done(now, outcome)
 	if x.req.From != "" {
 		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
 	}
@@ -216,7 +216,7 @@ func (a *podAttempt) reportLoad(h http.Header) {
 	if report == "" || x.proxy.opts.Load == nil {
 		return
 	}
-	x.proxy.opts.Load(a.dest.PodID(), x.req.Model, report)
+	x.proxy.opts.Load(a.place.PodID(), x.req.Model, report)
 	if x.in.Header.Get(loadFormatHeader) == "" {
 		h.Del(loadHeader)
 	}

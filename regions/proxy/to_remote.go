@@ -101,7 +101,7 @@ func (a *remoteAttempt) release(outcome regions.Outcome) {
 	a.hangUp()
 	x.proxy.inFlight.dropIfEmpty(a.seat)
 	x.count(-1)
-	a.dest.Done(x.proxy.opts.Now(), outcome)
+	a.place.Done(x.proxy.opts.Now(), outcome)
 	x.proxy.admission.Free(x.req.Model)
 	x.series().inFlight.Dec()
 }

@@ -19,7 +19,7 @@ import (
 // newRequest returns the request for the attempt's destination, without headers, body or context.
 func (a *attempt) newRequest() (link.Target, *http.Request) {
 	x := a.x
-	scheme, host := a.dest.Address(x.req.Frontend)
+	scheme, host := a.place.Address(x.req.Frontend)
 	out := &http.Request{Method: x.in.Method, Host: host}
 	out.URL = &url.URL{Scheme: scheme, Host: host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
 	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == regions.GRPC}, out

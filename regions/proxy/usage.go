@@ -83,7 +83,7 @@ func (a *attempt) acceptsUsageOption() bool {
 
 // usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
 func (a *attempt) usageSource() regions.Seat {
-	return regions.Seat{Pod: a.x.holder(a.dest), Model: a.x.req.Model}
+	return regions.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}
 }
 
 // askEngine fills in how the named engine is asked for token counts.
@@ -129,7 +129,7 @@ func (a *attempt) repeatWithoutUsage(out *http.Request) *http.Request {
 func (a *attempt) noteUsageRejected(res *http.Response, err error) {
 	if err == nil && res.StatusCode == http.StatusOK {
 		a.x.proxy.rejecters.Add(a.usageSource(), a.begun)
-		a.x.proxy.log.Info("the pod rejects stream_options, so the token counts of its streams may be estimates", "model", a.x.req.Model, "at", a.dest.String())
+		a.x.proxy.log.Info("the pod rejects stream_options, so the token counts of its streams may be estimates", "model", a.x.req.Model, "at", a.place.String())
 	}
 }
 
@@ -273,7 +273,7 @@ func (x *exchange) fillRecord() {
 		return
 	}
 	x.judgeAttempts()
-	rec.Pod = string(a.dest.PodID())
+	rec.Pod = string(a.place.PodID())
 	rec.SpilledTo = string(a.region)
 	if s != nil && s.calls != nil {
 		rec.Tokens = s.calls.TakeUsage(true)
@@ -307,7 +307,7 @@ func (x *exchange) timeOnPod(gaveUp bool) {
 	account := x.account
 	a := x.current
 	queued := time.Duration(a.remoteWait.waited.Load()) + account.PodWait.Took
-	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.to.podIsPaused()
+	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.handler.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began
 		account.OnPod = a.ttft() - queued
@@ -332,7 +332,7 @@ func (x *exchange) outcome() (outcome usage.Outcome, reason string) {
 	case s != nil && s.lost != nil && s.object == nil:
 		return usage.Interrupted, interruptionReason(s.lost)
 	case a.status >= http.StatusBadRequest:
-		if a.dest.Region != nil && a.res != nil {
+		if a.place.Region != nil && a.res != nil {
 			reason = a.res.Header.Get(ReasonHeader)
 		}
 		return usage.Failed, cmp.Or(reason, "pod-error")
