@@ -109,7 +109,7 @@ func (a *attempt) begin() (*http.Response, error) {
 	case err != nil:
 		return nil, err
 	case s != nil && s.accepts(res):
-		defer a.x.keepOffer()
+		defer a.x.requireOfferedWeights()
 		return s.open(res)
 	default:
 		return res, a.checkAborted(res)

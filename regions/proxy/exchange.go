@@ -90,7 +90,7 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	defer x.end1xx()
 	x.allowQueueing()
 	x.pin()
-	x.carryKill()
+	x.recallEarlierKill()
 	var body payload = x.body
 	x.stream = x.newStream()
 	if x.stream != nil {

@@ -132,8 +132,8 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 	p := l.a.x.proxy
 	ctx, cancel := context.WithTimeout(ctx, p.queueLimits.Load().WaitLimit(l.request))
 	defer cancel()
-	l.a.x.count(1)
-	defer l.a.x.count(-1) // reportLocked counts the lease
+	l.a.x.addToFairShare()
+	defer l.a.x.removeFromFairShare() // reportLocked counts the lease
 	try := func(now time.Time, _ admit.Line) admit.Verdict {
 		var refusal pool.Refusal
 		lease, refusal = p.opts.Pool.Claim(now, l.request)
@@ -207,7 +207,7 @@ func (l *streamLoad) reportLocked(n int) {
 		x.proxy.idleStreams.add(l.request.Model, -1)
 	}
 	l.reported = n
-	x.count(change)
+	x.changeFairShare(change)
 	x.series().inFlight.Add(float64(change))
 	if x.req.From != "" {
 		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req, change)

@@ -128,8 +128,8 @@ func (x *exchange) digest() (uint64, bool) {
 	return h.Sum64(), err == nil
 }
 
-// carryKill tells the policy if a pod has died with this request before.
-func (x *exchange) carryKill() {
+// recallEarlierKill tells the policy if a pod has died with this request before.
+func (x *exchange) recallEarlierKill() {
 	if len(x.in.Header[killsHeader]) > 0 {
 		x.policy.CarryKill()
 		return

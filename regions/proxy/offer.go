@@ -58,6 +58,6 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	x.offered = weights
 }
 
-// keepOffer restricts further attempts to the weights that the caller was told. The restriction matters after a keep-alive has
+// requireOfferedWeights restricts further attempts to the weights that the caller was told. The restriction matters after a keep-alive has
 // sent the headers early, and for the later requests of a gRPC stream.
-func (x *exchange) keepOffer() { x.req.Same = cmp.Or(x.req.Same, x.offered) }
+func (x *exchange) requireOfferedWeights() { x.req.Same = cmp.Or(x.req.Same, x.offered) }

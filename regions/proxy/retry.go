@@ -19,15 +19,15 @@ import (
 // begins, which for a stream means its first event.
 func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 	for {
-		x.keepOffer()
-		x.count(1) // until the attempt is released
+		x.requireOfferedWeights()
+		x.addToFairShare() // until the attempt is released
 		to, err := x.choose()
 		if err != nil {
-			x.count(-1)
+			x.removeFromFairShare()
 			return nil, err
 		}
-		if x.givesBack(to) {
-			x.count(-1)
+		if x.releaseIfUnfit(to) {
+			x.removeFromFairShare()
 			continue
 		}
 		a := newAttempt(x, to, body)
@@ -70,8 +70,8 @@ func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
 	}
 }
 
-// givesBack reports whether a claimed destination is unfit for an attempt, in which case it has been released.
-func (x *exchange) givesBack(to place.Place) bool {
+// releaseIfUnfit releases a claimed destination that is unfit for an attempt, and reports whether it did.
+func (x *exchange) releaseIfUnfit(to place.Place) bool {
 	switch {
 	case to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod):
 		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})

@@ -17,8 +17,8 @@ func newRoomQueue(o admit.Options) *admit.Admission {
 // awaitRoom waits until the request has room in a local cache. settled reports that it needs no local slot, because it has
 // another destination or has been refused.
 func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
-	x.count(-1) // the wait does not count against its key's share of the slots
-	defer x.count(1)
+	x.removeFromFairShare() // the wait does not count against its key's share of the slots
+	defer x.addToFairShare()
 	err = x.proxy.roomQueue.Enter(x.ctx, x.queued(now), x.begun.Add(-x.forwardedWait.age), x.tryRoom)
 	x.markKnown()
 	to, _ := x.search.Found()

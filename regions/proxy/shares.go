@@ -6,8 +6,14 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// count changes the number of places that the request holds or waits for, by which the queue shares the model.
-func (x *exchange) count(by int) {
+// addToFairShare counts one more place that the request holds or waits for.
+func (x *exchange) addToFairShare() { x.changeFairShare(1) }
+
+// removeFromFairShare undoes addToFairShare.
+func (x *exchange) removeFromFairShare() { x.changeFairShare(-1) }
+
+// changeFairShare changes the number of places that the request holds or waits for, by which the queue shares the model.
+func (x *exchange) changeFairShare(by int) {
 	if x.fleet == nil { // a relayed request uses no place of this gateway
 		x.proxy.admission.Count(x.proxy.opts.Now(), &x.req, by)
 	}

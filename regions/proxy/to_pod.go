@@ -199,7 +199,7 @@ func (a *podAttempt) release(outcome regions.Outcome) {
 		a.releaseStream(outcome)
 		return
 	}
-	x.count(-1)
+	x.removeFromFairShare()
 	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
 	if x.req.From != "" {

@@ -100,7 +100,7 @@ func (a *remoteAttempt) release(outcome regions.Outcome) {
 	x := a.x
 	a.hangUp()
 	x.proxy.inFlight.dropIfEmpty(a.seat)
-	x.count(-1)
+	x.removeFromFairShare()
 	a.place.Done(x.proxy.opts.Now(), outcome)
 	x.proxy.admission.Free(x.req.Model)
 	x.series().inFlight.Dec()
