@@ -22,7 +22,7 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 	p.kills.note(now, r, f.Fate)
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
-	if step.Do == Deliver && r.Cause.failure() && p.Search.Request.From == "" {
+	if step.Do == Deliver && r.Cause.failure() && !p.isSpilledIn() {
 		p.Futility.record(now, p.futilityKey(p.retriedAfter))
 	}
 	return step
@@ -157,7 +157,7 @@ func (p *Policy) afterFailedConnection(now time.Time, r Result, f Facts) Step {
 func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 	p.Avoid(now, r, f)
 	// A guest does not wait here, but returns to its region. A lost region's requests double no work.
-	free := r.Cause == Stalled || r.Cause == Moved || r.At == Region || p.Search.Request.From != ""
+	free := r.Cause == Stalled || r.Cause == Moved || r.At == Region || p.isSpilledIn()
 	var to place.Place
 	if !free {
 		to = p.vacancy(now, r)

@@ -51,7 +51,7 @@ func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
 	if r.Cause == Stalled {
 		p.Shun(now, r, true)
 	}
-	guestErred := p.Search.Request.From != "" && r.Cause.failure() && r.Cause != Lost
+	guestErred := p.isSpilledIn() && r.Cause.failure() && r.Cause != Lost
 	silentPeer := r.At == Peer && r.Cause == Unreached // each try would cost another timeout
 	switch {
 	case r.At.Local() && (r.Cause == Aborted || guestErred):
@@ -155,3 +155,6 @@ func (p *Policy) Join(fork *Policy, won bool) {
 	failed := p.copyFailed || len(fork.kills.failures) > 0
 	p.copyFailed = !won && failed
 }
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func (p *Policy) isSpilledIn() bool { return p.Search.Request.From != "" }

@@ -66,7 +66,7 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
-		if isDeclined := req.From != "" && err != nil; !isDeclined { // its own region still serves it
+		if isDeclined := isSpilledIn(&req) && err != nil; !isDeclined { // its own region still serves it
 			a.metrics.countResult(req.Model, err)
 		}
 		return err
@@ -173,3 +173,6 @@ func (a *Admission) Refused() map[regions.ModelName]int {
 	defer a.mu.Unlock()
 	return a.lines.Refused(a.opts.Now())
 }
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func isSpilledIn(req *regions.Request) bool { return req.From != "" }

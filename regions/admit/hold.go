@@ -19,7 +19,7 @@ const (
 
 // mayEnterToHold returns [Line.MayHold] for a new request behind so many others. l may be nil.
 func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o *Options) bool {
-	if req.From != "" || len(req.Prefix) == 0 { // only a cache is worth holding for
+	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cache is worth holding for
 		return false
 	}
 	length := 1

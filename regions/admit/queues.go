@@ -122,7 +122,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	}
 	l.passing = passing
 	wait := l.backlogFor(req.Class).expectedWait(now, n)
-	if req.From != "" {
+	if isSpilledIn(req) {
 		// The source region has its own queue and other peers to try, which is quicker than waiting
 		// here.
 		return nil, ls.refuse(Full, wait)

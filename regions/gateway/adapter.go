@@ -17,7 +17,7 @@ import (
 // header and would run the base model, which the key may not be allowed to use. Other models are not added to a
 // body, because a pod runs the right one anyway, and strict engines reject unknown fields.
 func (g *Gateway) omitsAdapter(inbound *requestState, r *http.Request) bool {
-	if inbound.route.frontend != regions.OpenAI || inbound.spilled.From == "" && len(r.Header[modelHeader]) == 0 {
+	if inbound.route.frontend != regions.OpenAI || !inbound.isSpilledIn() && len(r.Header[modelHeader]) == 0 {
 		return false
 	}
 	if inbound.names.BaseOf(inbound.route.model) == "" || r.Method != http.MethodPost || inbound.route.response != "" {

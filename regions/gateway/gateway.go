@@ -455,10 +455,10 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 		inbound.stream.rights.key.Store(inbound.key)
 		r.Body = inbound.stream.rights
 	}
-	if inbound.spilled.From != "" && inbound.spilled.Model != inbound.route.model {
+	if inbound.isSpilledIn() && inbound.spilled.Model != inbound.route.model {
 		return notStarted("the spillover token is for another model")
 	}
-	if inbound.spilled.From == "" {
+	if !inbound.isSpilledIn() {
 		guard.ForModel(r.Context(), inbound.route.model)
 	}
 	if inbound.route.name == routeList && !slices.Contains(g.usableNames(inbound), inbound.route.model) {
@@ -494,7 +494,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		Controls:   g.policy.Load().controls,
 		Only:       inbound.key.Bound(),
 		Residency:  g.spillResidency(inbound),
-		OutOfReach: inbound.spilled.From == "" && g.isOutOfReach(inbound, inbound.route.model),
+		OutOfReach: !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
 	}
 	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)
 	return req

@@ -77,7 +77,7 @@ func (s *authorizedStream) keepsRights(policy *accessPolicy, key *keyring.Key) b
 	if route := inbound.routing.route; route != nil { // the stream keeps its model if the route changes
 		return route.Permits(rights.Via(route), inbound.route.model)
 	}
-	isRoutedByPeer := inbound.spilled.From != "" && rights.Reaches(inbound.route.model)
+	isRoutedByPeer := inbound.isSpilledIn() && rights.Reaches(inbound.route.model)
 	return !narrows(inbound.key.Models, key.Models) || rights.Model(inbound.route.model) || isRoutedByPeer
 }
 

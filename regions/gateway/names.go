@@ -46,7 +46,7 @@ func (inbound *requestState) rights() names.Rights { return rightsOf(inbound.key
 // mayUse reports whether a request's key may use the name in inbound.route.model.
 func (inbound *requestState) mayUse() bool {
 	namesHolder := inbound.route.response != "" && inbound.names.Routes()[inbound.route.model] == nil && inbound.names.Canonical(inbound.route.model) == inbound.route.model
-	if inbound.spilled.From != "" || namesHolder { // the client may have named a route that its key lists instead of this model
+	if inbound.isSpilledIn() || namesHolder { // the client may have named a route that its key lists instead of this model
 		return inbound.rights().Reaches(inbound.route.model)
 	}
 	return inbound.rights().MaySend(inbound.route.model)
@@ -54,7 +54,7 @@ func (inbound *requestState) mayUse() bool {
 
 // modelRefusal returns the error for a request whose key may not use its model.
 func (inbound *requestState) modelRefusal() error {
-	if inbound.spilled.From != "" && inbound.names.Model(inbound.route.model) == nil { // the key may list a spelling that is not known yet
+	if inbound.isSpilledIn() && inbound.names.Model(inbound.route.model) == nil { // the key may list a spelling that is not known yet
 		return notStarted("this region does not have the model of the spillover request")
 	}
 	return forbidden()

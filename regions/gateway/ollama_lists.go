@@ -45,7 +45,7 @@ func (g *Gateway) ollamaRegions(inbound *requestState) []regions.ID {
 		return nil
 	}
 	found := inbound.names.RegionsWith(engine.Ollama, g.scopeOf(inbound))
-	return slices.DeleteFunc(found, func(region regions.ID) bool { return inbound.spilled.From != "" && region != g.opts.Region })
+	return slices.DeleteFunc(found, func(region regions.ID) bool { return inbound.isSpilledIn() && region != g.opts.Region })
 }
 
 // usableEntries returns an entry for each name that the request's key may use, in the order of the pods' entries.
@@ -70,7 +70,7 @@ func (g *Gateway) namesByModel(inbound *requestState) map[regions.ModelName][]re
 			namesOf[model] = append(namesOf[model], name)
 		}
 	}
-	if inbound.spilled.From != "" {
+	if inbound.isSpilledIn() {
 		for _, model := range g.fleetModels(inbound) {
 			if rights.Reaches(model) {
 				add(model, model)

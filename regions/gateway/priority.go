@@ -29,7 +29,7 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 		most = inbound.key.Class
 	}
 	inbound.class = most
-	if inbound.spilled.From != "" {
+	if inbound.isSpilledIn() {
 		inbound.class = inbound.spilled.Class // validated by the source region
 	} else if values, ok := h[classHeader]; ok {
 		c, known := regions.ParseClass(values[0])

@@ -22,7 +22,7 @@ func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fall
 	}
 	relays := g.forwarder.relayer != nil
 	hosted := inbound.route.name == routeChat || inbound.route.name == routeCompletions || inbound.route.name == routeEmbeddings
-	if !relays || !hosted || inbound.route.isOllama() || req.From != "" || inbound.continues != (offer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
+	if !relays || !hosted || inbound.route.isOllama() || inbound.isSpilledIn() || inbound.continues != (offer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
 		return nil
 	}
 	need := provider.Need{

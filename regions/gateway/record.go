@@ -62,7 +62,7 @@ func (g *Gateway) describe(inbound *requestState, rec *usage.Record) {
 
 // countsTokens reports whether this region counts the request's tokens. The one that accepted the client does if it can.
 func (inbound *requestState) countsTokens() bool {
-	return inbound.spilled.From == "" || inbound.rec.Delegated
+	return !inbound.isSpilledIn() || inbound.rec.Delegated
 }
 
 // maxLogged is the most bytes of a path or model name in a record. A valid request needs fewer.

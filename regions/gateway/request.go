@@ -125,3 +125,6 @@ func (inbound *requestState) deadline() time.Time {
 	}
 	return inbound.begun.Add(inbound.timeout)
 }
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func (inbound *requestState) isSpilledIn() bool { return inbound.spilled.From != "" }

@@ -59,7 +59,7 @@ func (g *Gateway) checkResidency(inbound *requestState, r *http.Request) error {
 				", which does not include this region; use a host name of that geography, or rhumb connect",
 		}
 	}
-	if inbound.spilled.From == "" {
+	if !inbound.isSpilledIn() {
 		inbound.enforced = inbound.residency
 	}
 	return nil

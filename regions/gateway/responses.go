@@ -35,7 +35,7 @@ func (policy *accessPolicy) openResponseID(inbound *requestState) error {
 	if *id == "" {
 		id = &inbound.state.previousResponse
 	}
-	if *id == "" || inbound.route.frontend != regions.OpenAI || inbound.spilled.From != "" {
+	if *id == "" || inbound.route.frontend != regions.OpenAI || inbound.isSpilledIn() {
 		return nil
 	}
 	engineID, model, ok := policy.responses.Open(policy.owner(inbound), *id)
@@ -54,7 +54,7 @@ func (policy *accessPolicy) openResponseID(inbound *requestState) error {
 // the route has no such IDs, or if neither their owner nor their model needs to be recorded.
 func (policy *accessPolicy) sealResponseIDs(w http.ResponseWriter, inbound *requestState) http.ResponseWriter {
 	stored := inbound.routing.stored
-	if inbound.route.name != routeResponses && inbound.route.name != routeStoredResponse || inbound.spilled.From != "" {
+	if inbound.route.name != routeResponses && inbound.route.name != routeStoredResponse || inbound.isSpilledIn() {
 		return w
 	}
 	if policy.owner(inbound) == "" && inbound.asked == "" && stored.engine == "" {

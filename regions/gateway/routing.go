@@ -45,7 +45,7 @@ func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 	route := inbound.rights().Route(name)
 	model := inbound.names.Canonical(name)
 	isResolved := route == nil && model == name
-	if isResolved || inbound.spilled.From != "" || inbound.route.isLocal() {
+	if isResolved || inbound.isSpilledIn() || inbound.route.isLocal() {
 		return nil
 	}
 	inbound.asked = name

@@ -13,7 +13,7 @@ func (inbound *requestState) seekUser(h http.Header) {
 		return
 	}
 	switch name, isHeader := enduser.Header(inbound.key.UserFrom); {
-	case inbound.spilled.From != "":
+	case inbound.isSpilledIn():
 		inbound.user = enduser.Name(inbound.spilled.User)
 	case isHeader:
 		if values := h.Values(name); len(values) > 0 {

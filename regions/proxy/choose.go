@@ -56,7 +56,7 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
-	case isRefusal && x.req.From != "" && !x.forwardedWait.granted:
+	case isRefusal && x.isSpilledIn() && !x.forwardedWait.granted:
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
 		x.forwardedWait.over = x.forwardedWait.granted
@@ -130,7 +130,7 @@ func (x *exchange) markKnown() {
 	}
 	x.known = true
 	x.policy.Tries.Begin(x.begun, &x.req)
-	if x.req.From != "" {
+	if x.isSpilledIn() {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "in").Inc()
 	}
 }

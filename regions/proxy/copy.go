@@ -351,7 +351,7 @@ func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 	a.copies.latest.orphan(errNoSpareSlot)
 	c = a.joinCopy()
 	if c.res == nil {
-		if a.x.cause() != nil && a.x.req.From == "" { // a peer also leaves when its own copy has won
+		if a.x.cause() != nil && !a.x.isSpilledIn() { // a peer also leaves when its own copy has won
 			a.chargeCopies()
 		}
 		return c, false

@@ -9,7 +9,7 @@ import (
 // has seen no error, and that region counts its result.
 func (x *exchange) declined() bool {
 	lacksPod := x.failure.reason == pool.NoPod.String() || x.failure.reason == pool.NoPort.String()
-	isHandedBack := x.req.From != "" && x.failure.notStarted && lacksPod
+	isHandedBack := x.isSpilledIn() && x.failure.notStarted && lacksPod
 	isReturned := isHandedBack || x.forwardedWait.over
 	return isReturned && x.end == regions.EndNotStarted
 }

@@ -156,7 +156,7 @@ func (a *attempt) describe(now time.Time) evict.Request {
 		Silence:    a.watchdog.Silence(),
 		EveryToken: x.req.Frontend != regions.OpenAI || engine.Named(name).SendsEveryToken,
 		Duplex:     x.duplex(),
-		SpilledIn:  x.req.From != "",
+		SpilledIn:  x.isSpilledIn(),
 	}
 	if past := a.pastCopies(); past.count > 0 {
 		r.Copies = past.count

@@ -106,7 +106,7 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	switch s := x.stream; {
 	case s != nil && s.object != nil:
 		res, err = s.gather()
-	case s != nil && s.openai != nil && x.wantsOffer() && x.req.From == "" && x.fleet == nil:
+	case s != nil && s.openai != nil && x.wantsOffer() && !x.isSpilledIn() && x.fleet == nil:
 		res, err = s.serveHandover()
 	default:
 		res, err = x.sendWithRetries(body)
@@ -141,7 +141,7 @@ func (x *exchange) fail(err error) {
 	case x.fleet != nil:
 		f.text = "the connection to the region was lost before it responded; the request may have run"
 	}
-	if x.policy.LeftStalled() && x.req.From != "" && f.notStarted {
+	if x.policy.LeftStalled() && x.isSpilledIn() && f.notStarted {
 		f.reason = stalledReason
 	}
 	x.failure = f
@@ -217,3 +217,6 @@ func (x *exchange) cause() error {
 func (x *exchange) sleepUntil(until time.Time) bool {
 	return wakeup.Sleep(x.ctx, until.Sub(x.proxy.opts.Now()))
 }
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func (x *exchange) isSpilledIn() bool { return x.req.From != "" }

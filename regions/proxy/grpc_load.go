@@ -209,7 +209,7 @@ func (l *streamLoad) reportLocked(n int) {
 	l.reported = n
 	x.changeFairShare(change)
 	x.series().inFlight.Add(float64(change))
-	if x.req.From != "" {
+	if x.isSpilledIn() {
 		x.proxy.spilledIn.Count(x.proxy.opts.Now(), &x.req, change)
 	}
 }

@@ -34,7 +34,7 @@ func (x *exchange) keepAliveStyle() keepalive.Style {
 	switch {
 	case x.streamsLines():
 		return keepalive.InLines()
-	case x.req.From != "" || x.wantsOffer():
+	case x.isSpilledIn() || x.wantsOffer():
 		return keepalive.ToProxy()
 	default:
 		return keepalive.ToClient(x.in.URL.Path)

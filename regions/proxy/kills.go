@@ -61,7 +61,7 @@ func (x *exchange) shareKill(h http.Header) {
 func (x *exchange) reportKills(h http.Header) {
 	kills := min(x.policy.Kills(), retry.MaxKills)
 	droppedByHealthyPod := x.current != nil && x.current.cause == retry.Aborted && x.current.fate == retry.Alive
-	guestMayGoOn := droppedByHealthyPod && x.req.From != ""
+	guestMayGoOn := droppedByHealthyPod && x.isSpilledIn()
 	if kills > 0 || guestMayGoOn {
 		h.Set(killsHeader, strconv.Itoa(kills))
 	}

@@ -42,13 +42,13 @@ func (a *attempt) peerNeedsCopy() bool {
 
 // isPeersCopy reports whether the request is another region's copy. One that has output has won, and is a copy no more.
 func (a *attempt) isPeersCopy() bool {
-	return a.x.req.From != "" && a.x.in.Header.Get(copyHeader) == isCopy && !a.producing.Load()
+	return a.x.isSpilledIn() && a.x.in.Header.Get(copyHeader) == isCopy && !a.producing.Load()
 }
 
 // demandCopy asks the region that the request came from for a copy, once.
 func (a *attempt) demandCopy(now time.Time) {
 	x := a.x
-	if x.req.From == "" || x.in.Header.Get(copyHeader) == "" || a.copies.demanded {
+	if !x.isSpilledIn() || x.in.Header.Get(copyHeader) == "" || a.copies.demanded {
 		return
 	}
 	a.copies.demanded = true

@@ -90,7 +90,7 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 // awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
 // region that can serve it. It goes on waiting until the new agent has found its pods.
 func (x *exchange) awaitsRestart(now time.Time) bool {
-	if peers, ok := spilling.Forwarder(x.proxy.opts.Spill); ok && x.req.From == "" && peers.Expects(now, x.req) {
+	if peers, ok := spilling.Forwarder(x.proxy.opts.Spill); ok && !x.isSpilledIn() && peers.Expects(now, x.req) {
 		x.outlastsRestart = true
 	}
 	return x.outlastsRestart
@@ -105,7 +105,7 @@ type forwardedWait struct {
 
 // allowQueueing lets a request from another region queue, if that region asks for it.
 func (x *exchange) allowQueueing() {
-	if x.req.From == "" {
+	if !x.isSpilledIn() {
 		return
 	}
 	if age, err := strconv.ParseUint(x.in.Header.Get(queueingHeader), 10, 40); err == nil {

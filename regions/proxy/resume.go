@@ -117,7 +117,7 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 		switch {
 		case ok && len(out) > 0:
 			return out, nil // deliver the pending output before sleeping
-		case ok && s.x.req.From != "" && s.x.wantsOffer():
+		case ok && s.x.isSpilledIn() && s.x.wantsOffer():
 			return nil, err // the region that it came from can continue it at once
 		case ok && s.x.sleepUntil(early.Until):
 			return s.Continue(s.x.proxy.opts.Now())

@@ -70,7 +70,7 @@ func (x *exchange) searchOn() {
 // Sequences are not searched for, because clients of different regions may choose the same IDs.
 func (x *exchange) mayBeInAnotherRegion() bool {
 	state := x.req.State
-	if state.Kind != regions.StateResponse || state.ID == "" || x.req.From != "" {
+	if state.Kind != regions.StateResponse || state.ID == "" || x.isSpilledIn() {
 		return false
 	}
 	return spilling.Responses(x.proxy.opts.Spill).HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())

@@ -46,7 +46,7 @@ func newPodAttempt(x *exchange, at place.Place, body payload) *attempt {
 	if a.detached {
 		a.ctx = context.WithoutCancel(a.ctx)
 	}
-	if x.req.From != "" {
+	if x.isSpilledIn() {
 		x.proxy.spilledIn.Count(a.begun, &x.req, 1)
 	}
 	if x.duplex() {
@@ -202,7 +202,7 @@ func (a *podAttempt) release(outcome regions.Outcome) {
 	x.removeFromFairShare()
 	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
-	if x.req.From != "" {
+	if x.isSpilledIn() {
 		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
 	}
 	x.series().inFlight.Dec()

@@ -29,7 +29,7 @@ const (
 
 // originAsks reports whether the request has spilled over from a region that sent this value of usageHeader.
 func (x *exchange) originAsks(value string) bool {
-	return x.req.From != "" && x.in.Header.Get(usageHeader) == value
+	return x.isSpilledIn() && x.in.Header.Get(usageHeader) == value
 }
 
 // askPeerForUsage adds usageHeader to a request that spills over. Tensors can be counted only with the model's
@@ -50,7 +50,7 @@ func (a *peerAttempt) askPeerForUsage(h http.Header) {
 // shareUsage adds the counts that the region that spilled an OpenAI stream over has asked for.
 func (s *stream) shareUsage() {
 	asked := s.x.in.Header.Get(usageHeader)
-	if s.x.req.From == "" || asked == "" {
+	if !s.x.isSpilledIn() || asked == "" {
 		return
 	}
 	s.openai.AppendUsage()

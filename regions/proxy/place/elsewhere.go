@@ -7,7 +7,7 @@ import (
 
 // directory returns the directory for a request that may leave this region.
 func (s *Search) directory() (spilling.Directory, bool) {
-	return spilling.Copies(s.Places.Spill), s.Request.From == "" && !pool.Pinned(*s.Request)
+	return spilling.Copies(s.Places.Spill), !isSpilledIn(s.Request) && !pool.Pinned(*s.Request)
 }
 
 // isElsewhere reports whether the local pods would accept the request and fail it, although another region can serve it.

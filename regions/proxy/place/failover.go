@@ -27,7 +27,7 @@ type failover struct {
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
 	req := s.Request
-	return s.Places.Spill != nil && s.Places.judgesHealth() && req.From == "" && !req.Aside && !pool.Pinned(*req)
+	return s.Places.Spill != nil && s.Places.judgesHealth() && !isSpilledIn(req) && !req.Aside && !pool.Pinned(*req)
 }
 
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
@@ -133,7 +133,7 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 // received output. It is safe for concurrent use.
 func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
 	// A request from another region can be handed back to it, unless the response has begun.
-	mayLeave := req.From == "" || !begun
+	mayLeave := !isSpilledIn(&req) || !begun
 	if stall.Others {
 		return true
 	}
@@ -152,7 +152,7 @@ func (s *Search) Stalled(now time.Time, begun bool) {
 }
 
 // Leave makes the request prefer another region, or return to the one that it came from unless its response has begun.
-func (s *Search) Leave(begun bool) { s.leaves = s.Request.From == "" || !begun }
+func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(s.Request) || !begun }
 
 // Failed records that the request failed at a destination that had received it. output means that the response
 // had begun.

@@ -64,7 +64,7 @@ func (s *Search) returned(now time.Time) {
 // expectsRegion reports whether a request without local pods waits for a region that will take it.
 func (s *Search) expectsRegion(now time.Time) bool {
 	peers, ok := spilling.Forwarder(s.Places.Spill)
-	return ok && s.Request.From == "" && s.Podless() && peers.Expects(now, *s.Request)
+	return ok && !isSpilledIn(s.Request) && s.Podless() && peers.Expects(now, *s.Request)
 }
 
 func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }

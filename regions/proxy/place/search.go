@@ -112,7 +112,7 @@ func (s *Search) allServe() bool {
 
 // CanSpill reports whether another region may yet take the request.
 func (s *Search) CanSpill(now time.Time) bool {
-	return s.Request.From == "" && !pool.Pinned(*s.Request) && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
+	return !isSpilledIn(s.Request) && !pool.Pinned(*s.Request) && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
 }
 
 // Exclude rules out a region that can never serve the request. Another region may be
@@ -156,7 +156,7 @@ func (s *Search) claimOwed(now time.Time) bool {
 
 // maySpillNow reports whether the request may go to another region, and its next spillover attempt is due.
 func (s *Search) maySpillNow(now time.Time) bool {
-	if s.Places.Spill == nil || s.Request.From != "" || pool.Pinned(*s.Request) {
+	if s.Places.Spill == nil || isSpilledIn(s.Request) || pool.Pinned(*s.Request) {
 		return false
 	}
 	return s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)

@@ -87,3 +87,6 @@ func (g *Guests) Counts() map[regions.ModelName]int {
 	}
 	return out
 }
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func isSpilledIn(req *regions.Request) bool { return req.From != "" }

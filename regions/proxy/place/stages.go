@@ -39,7 +39,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 // leaveBeforeClaim applies the rules by which a request leaves the region even if a local slot is free.
 // decided is false if the search should go on with the local pods.
 func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided bool) {
-	if s.Request.From != "" && s.sendsBack(now) {
+	if isSpilledIn(s.Request) && s.sendsBack(now) {
 		return s.refuse(pool.NoPod), true
 	}
 	if verdict, decided = s.divert(now); decided {
@@ -76,7 +76,7 @@ func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
 	if refusal == pool.PinnedOut || refusal == pool.UnknownModel && pool.Pinned(*s.Request) {
 		return true
 	}
-	return s.Request.From != "" && s.handsBack(now, refusal)
+	return isSpilledIn(s.Request) && s.handsBack(now, refusal)
 }
 
 // leaveAfterRefusal tries to claim another region or the last resort for a request that got no local pod.
