@@ -35,22 +35,22 @@ func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c 
 
 // describeSharingLocked fills in how much of the request's prompt other conversations share, and how much other text each
 // candidate has in use. It returns the longest match of any candidate.
-func (p *Pool) describeSharingLocked(now time.Time, req *regions.Request) (longest kvcache.Match) {
+func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest kvcache.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
 	}
-	for _, b := range p.backends {
+	for _, b := range choice.backends {
 		if b.cache.match.Whole.Bytes > longest.Whole.Bytes {
 			longest = b.cache.match
 		}
 	}
 	sharedBytes, sharedUses := p.sharedTexts.Find(now, req, longest.Whole.Bytes)
-	for i, b := range p.backends {
+	for i, b := range choice.backends {
 		var own kvcache.Match
 		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
 			own = b.cache.match
 		}
-		c := &p.candidates[i]
+		c := &choice.candidates[i]
 		c.RecentBytes = b.cache.recent.Besides(now, own)
 		c.SharedBytes = sharedBytes
 		c.SharedUses = sharedUses
@@ -87,40 +87,39 @@ const (
 	crowdedSlack  = 4
 )
 
-// doubtCrowdedCachesLocked ignores the cache of a crowded pod of which nothing else is known. Without first tokens, gauges or
+// doubtCrowdedCaches ignores the cache of a crowded pod of which nothing else is known. Without first tokens, gauges or
 // reported hits, the pod may have a long queue and no cache at all. The candidates from withRoom on are full, so such a pod
 // among them is removed.
-func (p *Pool) doubtCrowdedCachesLocked(now time.Time, req *regions.Request, withRoom int) {
+func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
 	}
 	lowest := math.Inf(1)
-	for i := range p.candidates {
-		c := &p.candidates[i]
+	for i := range choice.candidates {
+		c := &choice.candidates[i]
 		lowest = min(lowest, float64(c.InFlight)/float64(c.ModelSlots))
 	}
-	for i, b := range slices.Backward(p.backends) {
-		c := &p.candidates[i]
+	for i, b := range slices.Backward(choice.backends) {
+		c := &choice.candidates[i]
 		isOpaque := !b.cache.retention.HasHit() && now.Sub(b.gauged) >= gaugesFor
 		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
 			c.Cached = 0
 			if i >= withRoom {
-				p.candidates = slices.Delete(p.candidates, i, i+1)
-				p.backends = slices.Delete(p.backends, i, i+1)
+				choice.remove(i)
 			}
 		}
 	}
 }
 
-// exclusiveBytesLocked returns how much of what the chosen candidate has cached is not known to be on all the others too.
-func (p *Pool) exclusiveBytesLocked(chosen int) int {
-	cached := p.candidates[chosen].Cached
-	if cached == 0 || len(p.candidates) == 1 {
+// exclusiveBytes returns how much of what the chosen candidate has cached is not known to be on all the others too.
+func (choice *podChoice) exclusiveBytes(chosen int) int {
+	cached := choice.candidates[chosen].Cached
+	if cached == 0 || len(choice.candidates) == 1 {
 		return cached
 	}
 	common := cached
-	for i := range p.candidates {
-		common = min(common, p.candidates[i].Cached)
+	for i := range choice.candidates {
+		common = min(common, choice.candidates[i].Cached)
 	}
 	return cached - common
 }

@@ -159,13 +159,13 @@ func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	}
 }
 
-// holdLocked records that a request must wait for the pods in p.full.
-func (p *Pool) holdLocked(now time.Time, m *model) {
+// holdLocked records that a request must wait for the pods in choice.full.
+func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model) {
 	if now.Sub(m.held) < capacity.HoldEvery { // a queue tries again whenever a request ends
 		return
 	}
 	m.held = now
-	for _, b := range p.full {
+	for _, b := range choice.full {
 		b.hold(now, &p.options)
 	}
 }

@@ -70,40 +70,41 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	p.tickLocked(now)
 	m.senders.Add(now, sender.Of(req))
 	p.renewReserveLocked(now, req)
-	refusal := p.findCandidatesLocked(now, m, req)
-	if len(p.backends) == 0 {
-		p.holdLocked(now, m)
+	choice := &p.choice
+	refusal := p.findCandidatesLocked(now, choice, m, req)
+	if len(choice.backends) == 0 {
+		p.holdLocked(now, choice, m)
 		return nil, refusal
 	}
 	p.claims++
 	if req.Aside {
-		return p.claimSlotlessLocked(), Claimed
+		return p.claimSlotlessLocked(choice), Claimed
 	}
-	withRoom := len(p.candidates)
-	p.addWarmPodsLocked(now, req)
-	p.doubtCrowdedCachesLocked(now, req, withRoom)
-	p.keepToRoomLocked(now, m, req)
-	p.preferLargeContextsLocked(m, req)
-	p.preferRoomyCachesLocked(m, req)
-	longest := p.describeSharingLocked(now, req)
-	i := p.trialPodLocked(req)
+	withRoom := len(choice.candidates)
+	p.addWarmPodsLocked(now, choice, req)
+	choice.doubtCrowdedCaches(now, req, withRoom)
+	p.keepToRoomLocked(now, choice, m, req)
+	choice.preferLargeContexts(m, req)
+	choice.preferRoomyCaches(m, req)
+	longest := p.describeSharingLocked(now, choice, req)
+	i := choice.trialPod(req)
 	if i < 0 {
-		i = m.selector.Select(now, *req, p.candidates)
+		i = m.selector.Select(now, *req, choice.candidates)
 	}
-	if slices.Contains(p.awaited, p.backends[i]) {
+	if slices.Contains(choice.awaited, choice.backends[i]) {
 		return nil, HeldForCache
 	}
 	p.sharedTexts.Add(now, req, longest)
 	reuses := p.prefersConnected(m, req)
 	if reuses {
-		i = p.preferConnectedLocked(now, m, i)
+		i = p.preferConnectedLocked(now, choice, m, i)
 	}
-	l := p.occupyLocked(now, p.backends[i], req, p.candidates[i].Cached)
+	l := p.occupyLocked(now, choice.backends[i], req, choice.candidates[i].Cached)
 	if req.Owed {
 		l.backend.passing = passingPlace{l, l.backend.load(now)}
 	}
 	l.reuses = reuses
-	l.exclusive = p.exclusiveBytesLocked(i)
+	l.exclusive = choice.exclusiveBytes(i)
 	return l, Claimed
 }
 
@@ -163,29 +164,28 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	return l
 }
 
-// findCandidatesLocked fills p.candidates, p.backends and p.full for a request. It returns the refusal that
+// findCandidatesLocked fills choice.candidates, choice.backends and choice.full for a request. It returns the refusal that
 // applies if there is no candidate. A large pool is scanned only if samples find no trusted pod with room.
-func (p *Pool) findCandidatesLocked(now time.Time, m *model, req *regions.Request) Refusal {
+func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
 	if m.loading.onDemand && !req.Aside {
-		return p.examineLoadedLocked(now, m, req)
+		return p.examineLoadedLocked(now, choice, m, req)
 	}
 	for i := 0; i < maxSamples && m.maySample(req); i++ {
-		if _, trusted := p.examineLocked(now, req, p.sampleLocked(now, m, req)); trusted {
+		if _, trusted := p.examineLocked(now, choice, req, p.sampleLocked(now, m, req)); trusted {
 			return Claimed
 		}
 	}
-	refusal, _ := p.examineLocked(now, req, p.allowedLocked(m, req.Pods))
+	refusal, _ := p.examineLocked(now, choice, req, p.allowedLocked(m, req.Pods))
 	return refusal
 }
 
 // examineLocked is findCandidatesLocked for the given backends. trusted reports that the candidates are not suspect,
 // and have a free slot. Only without such pods are those considered that are suspect, or busy but not known to be full.
-func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
+func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
-	p.candidates = p.candidates[:0]
-	p.backends = p.backends[:0]
-	p.full = p.full[:0]
+	choice.truncate(0)
+	choice.full = choice.full[:0]
 	for _, b := range among {
 		open := b.open()
 		if open == 0 || !b.fits(req) {
@@ -206,23 +206,21 @@ func (p *Pool) examineLocked(now time.Time, req *regions.Request, among []*backe
 			refusal = Full
 			b.wanted = now
 			if !fenced {
-				p.full = append(p.full, b)
+				choice.full = append(choice.full, b)
 			}
 			continue
 		}
 		switch isFree := b.trusted() && c.ModelInFlight < open; {
 		case !isFree && trusted:
-			p.full = append(p.full, b)
+			choice.full = append(choice.full, b)
 			continue
 		case isFree && !trusted:
 			trusted = true
-			p.full = append(p.full, p.backends...)
-			p.candidates = p.candidates[:0]
-			p.backends = p.backends[:0]
+			choice.full = append(choice.full, choice.backends...)
+			choice.truncate(0)
 		}
 		p.describeCache(now, b, req, &c)
-		p.candidates = append(p.candidates, c)
-		p.backends = append(p.backends, b)
+		choice.add(b, &c)
 	}
 	return refusal, trusted
 }
@@ -252,21 +250,21 @@ func (p *Pool) leaseLocked(l Lease) *Lease {
 	return made
 }
 
-// trialPodLocked returns the index of an idle, newly readmitted pod to test with this request, or
+// trialPod returns the index of an idle, newly readmitted pod to test with this request, or
 // -1. The request must be retryable on another pod, in case the test fails. The choice bypasses the
 // selector, which would use a readmitted pod only when all others are full and so greatly delay its
 // recovery.
-func (p *Pool) trialPodLocked(req *regions.Request) int {
-	if !req.Replayable || len(req.Tried) > 0 || len(p.backends) == 1 {
+func (choice *podChoice) trialPod(req *regions.Request) int {
+	if !req.Replayable || len(req.Tried) > 0 || len(choice.backends) == 1 {
 		return -1
 	}
-	return slices.IndexFunc(p.backends, func(b *backend) bool { return b.outlier.Trial() && b.inFlight == 0 })
+	return slices.IndexFunc(choice.backends, func(b *backend) bool { return b.outlier.Trial() && b.inFlight == 0 })
 }
 
 // claimSlotlessLocked spreads requests that take no slot round-robin over the
 // candidates.
-func (p *Pool) claimSlotlessLocked() *Lease {
-	best := slices.MinFunc(p.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
+func (p *Pool) claimSlotlessLocked(choice *podChoice) *Lease {
+	best := slices.MinFunc(choice.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
 	best.pod.lastSlotless = p.claims
 	p.wakeLocked(best)
 	best.slotless++

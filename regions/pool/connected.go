@@ -77,19 +77,19 @@ func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
 
 // preferConnectedLocked returns the index of the candidate to use in place of the selector's choice: an equally
 // good one that has a recent connection, or else the choice itself.
-func (p *Pool) preferConnectedLocked(now time.Time, m *model, chosen int) int {
+func (p *Pool) preferConnectedLocked(now time.Time, choice *podChoice, m *model, chosen int) int {
 	c := &m.connected
 	maxIdle := p.options.ReuseWithin
-	if c.take(now, p.backends[chosen], maxIdle) {
+	if c.take(now, choice.backends[chosen], maxIdle) {
 		return chosen
 	}
-	other := slices.Index(p.backends, c.latest(now, maxIdle))
-	if other < 0 || c.detours >= maxDetours || !equallyLoaded(&p.candidates[other], &p.candidates[chosen]) {
+	other := slices.Index(choice.backends, c.latest(now, maxIdle))
+	if other < 0 || c.detours >= maxDetours || !equallyLoaded(&choice.candidates[other], &choice.candidates[chosen]) {
 		c.detours = 0
 		return chosen
 	}
 	c.detours++
-	c.take(now, p.backends[other], maxIdle)
+	c.take(now, choice.backends[other], maxIdle)
 	return other
 }
 

@@ -23,15 +23,15 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 	}
 }
 
-// preferLargeContextsLocked keeps only the candidates that are likeliest to hold the request, if any seems too small.
-func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
+// preferLargeContexts keeps only the candidates that are likeliest to hold the request, if any seems too small.
+func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
 	if !m.contextsDiffer || len(req.Blocks)+len(req.Turns) == 0 { // the size of a batch or a file says little about the context it needs
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
 	best := int64(0)
 	anyTooSmall := false
-	for _, b := range p.backends {
+	for _, b := range choice.backends {
 		best = max(best, b.contextRank(tokens))
 		anyTooSmall = anyTooSmall || b.contextRank(tokens) < rankUnlisted
 	}
@@ -39,15 +39,14 @@ func (p *Pool) preferLargeContextsLocked(m *model, req *regions.Request) {
 		return
 	}
 	kept := 0
-	for i, b := range p.backends {
+	for i, b := range choice.backends {
 		if b.contextRank(tokens) == best {
-			p.backends[kept] = b
-			p.candidates[kept] = p.candidates[i]
+			choice.backends[kept] = b
+			choice.candidates[kept] = choice.candidates[i]
 			kept++
 		}
 	}
-	p.backends = p.backends[:kept]
-	p.candidates = p.candidates[:kept]
+	choice.truncate(kept)
 }
 
 // The highest results of contextRank.

@@ -137,7 +137,7 @@ func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
 
 // keepToRoomLocked removes the candidates that lack room for a request which has room reserved. If none would be left, the
 // request waits for its reserved pod, as in addWarmPodsLocked.
-func (p *Pool) keepToRoomLocked(now time.Time, m *model, req *regions.Request) {
+func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil {
 		return
@@ -147,44 +147,30 @@ func (p *Pool) keepToRoomLocked(now time.Time, m *model, req *regions.Request) {
 		return
 	}
 	hasRoom := func(b *backend) bool { return m.ledger.Allows(t, b.pod.name()) }
-	if !slices.ContainsFunc(p.backends, hasRoom) {
+	if !slices.ContainsFunc(choice.backends, hasRoom) {
 		c, _ := reserved.candidate(now, reserved.open())
 		switch {
 		case !p.restrainsLocked(now, req) && reserved.mayQueue(now, c.ModelInFlight, &p.options):
 		case req.HeldSince.IsZero():
 			return
 		default:
-			p.awaited = append(p.awaited, reserved)
+			choice.awaited = append(choice.awaited, reserved)
 		}
 		p.describeCache(now, reserved, req, &c)
-		p.candidates = append(p.candidates, c)
-		p.backends = append(p.backends, reserved)
+		choice.add(reserved, &c)
 	}
-	p.preferLocked(hasRoom)
+	choice.prefer(hasRoom)
 }
 
-// preferRoomyCachesLocked drops the candidates whose caches a long conversation would overfill, unless that leaves none or the request
+// preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the request
 // has reserved cache memory.
-func (p *Pool) preferRoomyCachesLocked(m *model, req *regions.Request) {
+func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil || m.ledger.Reserved(t) != 0 {
 		return
 	}
 	meanFill := m.ledger.MeanFill(t)
-	p.preferLocked(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.name(), meanFill) })
-}
-
-// preferLocked keeps only the candidates for which suits is true, if there are any.
-func (p *Pool) preferLocked(suits func(*backend) bool) {
-	if !slices.ContainsFunc(p.backends, suits) {
-		return
-	}
-	for i, b := range slices.Backward(p.backends) {
-		if !suits(b) {
-			p.candidates = slices.Delete(p.candidates, i, i+1)
-			p.backends = slices.Delete(p.backends, i, i+1)
-		}
-	}
+	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.name(), meanFill) })
 }
 
 // startTurn records that the request's context is on the lease's pod.

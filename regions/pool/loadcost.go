@@ -10,7 +10,7 @@ import (
 )
 
 // examineLoadedLocked is findCandidatesLocked for a model that is loaded on demand.
-func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request) Refusal {
+func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	all := p.allowedLocked(m, req.Pods)
 	l := &m.loading
 	var warm, cold []*backend
@@ -26,7 +26,7 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 		}
 	}
 	if len(cold) == 0 {
-		refusal, _ := p.examineLocked(now, req, all)
+		refusal, _ := p.examineLocked(now, choice, req, all)
 		return refusal
 	}
 	if !m.isHeld(now) {
@@ -34,13 +34,13 @@ func (p *Pool) examineLoadedLocked(now time.Time, m *model, req *regions.Request
 	}
 	waited := now.Sub(cmp.Or(l.waitingSince, now))
 	if b, cost := p.cheapestLoadLocked(now, cold, len(warm)); b != nil && wait > cost-waited {
-		p.examineLocked(now, req, []*backend{b})
-		if len(p.backends) > 0 {
+		p.examineLocked(now, choice, req, []*backend{b})
+		if len(choice.backends) > 0 {
 			return Claimed
 		}
 	}
-	p.examineLocked(now, req, warm)
-	if len(p.backends) > 0 {
+	p.examineLocked(now, choice, req, warm)
+	if len(choice.backends) > 0 {
 		l.forgone = min(l.forgone+wait, l.loadTime())
 		return Claimed
 	}

@@ -54,14 +54,11 @@ type Pool struct {
 	rng         *rand.Rand
 	sharedTexts sharedtext.Table
 	seen        seenTables
-	shortlist   []*backend          // scratch space: the pods to examine for a request
-	hints       kvcache.Hints       // scratch space: where to look for its prompt
-	candidates  []balance.Candidate // scratch space for Claim
-	backends    []*backend          // scratch space for Claim, parallel to candidates
-	full        []*backend          // scratch space for Claim: pods without a free slot
-	awaited     []*backend          // scratch space for Claim: candidates that cannot be sent the request yet
-	paces       []regions.Permille  // scratch space for compareLocked
-	residences  []regions.Permille  // scratch space for compareLocked
+	shortlist   []*backend         // scratch space: the pods to examine for a request
+	hints       kvcache.Hints      // scratch space: where to look for its prompt
+	choice      podChoice          // scratch space for Claim
+	paces       []regions.Permille // scratch space for compareLocked
+	residences  []regions.Permille // scratch space for compareLocked
 }
 
 // New makes a pool without pods.

@@ -13,18 +13,18 @@ import (
 
 // addWarmPodsLocked adds to the candidates the pods without a free slot that have more of the prompt cached than any with
 // room. The request waits for such a pod in the engine's own queue, where all agents count it. If the pod must not be sent
-// more, the request waits in the gateway instead; p.awaited lists those pods.
-func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
-	p.awaited = p.awaited[:0]
+// more, the request waits in the gateway instead; choice.awaited lists those pods.
+func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *regions.Request) {
+	choice.awaited = choice.awaited[:0]
 	if len(req.Prefix) == 0 || len(req.Tried) > 0 || p.restrainsLocked(now, req) {
 		return
 	}
 	held := now.Sub(cmp.Or(req.HeldSince, now))
 	longest := 0
-	for i := range p.candidates {
-		longest = max(longest, p.candidates[i].Cached)
+	for i := range choice.candidates {
+		longest = max(longest, choice.candidates[i].Cached)
 	}
-	for _, b := range p.full {
+	for _, b := range choice.full {
 		if !b.trusted() || b.open() < b.slots {
 			continue
 		}
@@ -40,10 +40,9 @@ func (p *Pool) addWarmPodsLocked(now time.Time, req *regions.Request) {
 		default:
 			// The longer the request has waited, the more requests seem to be ahead of it.
 			c.ModelInFlight += int(time.Duration(c.Parallel) * held / service)
-			p.awaited = append(p.awaited, b)
+			choice.awaited = append(choice.awaited, b)
 		}
-		p.candidates = append(p.candidates, c)
-		p.backends = append(p.backends, b)
+		choice.add(b, &c)
 	}
 }
 

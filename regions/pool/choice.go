@@ -1,0 +1,46 @@
+package pool
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions/balance"
+)
+
+// podChoice holds the pods among which one claim chooses. The pool reuses a single podChoice to avoid allocations,
+// so all of its methods need the pool's lock.
+type podChoice struct {
+	candidates []balance.Candidate // the selector's view of each backend
+	backends   []*backend          // parallel to candidates
+	full       []*backend          // pods without a free slot
+	awaited    []*backend          // candidates that cannot be sent the request yet
+}
+
+// add makes b a candidate, which c describes.
+func (choice *podChoice) add(b *backend, c *balance.Candidate) {
+	choice.candidates = append(choice.candidates, *c)
+	choice.backends = append(choice.backends, b)
+}
+
+// remove drops the candidate at index i, and keeps the others in order.
+func (choice *podChoice) remove(i int) {
+	choice.candidates = slices.Delete(choice.candidates, i, i+1)
+	choice.backends = slices.Delete(choice.backends, i, i+1)
+}
+
+// truncate keeps only the first n candidates.
+func (choice *podChoice) truncate(n int) {
+	choice.candidates = choice.candidates[:n]
+	choice.backends = choice.backends[:n]
+}
+
+// prefer keeps only the candidates for which suits is true, if there are any.
+func (choice *podChoice) prefer(suits func(*backend) bool) {
+	if !slices.ContainsFunc(choice.backends, suits) {
+		return
+	}
+	for i, b := range slices.Backward(choice.backends) {
+		if !suits(b) {
+			choice.remove(i)
+		}
+	}
+}
