@@ -10,8 +10,12 @@ from suites.admission.context import long_context
 from suites.admission.grpc_caches import grpc_caches
 from suites.admission.on_demand import burst, loading
 from suites.admission.priority import priority
+from suites.admission.shared_prompt import shared_prompt
 
-STEPS = {step.__name__.replace("_", "-"): step for step in (long_context, priority, grpc_caches, burst, loading)}
+STEPS = {
+    step.__name__.replace("_", "-"): step
+    for step in (long_context, priority, grpc_caches, burst, loading, shared_prompt)
+}
 
 
 def main() -> None:
