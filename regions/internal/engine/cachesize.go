@@ -20,7 +20,8 @@ const (
 type cacheSize struct {
 	total     float64
 	isUnknown bool
-	isOff     bool // the engine says that it keeps no prefixes
+	offloads  bool // prefixes are also kept outside the GPU
+	isOff     bool // the engine says that it keeps no prefixes on the GPU
 	mayBeOff  bool // the engine does not say whether it keeps prefixes
 }
 
@@ -33,7 +34,7 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 		c.addReplica(float64(s.Value))
 		c.mayBeOff = true
 	case m.Offload:
-		c.isUnknown = c.isUnknown || s.Value > 0
+		c.offloads = c.offloads || s.Value > 0
 	default:
 		return false
 	}
@@ -44,9 +45,8 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 func (c *cacheSize) addVLLM(config model.Metric) {
 	switch {
 	case isSet(config["kv_offloading_size"]):
-		c.isUnknown = true
+		c.offloads = true
 	case strings.EqualFold(string(config["enable_prefix_caching"]), "false"):
-		c.isUnknown = true
 		c.isOff = true
 	case isSet(config["kv_cache_size_tokens"]): // allows for hybrid models and context parallelism
 		c.addReplica(countIn(config["kv_cache_size_tokens"]))
@@ -65,10 +65,16 @@ func (c *cacheSize) addReplica(tokens float64) {
 // tokens returns the size, or 0 if it is unknown. lookups covers the engine's whole life.
 func (c *cacheSize) tokens(lookups hitrate.Tokens) int64 {
 	seemsOff := c.mayBeOff && lookups.Cached == 0 && float64(lookups.Prompt) > c.total
-	if c.isUnknown || seemsOff || c.total < minCacheTokens || c.total > maxCacheTokens {
+	isPlausible := c.total >= minCacheTokens && c.total <= maxCacheTokens
+	if c.isUnknown || c.offloads || c.isOff || seemsOff || !isPlausible {
 		return 0
 	}
 	return int64(c.total)
+}
+
+// keepsNothing reports whether the engine says that it keeps no prefixes, and nothing contradicts that.
+func (c *cacheSize) keepsNothing(lookups hitrate.Tokens) bool {
+	return c.isOff && !c.offloads && lookups.Cached == 0
 }
 
 // isSet reports whether a label has a Python value other than None.

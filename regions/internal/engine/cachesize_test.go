@@ -55,3 +55,18 @@ func TestCacheSize(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheIsOffOnlyIfNothingKeepsPrompts(t *testing.T) {
+	const off = vllmBlocks + `,enable_prefix_caching="False"`
+	for page, want := range map[string]bool{
+		vllmCaches(1, off):                                                  true,
+		vllmCaches(1, vllmBlocks):                                           false,
+		vllmCaches(1, off+`,kv_offloading_size="64.0"`):                     false,
+		vllmCaches(1, off) + "vllm:external_prefix_cache_queries_total 5\n": false,
+		vllmCaches(1, off) + "vllm:prefix_cache_hits_total 5\n":             false,
+	} {
+		if got, err := Named(VLLM).Metrics.Parse([]byte(page)); err != nil || got.CacheOff != want {
+			t.Errorf("%s: got %t, %v; want %t", page, got.CacheOff, err, want)
+		}
+	}
+}

@@ -164,7 +164,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		page.Models[of] = g
 	}
 	page.CacheTokens = size.tokens(page.Cache)
-	page.CacheOff = size.isOff && page.Cache.Cached == 0
+	page.CacheOff = size.keepsNothing(page.Cache)
 	if !isPipelined {
 		page.countUnscheduledAsWaiting(scheduled)
 	}
