@@ -17,9 +17,12 @@ type cache struct {
 	isOff     bool  // as last reported
 	retention kvcache.Retention
 	recent    kvcache.RecentText
+	lastSent  time.Time     // when this agent last sent it a prompt
 	emptied   time.Time     // when the engine last started or loaded another version
 	match     kvcache.Match // scratch space for Claim
 }
+
+func (b *backend) mayCache() bool { return !b.cache.isOff }
 
 // describeCache fills in what a candidate has cached of the request's prompt.
 func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
@@ -68,6 +71,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	l.pool.recordHintsLocked(now, b, req)
 	l.startTurn(now, req)
 	l.forecast = &kvcache.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
+	b.cache.lastSent = now
 	b.cache.recent.Add(now, b.cache.match, prefix.Bytes(len(req.Prefix)))
 }
 
@@ -163,13 +167,14 @@ func (m *model) prefillRate() float64 {
 	return float64(m.promptBytes.Value()) / took.Seconds()
 }
 
-// Caches returns what the model's pods in rotation are expected to have cached of the request's prompt.
+// Caches returns what the model's pods in rotation are expected to have cached of the request's prompt. The result is zero if
+// all their caches are off. Other regions, which probably run the same engine, then draw no request by their caches either.
 func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out kvcache.Local
 	m := p.models[req.Model]
-	if m == nil {
+	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
 		return out
 	}
 	out.Evicted = m.retention.Evicted(now)

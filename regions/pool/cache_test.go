@@ -180,3 +180,15 @@ func TestEvictionsDoNotMakeAPodLookSlow(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a region that was sent a prompt once would seem to be the only one that has it.
+func TestCachesThatAreOffAreNotComparedWithOtherRegions(t *testing.T) {
+	for _, isOff := range []bool{false, true} {
+		p := caching("a=llama:64")
+		p.Learn(epoch, "a", "llama", regions.Facts{CacheOff: isOff, At: epoch})
+		complete(t, p, epoch, conversation(1, 72), 0)
+		if got := p.Caches(epoch, conversation(1, 73)); (got.BytesPerSecond == 0) != isOff {
+			t.Errorf("cache off %t: got %+v", isOff, got)
+		}
+	}
+}

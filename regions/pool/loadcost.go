@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 )
 
 // examineLoadedLocked is findCandidatesLocked for a model that is loaded on demand.
@@ -29,6 +30,7 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 		refusal, _ := p.examineLocked(now, choice, req, all)
 		return refusal
 	}
+	wait += p.rereadDelayLocked(now, warm, req)
 	if !m.isHeld(now) {
 		l.waitingSince = time.Time{}
 	}
@@ -46,6 +48,28 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 	}
 	l.waitingSince = cmp.Or(l.waitingSince, now)
 	return Full
+}
+
+// rereadDelayLocked returns the time that a conversation loses because another has displaced its history, on a pod that runs
+// one request at a time and so caches one prompt. The result is at most one load, which never justifies displacing another model.
+func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Request) time.Duration {
+	var sent, kept int
+	for _, b := range warm {
+		match := p.matchLocked(now, b, req)
+		if match.Continues {
+			sent = max(sent, match.Whole.Bytes)
+		}
+		if b.parallel() == 1 {
+			match = kvcache.Within(now.Sub(b.cache.lastSent), match)
+		}
+		kept = max(kept, match.Whole.Bytes)
+	}
+	if sent <= kept {
+		return 0
+	}
+	m := warm[0].model
+	services := float64(sent-kept) / float64(m.serviceBytes())
+	return min(time.Duration(services*float64(m.residence.Value().Duration())), m.loading.loadTime())
 }
 
 // cheapestLoadLocked returns the best pod on which to load a model that so many others have, or nil if none may.

@@ -52,3 +52,27 @@ func TestSuspectPodDoesNotKeepItsModel(t *testing.T) {
 		t.Errorf("got pod %s", got)
 	}
 }
+
+func TestModelIsLoadedForConversationsThatEvictEachOther(t *testing.T) {
+	for name, c := range map[string]struct {
+		pods            string
+		users, wantPods int
+	}{
+		"two users":       {"a=llama b=llama", 2, 2},
+		"one user":        {"a=llama b=llama", 1, 1},
+		"a slot for each": {"a=llama:2 b=llama:2", 2, 1},
+	} {
+		p := caching(c.pods)
+		p.SetEngines(map[regions.PodID]string{"a": "ollama", "b": "ollama"})
+		p.SetLoaded(epoch, "a", nil)
+		p.SetLoaded(epoch, "b", []regions.ModelName{"llama"})
+		used := map[regions.PodID]bool{}
+		for i := range 12 {
+			req := turn(uint64(i%c.users), 1+i/c.users)
+			used[complete(t, p, at(time.Duration(i)*10*time.Second), req, 0)] = true
+		}
+		if len(used) != c.wantPods {
+			t.Errorf("%s: the turns used %v", name, used)
+		}
+	}
+}

@@ -111,7 +111,7 @@ func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != ni
 // matchLocked returns what a pod was sent of the request's prompt since its cache was last empty. A pod whose cache is off
 // has nothing.
 func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvcache.Match {
-	if b.cache.isOff {
+	if !b.mayCache() {
 		return kvcache.Match{}
 	}
 	maxAge := now.Sub(b.cache.emptied)

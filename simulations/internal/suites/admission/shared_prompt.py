@@ -74,7 +74,8 @@ class Conversation:
         return Turn(used[0], seconds, events[-1]["usage"]["prompt_tokens"])
 
     def used_servers(self) -> list[str]:
-        return sorted({turn.server for turn in self.turns})
+        """Leaves out the first turn, which the gateway cannot tell from an edit of the other conversation."""
+        return sorted({turn.server for turn in self.turns[1:]})
 
 
 def start_servers(fleet: Fleet) -> list[Ollama]:
@@ -115,7 +116,7 @@ def start_serve(fleet: Fleet, servers: Sequence[Ollama]) -> str:
 def shared_prompt(fleet: Fleet) -> str:
     servers = start_servers(fleet)
     for server in servers:
-        load_model(server)  # the gateway avoids a server that would have to load the model
+        load_model(server)  # a server that has to load the model is used a few turns later
     gateway = start_serve(fleet, servers)
     conversations = [Conversation(name, gateway, servers) for name in "AB"]
     for _ in range(TURNS):
