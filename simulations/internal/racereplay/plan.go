@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math/rand/v2"
@@ -27,6 +28,10 @@ type plan struct {
 	// Calls are sent for Length, and cut off after Drain more.
 	Length seconds `json:"length"`
 	Drain  seconds `json:"drain"`
+	// Routes, if not empty, has a route for each lane.
+	Routes []route `json:"routes"`
+	// Parts holds the pieces of bodies, so that a conversation's history is stored once.
+	Parts []string `json:"parts"`
 }
 
 // A call is sent at At. If After is the index of an earlier call, it also waits until Pause after that one's end.
@@ -35,23 +40,45 @@ type call struct {
 	After *int            `json:"after"`
 	Pause seconds         `json:"pause"`
 	Body  json.RawMessage `json:"body"`
+	// Parts replaces Body with indexes into the plan's Parts.
+	Parts []int `json:"parts"`
+	// Source is the client's address, in a plan with routes.
+	Source string `json:"source"`
+	// Conversation is copied to the result.
+	Conversation string `json:"conversation"`
+}
+
+func (p *plan) body(c call) []byte {
+	if len(c.Parts) == 0 {
+		return c.Body
+	}
+	var body []byte
+	for _, index := range c.Parts {
+		body = append(body, p.Parts[index]...)
+	}
+	return body
 }
 
 // replay returns the results of the calls that were sent, for each lane.
 func (p *plan) replay(ctx context.Context, client *http.Client) [][]*result {
 	results := make([][]*result, len(p.Lanes))
 	var lanes sync.WaitGroup
-	for i, urls := range p.Lanes {
+	for i := range p.Lanes {
 		start := time.Now().Add(time.Duration(i) * laneStagger)
-		lanes.Go(func() { results[i] = p.replayLane(ctx, client, urls, start) })
+		lanes.Go(func() { results[i] = p.replayLane(ctx, client, i, start) })
 	}
 	lanes.Wait()
 	return results
 }
 
-func (p *plan) replayLane(ctx context.Context, client *http.Client, urls []string, start time.Time) []*result {
+func (p *plan) replayLane(ctx context.Context, client *http.Client, lane int, start time.Time) []*result {
 	ctx, cancel := context.WithDeadline(ctx, start.Add((p.Length + p.Drain).duration()))
 	defer cancel()
+	urls := p.Lanes[lane]
+	var routed map[string]*http.Client
+	if len(p.Routes) > 0 {
+		routed = p.Routes[lane].newClients(p.Calls, start)
+	}
 	random := rand.New(rand.NewPCG(uint64(p.Seed), 0))
 	results := make([]*result, len(p.Calls))
 	running := make([]sync.WaitGroup, len(p.Calls))
@@ -67,8 +94,10 @@ func (p *plan) replayLane(ctx context.Context, client *http.Client, urls []strin
 				due = max(due, since(start)+c.Pause)
 			}
 			if due <= p.Length {
-				results[i] = &result{Due: due}
-				results[i].measure(ctx, client, url, c.Body, start.Add(due.duration()))
+				results[i] = &result{Due: due, Conversation: c.Conversation}
+				sendAt := start.Add(due.duration())
+				time.Sleep(time.Until(sendAt))
+				results[i].measure(ctx, cmp.Or(routed[c.Source], client), url, p.body(c), sendAt)
 			}
 		})
 	}

@@ -23,11 +23,12 @@ type result struct {
 	CachedTokens int     `json:"cached_tokens"`
 	Unfinished   bool    `json:"unfinished"`
 	Error        string  `json:"error"`
+	Conversation string  `json:"conversation"`
+	Region       string  `json:"region"` // of the pod, if its usage names one
 }
 
-// measure sends a chat when it is due, and records the outcome.
+// measure sends a chat that is due, and records the outcome.
 func (r *result) measure(ctx context.Context, client *http.Client, url string, body []byte, due time.Time) {
-	time.Sleep(time.Until(due))
 	r.Late = since(due)
 	sent := time.Now()
 	err := r.exchange(ctx, client, url, body, sent)
@@ -84,6 +85,7 @@ func (r *result) readStream(stream io.Reader, sent time.Time) error {
 func (r *result) readUsage(event []byte) error {
 	var parsed struct {
 		Usage struct {
+			Region  string
 			Prompt  int `json:"prompt_tokens"`
 			Details struct {
 				Cached int `json:"cached_tokens"`
@@ -93,6 +95,7 @@ func (r *result) readUsage(event []byte) error {
 	if json.Unmarshal(event, &parsed) != nil {
 		return errors.New("the stream has no usage")
 	}
+	r.Region = parsed.Usage.Region
 	r.PromptTokens = parsed.Usage.Prompt
 	r.CachedTokens = parsed.Usage.Details.Cached
 	return nil
