@@ -1,36 +1,16 @@
 """Joined machines on three continents, connected by the WAN emulator. Their network has no way out."""
 
-import contextlib
-import ctypes
 import json
 import subprocess
-from collections.abc import Iterator
 from typing import Any
 
 from harness.fleet import Failure
 from harness.joined import Machines
-from harness.machines import mount_system_files, shell, start_resolver
+from harness.machines import inside, mount_system_files, shell, start_resolver
 from harness.retrying import eventually
 
 ONE_WAY_DELAY = "25ms"
 RESOLVER = "127.0.0.53"  # on each machine
-CLONE_NEWNET = 0x40000000
-
-
-def enter_network(descriptor: int) -> None:
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET):
-        raise OSError(ctypes.get_errno(), "setns")
-
-
-@contextlib.contextmanager
-def inside(machine: str) -> Iterator[None]:
-    """Puts this thread's new connections and child processes on a machine."""
-    with open("/proc/thread-self/ns/net") as outside, open(f"/run/netns/{machine}") as network:
-        enter_network(network.fileno())
-        try:
-            yield
-        finally:
-            enter_network(outside.fileno())
 
 
 class DistantMachines(Machines):

@@ -1,15 +1,18 @@
 """Stands in for machines on the internet with network namespaces."""
 
+import contextlib
+import ctypes
 import os
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from harness.fleet import Fleet
 
 ZONE = "inference.example.com"
 MACHINES = {"us-east": "192.0.2.10", "eu-west": "198.51.100.10", "tokyo": "203.0.113.10"}
 SERVICES = "192.0.2.53"  # the resolver and the authority
+CLONE_NEWNET = 0x40000000
 
 
 def shell(command: str) -> None:
@@ -22,6 +25,22 @@ def isolate() -> None:
         os.environ["ISOLATED"] = "1"
         os.execvp("unshare", ["unshare", "--map-root-user", "--net", "--mount", sys.executable, *sys.orig_argv[1:]])
     shell("ip link set lo up")
+
+
+def enter_network(descriptor: int) -> None:
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, CLONE_NEWNET):
+        raise OSError(ctypes.get_errno(), "setns")
+
+
+@contextlib.contextmanager
+def inside(machine: str) -> Iterator[None]:
+    """Puts this thread's new connections and child processes on a machine."""
+    with open("/proc/thread-self/ns/net") as outside, open(f"/run/netns/{machine}") as network:
+        enter_network(network.fileno())
+        try:
+            yield
+        finally:
+            enter_network(outside.fileno())
 
 
 def mount_system_files(fleet: Fleet, resolver: str) -> None:

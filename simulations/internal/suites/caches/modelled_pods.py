@@ -12,12 +12,12 @@ from benchmarks.parity.vllm_standin import MODEL, stream
 from benchmarks.routing.engine import WORD_BYTES
 from harness.fleet import POD_PORT
 from plaincpu.pace import Pace
-from suites.caches.engine import BLOCK_TOKENS, BLOCKS, CONTEXT_TOKENS
-from suites.caches.scheduler import Request, Scheduler
+from suites.caches.engine import BLOCK_TOKENS, CONTEXT_TOKENS
+from suites.caches.scheduler import DEFAULT_SIZE, Request, Scheduler, Size
 
 BLOCK_BYTES = BLOCK_TOKENS * WORD_BYTES
 MAX_BODY_BYTES = 2 * CONTEXT_TOKENS * WORD_BYTES
-CACHE_LABELS = f'block_size="{BLOCK_TOKENS}",enable_prefix_caching="True",engine="0",num_gpu_blocks="{BLOCKS}"'
+CACHE_LABELS = f'block_size="{BLOCK_TOKENS}",enable_prefix_caching="True",engine="0"'
 
 
 def hash_blocks(text: str) -> Iterator[int]:
@@ -32,8 +32,10 @@ def format_metric(kind: str, name: str, value: float, labels: str = f'engine="0"
 
 
 class Pod:
-    def __init__(self) -> None:
-        self.scheduler = Scheduler()
+    def __init__(self, size: Size = DEFAULT_SIZE) -> None:
+        self.scheduler = Scheduler(size)
+        self.labels: dict[str, str] = {}  # added to each response's usage
+        self.application = web.Application(client_max_size=MAX_BODY_BYTES)
 
     async def health(self, _: Any) -> Any:
         return web.Response()
@@ -43,11 +45,12 @@ class Pod:
         return web.json_response({"object": "list", "data": [card]})
 
     async def metrics(self, _: Any) -> Any:
+        blocks = self.scheduler.size.blocks
         metrics = [
             format_metric("gauge", "num_requests_running", len(self.scheduler.running)),
             format_metric("gauge", "num_requests_waiting", len(self.scheduler.waiting)),
-            format_metric("gauge", "kv_cache_usage_perc", 1 - self.scheduler.memory.free / BLOCKS),
-            format_metric("gauge", "cache_config_info", 1, CACHE_LABELS),
+            format_metric("gauge", "kv_cache_usage_perc", 1 - self.scheduler.memory.free / blocks),
+            format_metric("gauge", "cache_config_info", 1, f'{CACHE_LABELS},num_gpu_blocks="{blocks}"'),
             *(format_metric("counter", f"{name}_total", total) for name, total in self.scheduler.totals.items()),
         ]
         return web.Response(text="".join(metrics))
@@ -56,6 +59,7 @@ class Pod:
         body = await http_request.json()
         text = "".join(message["content"] for message in body["messages"])
         request = Request(1 + len(text) // WORD_BYTES, body["max_tokens"], blocks=list(hash_blocks(text)))
+        request.labels = self.labels
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         self.scheduler.add(request)
         try:
@@ -67,12 +71,11 @@ class Pod:
             self.scheduler.remove(request)
 
     async def serve(self, host: str) -> None:
-        application = web.Application(client_max_size=MAX_BODY_BYTES)
-        application.router.add_get("/health", self.health)
-        application.router.add_get("/metrics", self.metrics)
-        application.router.add_get("/v1/models", self.models)
-        application.router.add_post("/v1/chat/completions", self.chat)
-        runner = web.AppRunner(application, access_log=None, handler_cancellation=True)
+        self.application.router.add_get("/health", self.health)
+        self.application.router.add_get("/metrics", self.metrics)
+        self.application.router.add_get("/v1/models", self.models)
+        self.application.router.add_post("/v1/chat/completions", self.chat)
+        runner = web.AppRunner(self.application, access_log=None, handler_cancellation=True)
         await runner.setup()
         await web.TCPSite(runner, host, POD_PORT).start()
         await self.scheduler.run(Pace.from_environment())

@@ -17,28 +17,39 @@ from suites.caches.engine import BLOCK_TOKENS, BLOCKS, CHUNK_TOKENS, SEQUENCES
 TOKENS_PER_EVENT = 4
 
 
+@dataclass(frozen=True)
+class Size:
+    blocks: int
+    sequences: int
+
+
+DEFAULT_SIZE = Size(BLOCKS, SEQUENCES)
+
+
 @dataclass(eq=False)
 class Request(Generation):
     blocks: list[int] = field(default_factory=list)  # hashes of the prompt up to the end of each full block
     cached: int = 0
+    labels: dict[str, str] = field(default_factory=dict)  # added to the usage
 
     @property
     def private_blocks(self) -> int:
         return math.ceil((self.prompt + self.limit) / BLOCK_TOKENS) - len(self.blocks)
 
     def usage(self, generated: int) -> dict[str, object]:
-        return super().usage(generated) | {"prompt_tokens_details": {"cached_tokens": self.cached}}
+        return super().usage(generated) | self.labels | {"prompt_tokens_details": {"cached_tokens": self.cached}}
 
 
 class Memory:
-    def __init__(self) -> None:
+    def __init__(self, blocks: int) -> None:
+        self.blocks = blocks
         self.users: Counter[int] = Counter()  # running requests, by block
         self.idle: OrderedDict[int, None] = OrderedDict()  # in the order of eviction
         self.private = 0
 
     @property
     def free(self) -> int:
-        return BLOCKS - len(self.users) - self.private
+        return self.blocks - len(self.users) - self.private
 
     def holds(self, block: int) -> bool:
         return block in self.users or block in self.idle
@@ -68,8 +79,9 @@ class Memory:
 
 
 class Scheduler:
-    def __init__(self) -> None:
-        self.memory = Memory()
+    def __init__(self, size: Size = DEFAULT_SIZE) -> None:
+        self.size = size
+        self.memory = Memory(size.blocks)
         self.waiting: list[Request] = []
         self.running: list[Request] = []
         self.arrived = asyncio.Event()
@@ -88,7 +100,7 @@ class Scheduler:
 
     def admit(self) -> bool:
         """Starts the first waiting request, if it can."""
-        if not self.waiting or len(self.running) == SEQUENCES or not self.memory.fits(self.waiting[0]):
+        if not self.waiting or len(self.running) == self.size.sequences or not self.memory.fits(self.waiting[0]):
             return False
         request = self.waiting.pop(0)
         request.prefilled = request.cached = self.memory.reserve(request)

@@ -3,8 +3,9 @@
 import os
 from functools import partial
 
-from harness.distant import DistantMachines, inside
+from harness.distant import DistantMachines
 from harness.fleet import TOOLS, TRITON, Failure, Fleet
+from harness.machines import inside
 from harness.retrying import eventually
 from suites.backends.client import MODEL as ON_OLLAMA
 from suites.backends.engines import Ollama
