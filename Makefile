@@ -117,6 +117,11 @@ drill-zone: SEEDS = 5
 drill-zone: ## compare the zone's own name with the models' names in every drill, in virtual time; SEEDS=5
 	go test -count=1 -timeout 60m -v -run TestZoneName ./simulations/engine -args -zone-seeds $(SEEDS) | grep -E 'zone_test|FAIL|^ok'
 
+.PHONY: drill-regions
+drill-regions: SEEDS = 5
+drill-regions: ## compare a fleet with one pool of all its pods under skewed demand, in virtual time; SEEDS=5 ARGS="-first 100"
+	go test -count=1 -timeout 60m -v -run TestFleetAgainstOnePool ./simulations/internal/onepool -args -seeds $(SEEDS) $(ARGS)
+
 # DATA names a folder of real data: traces/azure-llm-2023-conv.csv and latency/azure-rtt.csv.
 DATA ?=
 COMPARED := region-loss region-flap drain-under-load flash-crowd big-resolver gpu-preemption-wave gossip-partition director-loss everything-at-once \
@@ -380,6 +385,13 @@ bench-routing: build ## race SMG, vllm-router, Dynamo and NGINX on simulated eng
 	go build -o bin/ ./simulations/internal/racepods ./simulations/internal/racereplay
 	$(call python,dynamo) -m unittest --quiet benchmarks.routing.test_verdict
 	$(call python,dynamo) -m benchmarks.routing $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
+
+.PHONY: bench-regions
+bench-regions: build ## race a fleet against geo DNS and one router over all its pods; ARGS="--situations skew" PREVIOUS=binary
+	.ci/tools/setup routing
+	go build -o bin/ ./simulations/internal/racereplay
+	$(call python,dynamo) -m unittest --quiet benchmarks.regions.test_verdict
+	$(call python,dynamo) -m benchmarks.regions $(if $(PREVIOUS),--previous $(PREVIOUS)) $(ARGS)
 
 .PHONY: bench-gateway
 bench-gateway: build ## compare the gateway's CPU time and memory with NGINX, HAProxy, Caddy and sglang-router; ARGS=--help

@@ -1,0 +1,81 @@
+"""Tests the verdict of the race across regions."""
+
+import unittest
+from dataclasses import replace
+from typing import Any
+
+from benchmarks.regions import verdict
+from benchmarks.regions.loads import LOADS
+from benchmarks.regions.results import FLEET, GEO, PREVIOUS, SERVE, SMG, Figures, Run, share_moved
+from benchmarks.regions.situations import SITUATIONS
+
+USUAL = Figures(duration=10, ttft_p50=1, ttft_p99=5, hit_rate=1, away=0, moved=0, requests=900, errors=0, unfinished=0)
+
+
+def make_run(situation: str, load: str = "agents", seed: int = 1, **fleet: Any) -> Run:
+    others = dict.fromkeys((GEO, SMG, SERVE, PREVIOUS), USUAL)
+    return Run(situation, load, seed, others | {FLEET: replace(USUAL, **fleet)})
+
+
+def make_all_runs(**fleet: Any) -> list[Run]:
+    return [make_run(name, load, seed, **fleet) for name in SITUATIONS for load in LOADS for seed in range(3)]
+
+
+def shortfalls(*runs: Run) -> str:
+    return "\n".join(verdict.find_shortfalls(list(runs)))
+
+
+class VerdictTest(unittest.TestCase):
+    def test_each_bound(self) -> None:
+        cases: list[tuple[str, str, Any, Any]] = [
+            ("skew", "duration", 11, 11.1),
+            ("skew", "moved", 0.06, 0.061),
+            ("skew", "errors", 4, 5),
+            ("even", "away", 0.05, 0.051),
+            ("even", "ttft_p50", 1.05, 1.06),
+            ("overload", "ttft_p99", 5, 5.1),
+        ]
+        for situation, figure, within, beyond in cases:
+            with self.subTest(figure):
+                self.assertEqual(shortfalls(make_run(situation, **{figure: within})), "")
+                self.assertIn(figure, shortfalls(make_run(situation, **{figure: beyond})))
+
+    def test_the_better_central_router_counts(self) -> None:
+        for rival in (SMG, SERVE):
+            run = make_run("skew")
+            run.routers[rival] = replace(USUAL, duration=9)
+            self.assertIn(f"duration against {rival}", shortfalls(run))
+
+    def test_requests_may_leave_when_they_need_to(self) -> None:
+        self.assertEqual(shortfalls(make_run("skew", away=0.5), make_run("drain", moved=0.2)), "")
+
+    def test_seeds_are_averaged(self) -> None:
+        self.assertEqual(shortfalls(make_run("big", duration=12), make_run("big", seed=2, duration=9)), "")
+
+    def test_errors_in_a_loss_may_differ_by_chance(self) -> None:
+        for errors, fails in ((70, False), (75, True)):
+            run = make_run("loss", errors=errors)
+            run.routers[PREVIOUS] = replace(USUAL, errors=50)
+            self.assertEqual(bool(shortfalls(run)), fails)
+
+    def test_overall_bounds(self) -> None:
+        self.assertEqual(shortfalls(*make_all_runs(duration=9.6)), "")
+        self.assertIn("overall: duration", shortfalls(*make_all_runs(duration=9.8)))
+        self.assertIn("overall: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=5.1)))
+
+    def test_missing_runs_are_named(self) -> None:
+        runs = make_all_runs()
+        self.assertEqual(list(verdict.find_gaps(runs)), [])
+        self.assertIn("3 seeds", next(verdict.find_gaps(runs[1:])))
+        self.assertIn("overall", next(verdict.find_gaps(runs[3:])))
+
+    def test_unfair_runs(self) -> None:
+        run = make_run("even")
+        self.assertEqual(list(verdict.find_unfairness(run)), [])
+        for unfair in (replace(run, cpu_busy=0.9), replace(run, late_p99=0.2), replace(run, missing_tokens=10)):
+            self.assertEqual(len(list(verdict.find_unfairness(unfair))), 1)
+
+    def test_moves_leave_out_the_warm_up_and_failed_turns(self) -> None:
+        regions = ("eu", "us", "", "us", "eu")
+        turns = [{"due": due, "conversation": "a", "region": region} for due, region in enumerate(regions)]
+        self.assertEqual(share_moved(turns, warm_up=2), 0.5)

@@ -1,0 +1,126 @@
+"""Judges the fleet by its figures, averaged over the seeds of each situation and load."""
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass
+from statistics import fmean, geometric_mean
+
+from benchmarks.regions.loads import LOADS
+from benchmarks.regions.results import FLEET, GEO, PREVIOUS, SERVE, SMG, Run
+from benchmarks.regions.situations import LOSS, SITUATIONS
+
+SEEDS = 3
+MAX_DURATION_RATIO = 1.10
+MAX_OVERALL_RATIOS = {"duration": 0.97, "ttft_p99": 1.0}  # to SMG
+MAX_EVEN_AWAY = 0.05
+MAX_EVEN_TTFT_RATIO = 1.05
+MAX_MOVED = 0.06
+CHANCE_DEVIATIONS = 2
+MAX_CPU_BUSY = 0.85
+MAX_LATE_SECONDS = 0.1
+MAX_UNTOKENIZED = 0.01
+
+
+@dataclass(frozen=True)
+class Bound:
+    subject: str
+    value: float
+    limit: float
+
+
+@dataclass(frozen=True)
+class Case:
+    """The runs of one situation and load."""
+
+    situation: str
+    load: str
+    runs: list[Run]
+
+    def shared_with(self, router: str) -> list[Run]:
+        return [run for run in self.runs if router in run.routers]
+
+    def mean(self, figure: str) -> float:
+        return average(self.runs, FLEET, figure)
+
+    def ratio(self, figure: str, router: str) -> float:
+        runs = self.shared_with(router)
+        return average(runs, FLEET, figure) / average(runs, router, figure)
+
+    def bound_errors(self, router: str) -> Bound:
+        """Allows for chance in the difference of two Poisson counts."""
+        own = sum(run.routers[FLEET].errors for run in self.shared_with(router))
+        other = sum(run.routers[router].errors for run in self.shared_with(router))
+        return Bound(f"errors against {router}", own, other + CHANCE_DEVIATIONS * math.sqrt(own + other))
+
+
+def average(runs: list[Run], router: str, figure: str) -> float:
+    return fmean(getattr(run.routers[router], figure) for run in runs)
+
+
+def group(runs: list[Run]) -> list[Case]:
+    groups: dict[tuple[str, str], list[Run]] = {}
+    for run in runs:
+        if FLEET in run.routers:
+            groups.setdefault((run.situation, run.load), []).append(run)
+    return [Case(situation, load, own) for (situation, load), own in groups.items()]
+
+
+def list_bounds(case: Case) -> Iterator[Bound]:
+    fault = SITUATIONS[case.situation].fault
+    for rival in filter(case.shared_with, (SMG, SERVE)):
+        yield Bound(f"duration against {rival}", case.ratio("duration", rival), MAX_DURATION_RATIO)
+        if fault != LOSS:  # failed requests have no duration, so they could hide a shortfall
+            yield case.bound_errors(rival)
+    if not fault:
+        yield Bound("share of turns that moved", case.mean("moved"), MAX_MOVED)
+    if case.situation == "even":
+        yield Bound("share of requests served away", case.mean("away"), MAX_EVEN_AWAY)
+    if not case.shared_with(PREVIOUS):
+        return
+    if case.situation == "even":
+        yield Bound("ttft_p50 against previous", case.ratio("ttft_p50", PREVIOUS), MAX_EVEN_TTFT_RATIO)
+    if case.situation == "overload":
+        yield Bound("ttft_p99 against previous", case.ratio("ttft_p99", PREVIOUS), 1)
+    if fault == LOSS:
+        yield case.bound_errors(PREVIOUS)
+
+
+def is_complete(cases: list[Case]) -> bool:
+    return sum(bool(case.shared_with(SMG)) for case in cases) == len(SITUATIONS) * len(LOADS)
+
+
+def list_overall_bounds(cases: list[Case]) -> Iterator[Bound]:
+    for figure, limit in MAX_OVERALL_RATIOS.items():
+        if ratios := [case.ratio(figure, SMG) for case in cases if case.shared_with(SMG)]:
+            yield Bound(f"{figure} against smg", geometric_mean(ratios), limit)
+
+
+def find_shortfalls(runs: list[Run]) -> Iterator[str]:
+    cases = group(runs)
+    scopes = {f"{case.situation}, {case.load}": list_bounds(case) for case in cases}
+    if is_complete(cases):
+        scopes["overall"] = list_overall_bounds(cases)
+    for scope, bounds in scopes.items():
+        for bound in bounds:
+            if bound.value > bound.limit:
+                yield f"{scope}: {bound.subject}: {bound.value:.3f}, want at most {bound.limit:.2f}"
+
+
+def find_gaps(runs: list[Run]) -> Iterator[str]:
+    cases = group(runs)
+    if not is_complete(cases):
+        yield "the overall bounds, which need the fleet and smg in every situation and load"
+        for bound in list_overall_bounds(cases):
+            yield f"overall {bound.subject}, which is {bound.value:.3f} in these runs"
+    for router in (SMG, SERVE, PREVIOUS):
+        if any(len(case.shared_with(router)) < SEEDS for case in cases):
+            yield f"the averages of {SEEDS} seeds against {router}"
+
+
+def find_unfairness(run: Run) -> Iterator[str]:
+    if run.cpu_busy > MAX_CPU_BUSY:
+        yield f"{run.name}: the CPUs were {run.cpu_busy:.0%} busy"
+    if run.late_p99 > MAX_LATE_SECONDS:
+        yield f"{run.name}: requests were sent {run.late_p99:.2f} s late at p99"
+    if GEO in run.routers and run.missing_tokens > MAX_UNTOKENIZED * run.routers[GEO].requests:
+        yield f"{run.name}: vllm-router routed {run.missing_tokens} requests without their tokens"
