@@ -75,17 +75,17 @@ func printRow(t *testing.T, title string, drill simulations.Drill) {
 		fleet.add(fleetRun)
 		pool.add(poolRun)
 	}
-	fmt.Printf("| %s | %.2f | %.2f ", title, fleet.meanSeconds(), pool.meanSeconds())
-	fmt.Printf("| %.2f | %.2f to %.2f ", fleet.meanSeconds()/pool.meanSeconds(), slices.Min(ratios), slices.Max(ratios))
-	fmt.Printf("| %d%% | %d, %d |\n", 100*fleet.away/max(1, fleet.served), fleet.failed, pool.failed)
+	fmt.Fprintf(t.Output(), "| %s | %.2f | %.2f ", title, fleet.meanSeconds(), pool.meanSeconds())
+	fmt.Fprintf(t.Output(), "| %.2f | %.2f to %.2f ", fleet.meanSeconds()/pool.meanSeconds(), slices.Min(ratios), slices.Max(ratios))
+	fmt.Fprintf(t.Output(), "| %d%% | %d, %d |\n", 100*fleet.away/max(1, fleet.served), fleet.failed, pool.failed)
 }
 
 func TestFleetAgainstOnePool(t *testing.T) {
 	if *seeds == 0 {
 		t.Skip("run make drill-regions")
 	}
-	fmt.Println("| Load, clients | Fleet, s | One pool, s | Ratio | By seed | Away | Errors: fleet, pool |")
-	fmt.Println("|---|---|---|---|---|---|---|")
+	fmt.Fprintln(t.Output(), "| Load, clients | Fleet, s | One pool, s | Ratio | By seed | Away | Errors: fleet, pool |")
+	fmt.Fprintln(t.Output(), "|---|---|---|---|---|---|---|")
 	for _, load := range loads {
 		drill := readDrill(t, load)
 		printRow(t, load+", many clients", drill)

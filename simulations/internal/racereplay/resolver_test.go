@@ -18,7 +18,7 @@ func TestStaticDNSFailsOverAfterTheTTL(t *testing.T) {
 			if err != nil || got[0] != want {
 				t.Fatalf("after %v s: got %v, %v; want %s", since(r.start), got, err, want)
 			}
-			time.Sleep(3 * time.Second)
+			<-time.After(3 * time.Second)
 		}
 	})
 }
