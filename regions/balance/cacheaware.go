@@ -36,9 +36,9 @@ const (
 	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size.
 	usesPerCopy = 4
 
-	// Up to copyShare of a copy counts as text in use on its new pod, for each request there. A long history therefore does not move
-	// to an empty pod only to avoid a few short chats.
-	copyShare = 0.15
+	// copyShare of a history counts as text in use on its new pod, for each request that the reading would delay. Up to half as
+	// much of any copy counts for the request itself. A long history therefore does not move only to avoid a few short chats.
+	copyShare = 0.3
 
 	// New bytes cost 1 + churnWeight times as much on a pod that has the mean of recent text as on one that has
 	// none, which fills the caches evenly. A pod counts as at most maxChurn times that mean, because at light load one pod
@@ -164,7 +164,7 @@ func (p *placement) copyCost(c *Candidate) float64 {
 
 	readingShare := missing / (missing + float64(c.ServiceBytes)) // of the request's duration
 	onCandidate := float64(c.RecentBytes + behindWeight*c.Prefill)
-	onCandidate += copyShare * readingShare * missing * float64(1+c.InFlight)
+	onCandidate += copyShare * (readingShare*missing/2 + history*float64(c.InFlight))
 	onHolder := float64(p.holder.RecentBytes)
 	paid := history * paidShare(onCandidate, onHolder)
 	paid += shared * paidShare(onCandidate, onHolder+shared*p.demand(c))
