@@ -6,11 +6,17 @@ const (
 
 	// Above ampleShare, a cache may become fuller than the mean by unevenShare, which leaves a choice by load among equal pods.
 	unevenShare = 0.1
+
+	// A pod has the text of a turn if it lacks less than questionShare of it, as with a new question on a document.
+	questionShare = 0.15
 )
 
 // MeanFill returns the share of all caches that is in use once a turn is added.
 func (l *Ledger) MeanFill(t *Turn) float64 {
-	tokens := int64(t.Tokens)
+	var tokens int64
+	if t.countedIn.protected == nil {
+		tokens = int64(t.Tokens)
+	}
 	for _, c := range l.caches {
 		tokens += c.protected.tokens
 	}
@@ -27,7 +33,7 @@ func (l *Ledger) Overfills(t *Turn, pod Name, meanFill float64) bool {
 	}
 	limit := max(ampleShare, meanFill+unevenShare)
 	lacking := c.placed.with(t) - c.placed.tokens
-	if pod == t.Pod || lacking < int64(t.Tokens/2) {
+	if pod == t.Pod || float64(lacking) < questionShare*float64(t.Tokens) {
 		limit = max(usableShare, meanFill+spareShare)
 	}
 	return c.protected.with(t) > c.share(limit)
