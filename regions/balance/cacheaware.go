@@ -33,7 +33,8 @@ const (
 	// also count behindWeight times as text in use. While all pods are behind, as after a cold start, a move only adds to their work.
 	behindWeight = 3
 
-	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size.
+	// usesPerCopy is how many recent uses of a shared text crowd its pod as much as another text of the same size. Half as many
+	// come together by chance for one of many documents, and are no burst.
 	usesPerCopy = 4
 
 	// copyShare of a history counts as text in use on its new pod, for each request that the reading would delay. Up to half as
@@ -173,11 +174,12 @@ func (p *placement) copyCost(c *Candidate) float64 {
 	return rereadWeight * paid * (1 + behindWeight*behind)
 }
 
-// demand returns how many times the shared text counts on its holder, because of its uses. They weigh more if the holder is
-// busier than the candidate, as when a group of identical prompts arrives.
+// demand returns how many times the shared text counts on its holder, because of its uses. A burst of them weighs more if the holder
+// is busier than the candidate, as when a group of identical prompts arrives.
 func (p *placement) demand(c *Candidate) float64 {
-	usesOnHolder := c.SharedUses / float64(max(1, p.copies))
-	return usesOnHolder / usesPerCopy * square(load(p.holder)/load(c))
+	steady := min(c.SharedUses, usesPerCopy/2)
+	burst := (c.SharedUses - steady) * square(load(p.holder)/load(c))
+	return (steady + burst) / usesPerCopy / float64(max(1, p.copies))
 }
 
 // paidShare returns how much of a copy's cost counts, given the text in use on the pod that would get the copy and on the

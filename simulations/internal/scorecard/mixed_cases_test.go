@@ -120,3 +120,23 @@ func TestMixedLoneUserIsReadOnlyOnce(t *testing.T) {
 		}
 	}
 }
+
+// Each copy delays a first token, so copies for one request in a hundred would set the p99.
+func TestMixedDocumentsAreRarelyCopiedUnderSteadyLoad(t *testing.T) {
+	pods := gpuPods(8, DenseH100s, 320_000)
+	pods.Gateways = 2
+	documents := Traffic{Name: documentUser, Streamed: true, Texts: 64, Shared: 20_000, First: 2000, Answer: 280, PerSecond: 5.7}
+	m := mix(t, pods, documents)
+	var calls, copies int
+	for m.Seed = range uint64(3) {
+		for _, o := range m.afterRamp(Untuned).outcomes {
+			calls++
+			if o.cached == 0 {
+				copies++
+			}
+		}
+	}
+	if 200*copies > calls {
+		t.Errorf("%d of %d calls read their document again", copies, calls)
+	}
+}
