@@ -192,3 +192,25 @@ func TestCachesThatAreOffAreNotComparedWithOtherRegions(t *testing.T) {
 		}
 	}
 }
+
+// A pod that counted as small would never again get enough requests to show that it can run more.
+func TestQueueSeenTwiceByChanceDoesNotStarveAPod(t *testing.T) {
+	p := caching("a=llama b=llama")
+	var now time.Time
+	for i := range 60 {
+		now = at(time.Duration(1+i) * time.Second)
+		onA, onB := regions.Facts{At: now}, regions.Facts{At: now}
+		if i < 2 {
+			onA = regions.Facts{Active: 1, Waiting: 1, KV: 50, At: now}
+			onB = regions.Facts{Active: 12, KV: 300, At: now}
+		}
+		p.Learn(now, "a", "llama", onA)
+		p.Learn(now, "b", "llama", onB)
+	}
+	for range 8 {
+		p.Claim(now, regions.Request{Model: "llama"})
+	}
+	if a, _ := p.Pod("a", "llama"); a.InFlight != 4 {
+		t.Errorf("the pod got %d of 8 requests: %+v", a.InFlight, a)
+	}
+}

@@ -18,6 +18,10 @@ const (
 	// reportGap is the least time between two reports that show a lasting queue. Closer ones may fall within one step.
 	reportGap = 750 * time.Millisecond
 
+	// lastingPlateau is how often a pod must be seen to stop at the same number of requests before that proves its size. Once can be
+	// chance, and while other pods have room, a pod that seems small never gets enough requests to show otherwise.
+	lastingPlateau = 3
+
 	// roomyKV is the utilization of the KV cache below which a pod without a queue is tried with more requests.
 	roomyKV regions.Permille = 850
 
@@ -39,6 +43,8 @@ type gauges struct {
 	values  [3]int    // running, waiting and KV
 	moved   time.Time // when they last changed, or an agent last had requests on the pod
 	counted time.Time // when a report last went into the limit from the queue
+
+	plateau, plateaus int // the latest [slots.Limit.Plateau], and how many reports have had it
 
 	hasRoom bool // the latest report shows no queue, and free memory
 	// The limits from memory and from a queue assume that the next request is like the earlier ones. If the pod has room
@@ -106,7 +112,19 @@ func (e *Estimator) countQueue(now time.Time, r Report) {
 	}
 	e.Queue = e.Queue.Queue(load, now)
 	isAtBatchSize := r.Waiting > 0 && load.Running == e.Queue.Batch()
-	if isAtPlateau := e.Queue.Plateau() > 0 && hasMemory; isAtPlateau || isAtBatchSize {
+	isAtPlateau := e.Queue.Plateau() > 0 && hasMemory
+	if isAtPlateau {
+		e.gauges.countPlateau(e.Queue.Plateau())
+	}
+	if isAtBatchSize || isAtPlateau && e.gauges.plateaus >= lastingPlateau {
 		e.proof.filled(now, load.Running)
 	}
+}
+
+func (g *gauges) countPlateau(running int) {
+	if running != g.plateau {
+		g.plateau = running
+		g.plateaus = 0
+	}
+	g.plateaus++
 }
