@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	seeds     = flag.Uint64("seeds", 0, "compare the fleet with one pool on so many seeds")
+	seeds     = flag.Uint64("seeds", 0, "compare the fleet with one pool on this number of seeds")
 	firstSeed = flag.Uint64("first", 1, "the first seed")
 )
 

@@ -35,9 +35,9 @@ var speeds = [...]speed{
 
 // timeFor returns what a job adds to a step in which read tokens of its prompt are read.
 func (s *speed) timeFor(j *job, read int) time.Duration {
-	position := time.Duration(j.prompt + j.made - j.unread)
+	position := j.prompt + j.made - j.unread
 	if j.unread == 0 {
-		return s.perJob + s.perContext*position
+		return s.perJob + s.perContext*time.Duration(position)
 	}
-	return time.Duration(read) * (s.perRead + s.perHundredBefore*position/100)
+	return time.Duration(read) * (s.perRead + s.perHundredBefore*time.Duration(position)/100)
 }
