@@ -157,6 +157,10 @@ agent:
   # none, wait also holds some back, for up to five minutes. With ignore, the caches' size counts as unknown.
   # cache_overflow: spill
 
+  # With faster, a request goes to another region whenever it finishes clearly sooner there. With full, it
+  # goes only if it would wait or lose its cache here, which causes less traffic between regions.
+  # spillover: faster
+
   # Find a pod's slots from Triton's configuration or from measurements, if none are reported or
   # configured. With false, such a pod gets at most 8 requests at a time.
   # learn_slots: true

@@ -58,7 +58,10 @@ func staysPut(cell int, requests map[*modelPlan]int64, plans []*modelPlan, start
 func (p *planner) idleFlow(s *Service) flow {
 	idle := Service{Model: s.Model, pinned: s.pinned, host: s.host}
 	for _, have := range s.Supply {
-		idle.Supply = append(idle.Supply, Supply{Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, stillServes: have.stillServes})
+		idle.Supply = append(idle.Supply, Supply{
+			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, stillServes: have.stillServes,
+			pooled: have.pooled, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
+		})
 	}
 	f := p.flow(&idle, s.best(), nil)
 	f.start()
@@ -81,8 +84,10 @@ func (p *planner) apexSupply(t *Table) []Supply {
 			if have.Tier <= Shaky {
 				failing = append(failing, have.Failing)
 				all.hasTroubledModel = all.hasTroubledModel || !have.untroubled()
+				all.pooled = all.pooled || have.pooled
 			}
 		}
+		all.pooled = all.pooled && !all.hasTroubledModel
 		if len(failing) > 0 {
 			all.Failing = slices.Min(failing)
 		}
@@ -120,6 +125,8 @@ func (p *planner) summedSupply(t *Table, models []regions.ModelName, i int) Supp
 		out.Slowdown += regions.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
 		out.Tier = min(out.Tier, have.Tier)
 		out.stillServes = out.stillServes || have.stillServes
+		out.pods += have.pods
+		out.hasLearnedSlots = out.hasLearnedSlots || have.hasLearnedSlots
 		out.Load += have.Load
 		out.Lasting += have.Lasting
 		out.lull += have.lull

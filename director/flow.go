@@ -58,10 +58,13 @@ type flow struct {
 	deviation    []microSlots // per region: observed minus expected load
 	hostLoad     []microSlots // per region: load assigned by hosts with their own rules
 	policyShares [][]int64    // per cell and region: initial split, in millionths
+	steadyShares []int64      // per region: its part of a cell that has several nearest regions; nil divides by cap
 	x            [][]part     // per cell: the load assigned to each of its regions
 	load         []microSlots // per region, the sum of x
 	home         []microSlots // per region: its load if capacity were unlimited
 	equidistant  []int        // cells with the same cost to every region
+	// keeps returns the load that stays in each region even above its limit. It may be nil.
+	keeps func(*flow) []microSlots
 }
 
 type part = market.Part[microSlots]
@@ -83,6 +86,11 @@ func (f *flow) rebalance() {
 	split := market.Split[microSlots]{Parts: f.x, Cost: f.cost, Load: f.load, Most: f.limits(), Open: f.usable}
 	if split.Most == nil {
 		return
+	}
+	if f.keeps != nil {
+		for r, kept := range f.keeps(f) {
+			split.Most[r] = max(split.Most[r], kept)
+		}
 	}
 	free := make([][]part, len(f.equidistant))
 	for i, c := range f.equidistant {
@@ -243,7 +251,7 @@ func (f *flow) start() {
 	for c, d := range f.demand {
 		f.x[c] = ones[c : c : c+1]
 		near, parts := f.initialSplit(c)
-		if len(near) > 1 && len(near) == all && f.policyShares == nil {
+		if len(near) > 1 && len(near) == all && f.policyShares == nil && f.steadyShares == nil {
 			f.equidistant = append(f.equidistant, c)
 		}
 		var total int64
@@ -298,7 +306,11 @@ func (f *flow) initialSplit(c int) (to []int, parts []int64) {
 			return to, nil
 		}
 		for _, r := range to {
-			parts = append(parts, max(1, int64(f.cap[r])))
+			share := int64(f.cap[r])
+			if f.steadyShares != nil {
+				share = f.steadyShares[r]
+			}
+			parts = append(parts, max(1, share))
 		}
 	}
 	return to, parts

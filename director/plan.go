@@ -137,6 +137,7 @@ func (p *planner) supply(m regions.ModelName) []Supply {
 			out[i] = p.supplyOf(i, m)
 		}
 	}
+	p.markPooled(m, out)
 	return out
 }
 
@@ -161,6 +162,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
+		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
 		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0 && !p.in.LegacyRules,
 	}
@@ -203,6 +205,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	}
 	slowdowns := slowdownsOf(supply)
 	f := p.flow(s, best, slowdowns)
+	f.keeps = func(f *flow) []microSlots { return p.pooledLimits(s, f) }
 	f.solve()
 	f.applyWeights(p.weights)
 	if slowdowns != nil {
@@ -303,6 +306,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	if best == Silent {
 		p.excludeEarlierLosses(f.usable)
 	}
+	f.steadyShares = steadyShares(s.Supply, f.usable)
 	if h := s.host; h != nil {
 		if s.hasPolicy() {
 			p.applyPolicy(h, &f, slowdowns)

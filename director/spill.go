@@ -1,6 +1,10 @@
 package director
 
-import "github.com/rhumb-lb/rhumb/regions"
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
 
 // SpillRows returns a region's spillover targets for each model, nearest first. Each target's free capacity is
 // divided among the regions that may spill to it.
@@ -12,11 +16,7 @@ func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow 
 	if from < 0 || keepsLastView(t.Regions) { // an old view must not replace the rows from a peer
 		return nil
 	}
-	cell := regions.Cell{ID: regions.CellAt(source), Location: t.Regions[from].Location, Known: true}
-	rtt := make([]regions.Micros, len(t.Regions))
-	for i, p := range t.Regions {
-		rtt[i], _ = latency.RTT(cell, p.ID, p.Location)
-	}
+	rtt := roundTripsFrom(&t.Regions[from], t.Regions, latency)
 	var out []regions.SpillRow
 	for _, m := range t.Models() {
 		s := t.Services[m]
@@ -27,9 +27,43 @@ func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow 
 				row.Further[i].Endpoint = regions.Endpoint{}
 			}
 		}
+		t.describeTargets(s, from, rtt, row.Targets)
 		out = append(out, row)
 	}
 	return out
+}
+
+// roundTripsFrom returns the RTT from one region to each of places.
+func roundTripsFrom(from *Place, places []Place, latency Latency) []regions.Micros {
+	cell := regions.Cell{ID: regions.CellAt(from.ID), Location: from.Location, Known: true}
+	rtt := make([]regions.Micros, len(places))
+	for i, p := range places {
+		rtt[i], _ = latency.RTT(cell, p.ID, p.Location)
+	}
+	return rtt
+}
+
+// describeTargets adds the figures by which a gateway compares its targets. The rows of an idle model get none, so that they
+// stay small and unchanged.
+func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targets []regions.SpillTarget) {
+	if !slices.ContainsFunc(s.Supply, func(have Supply) bool { return have.Now > 0 && have.Tier != Silent }) {
+		return
+	}
+	for i := range targets {
+		to := indexOf(t.Regions, targets[i].Region)
+		m := s.Supply[to].status
+		if m == nil || m.Follows != "" { // a follower's entry has no requests
+			continue
+		}
+		targets[i].RTT = rtt[to]
+		targets[i].Helps = s.Supply[from].pooled && s.Supply[to].pooled
+		targets[i].Status = &regions.ModelStatus{
+			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming}, Slots: m.Slots, Failing: m.Failing,
+			InFlight: min(m.InFlight, maxSequences), Queued: min(m.Queued-min(m.Queued, m.LowQueued), maxSequences),
+			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence,
+			CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack,
+		}
+	}
 }
 
 // lastResortCost is added to the cost of a region that takes only overflow traffic, so that it ranks after all other
@@ -97,10 +131,10 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 	return out
 }
 
-// spillClaim returns a region's weight when a target's free capacity is divided. One with a queue counts as much as
-// all others together, because equal parts of a small target are less than a slot each.
+// spillClaim returns a region's weight when a target's free capacity is divided. One that is busy or has a queue counts
+// as much as all others together, because equal parts of a small target are less than a slot each.
 func (s *Service) spillClaim(region int) regions.MilliSlots {
-	if have := &s.Supply[region]; have.Tier == Fit && have.Wait.Duration() > longWait {
+	if have := &s.Supply[region]; have.isBusy || have.Tier == Fit && have.Wait.Duration() > longWait {
 		return regions.MilliSlots(max(1, len(s.Supply)-2))
 	}
 	return 1
@@ -109,7 +143,7 @@ func (s *Service) spillClaim(region int) regions.MilliSlots {
 // leave returns the fraction of a region's load that should reconnect elsewhere: the excess over its planned load, or
 // everything if other regions are in a better tier. Without an excess the result is zero, because closing connections
 // in only one region would skew load toward the others. While an operator has frozen the plan, load added since the
-// freeze does not count as excess.
+// freeze does not count as excess. Nor does the load of a pooled region, which includes other regions' requests.
 func leave(s *Service, source int) regions.Permille {
 	have := s.Supply[source]
 	load := min(have.Load, have.Now)
@@ -117,7 +151,7 @@ func leave(s *Service, source int) regions.Permille {
 	switch {
 	case have.Tier != s.best():
 		return regions.Whole
-	case load <= keep:
+	case load <= keep, have.pooled && have.Given >= have.Home:
 		return 0
 	default:
 		return regions.Permille(mulDiv(int64(load-keep), int64(regions.Whole), int64(load)))

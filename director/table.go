@@ -108,6 +108,12 @@ type Supply struct {
 	hasTroubledModel bool
 	// stillServes means that the region is drained, but is up and has pods.
 	stillServes bool
+	// status is the region's report on the model, or nil. pods counts those in rotation.
+	status          *regions.ModelStatus
+	pods            int64
+	hasLearnedSlots bool
+	// pooled is explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod than the others.
+	pooled, isBusy bool
 }
 
 // precedence is the order of the tiers, with room between them. Lower is better.
@@ -127,9 +133,10 @@ func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
-// untroubled reports whether the region has room, and is neither slow nor failing.
+// untroubled reports whether the region has room or is pooled, and is neither slow nor failing.
 func (s *Supply) untroubled() bool {
-	return s.Load < s.Target() && s.Failing == 0 && s.Slowdown == 0 && !s.hasTroubledModel
+	hasRoom := s.pooled || s.Load < s.Target()
+	return hasRoom && s.Failing == 0 && s.Slowdown == 0 && !s.hasTroubledModel
 }
 
 // row is one cell's split and failover order.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -86,7 +87,8 @@ func (s Snapshot) Regions() []Region { return s.merged }
 
 // Region returns the merged status of one region, or nil if it is unknown. It must not be modified.
 func (s Snapshot) Region(id ID) *Region {
-	if i := slices.IndexFunc(s.merged, func(r Region) bool { return r.ID == id }); i >= 0 {
+	i := sort.Search(len(s.merged), func(i int) bool { return s.merged[i].ID >= id })
+	if i < len(s.merged) && s.merged[i].ID == id {
 		return &s.merged[i]
 	}
 	return nil
@@ -155,6 +157,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.ContextTokens = max(a.ContextTokens, b.ContextTokens) // an agent that has just started knows of fewer conversations
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
+	a.Portable = a.Portable && b.Portable
 	a.KV, a.HasKV = max(a.KV, b.KV), a.HasKV || b.HasKV
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)

@@ -178,6 +178,9 @@ type ModelStatus struct {
 	// full, so that the rest is a guess. Agents up to 0.5.0 set neither.
 	Proven   MilliSlots `json:",omitempty"`
 	Unproven bool       `json:",omitempty"`
+	// Portable means that the agent sends each request to the region that finishes it soonest, and that most of the model's
+	// requests can go there cheaply. Directors then need not move clients because of load. Agents up to 0.7.0 do not set it.
+	Portable bool `json:",omitempty"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
 	Follows ModelName `json:",omitempty"`
 }
@@ -237,4 +240,11 @@ type SpillTarget struct {
 	// Budget is the load that the source may send to this target, in addition to
 	// requests already in flight there when the row was computed.
 	Budget MilliSlots
+	// Status holds the target's pods, slots, requests, times and use of its caches. It is nil while the model is idle, in
+	// [SpillRow.Further], and from directors up to 0.7.0. The next two fields are set only with it.
+	Status *ModelStatus `json:",omitempty"`
+	// RTT is the round-trip time from the source.
+	RTT Micros `json:",omitempty"`
+	// Helps means that the source may send requests there merely to make them faster, and that they may join its queue.
+	Helps bool `json:",omitempty"`
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -195,6 +196,17 @@ func (p requestPath) String() string {
 	}), "\n\n")
 }
 
+// spilloverReasons explains the values of [usage.Step.Why].
+var spilloverReasons = map[string]string{
+	string(soonest.ShorterWait):   "the request was expected to wait less there",
+	string(soonest.FasterBatch):   "its pods ran fewer requests, and so were expected to generate faster",
+	string(soonest.CachedThere):   "its pods were expected to have the prompt cached",
+	string(soonest.CacheRoom):     "its caches had more room for the conversation",
+	string(soonest.QueueOverflow): "the local queue was too long",
+	string(soonest.NoLocalPod):    "no local pod could serve the request",
+	string(soonest.LocalTrouble):  "the request's pods were failing, stalled or about to stop",
+}
+
 func describeRequest(r *usage.Request) string {
 	var lines []string
 	add := func(label, value string) {
@@ -216,6 +228,9 @@ func describeRequest(r *usage.Request) string {
 	add("Ended", r.Time.Local().Format(timeLayout))
 	add("Outcome", describeOutcome(string(r.Outcome), r.Reason, r.Status))
 	for _, s := range r.Steps {
+		if s.Why != "" {
+			add("Left for", s.Region+", because "+cmp.Or(spilloverReasons[s.Why], s.Why))
+		}
 		if s.EngineError != "" {
 			add("Error", destination(s.Pod, s.Region, s.Provider)+": "+s.EngineError)
 		}

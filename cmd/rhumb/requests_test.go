@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func TestRequestsOnOneMachine(t *testing.T) {
@@ -53,4 +54,12 @@ func TestRequestsAndPodsOfAnOldAgent(t *testing.T) {
 	admin := " --admin " + old.Listener.Addr().String()
 	expectOutput(t, "status pods"+admin, `(?s)p +m +ready.*older version`)
 	expectOutput(t, "requests"+admin, `too old to report`)
+}
+
+func TestRequestSaysWhyItLeftItsRegion(t *testing.T) {
+	r := usage.Request{Steps: []usage.Step{{Region: "us", Why: "faster-batch"}, {Region: "tokyo", Why: "of-a-later-release"}}}
+	want := "Left for:  us, because its pods ran fewer requests, and so were expected to generate faster\nLeft for:  tokyo, because of-a-later-release"
+	if got := describeRequest(&r); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
+	}
 }

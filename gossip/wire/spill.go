@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -50,7 +51,14 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 		if e.GetScheme() == Scheme_SCHEME_UNSPECIFIED {
 			return nil, fmt.Errorf("encode spillover targets: target %q: scheme %q, want http or https", t.Region, t.Endpoint.Scheme)
 		}
-		m.Targets = append(m.Targets, &SpillTarget{Region: string(t.Region), Endpoint: e, Budget: uint64(t.Budget)})
+		target := &SpillTarget{Region: string(t.Region), Endpoint: e, Budget: uint64(t.Budget)}
+		if t.Status != nil {
+			target.Status = encodeModel(t.Status)
+			target.Status.Name = "" // the row names the model
+			target.Rtt = uint32(min(max(0, t.RTT), math.MaxUint32))
+			target.Helps = t.Helps
+		}
+		m.Targets = append(m.Targets, target)
 	}
 	for _, t := range r.Further {
 		m.Further, m.FurtherBudgets = append(m.Further, string(t.Region)), append(m.FurtherBudgets, uint64(t.Budget))
@@ -78,9 +86,14 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 		if !known {
 			continue
 		}
-		r.Targets = append(r.Targets, regions.SpillTarget{
-			Region: regions.ID(t.GetRegion()), Endpoint: e, Budget: regions.MilliSlots(t.GetBudget()),
-		})
+		target := regions.SpillTarget{Region: regions.ID(t.GetRegion()), Endpoint: e, Budget: regions.MilliSlots(t.GetBudget())}
+		if t.GetStatus() != nil {
+			target.Status = new(decodeModel(t.GetStatus()))
+			target.Status.Name = r.Model
+			target.RTT = regions.Micros(t.GetRtt())
+			target.Helps = t.GetHelps()
+		}
+		r.Targets = append(r.Targets, target)
 	}
 	for i, id := range m.GetFurther() {
 		r.Further = append(r.Further, regions.SpillTarget{Region: regions.ID(id), Budget: regions.MilliSlots(m.GetFurtherBudgets()[i])})
@@ -119,11 +132,18 @@ func checkSpillRow(m *SpillRow) error {
 		if err := checkSpillTarget(m, t.GetRegion(), t.GetBudget()); err != nil {
 			return err
 		}
-		if err := checkEndpoint(t.GetEndpoint()); err != nil {
+		if err := cmp.Or(checkEndpoint(t.GetEndpoint()), checkTargetStatus(t.GetStatus())); err != nil {
 			return fmt.Errorf("target %q: %w", t.GetRegion(), err)
 		}
 	}
 	return nil
+}
+
+func checkTargetStatus(m *Model) error {
+	if m == nil {
+		return nil
+	}
+	return checkModelFigures(m)
 }
 
 func checkSpillTarget(m *SpillRow, region string, budget uint64) error {

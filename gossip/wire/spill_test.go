@@ -1,6 +1,7 @@
 package wire_test
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -22,5 +23,19 @@ func TestSpillRowFailover(t *testing.T) {
 		if got.Failover != c.slots || got.HasFailover != c.has {
 			t.Errorf("%+v became %d, %v", c, got.Failover, got.HasFailover)
 		}
+	}
+}
+
+func TestSpillRowDescribesItsTargets(t *testing.T) {
+	row := sampleSpillRow()
+	target := &row.Targets[0]
+	target.RTT, target.Helps = 70_000, true
+	target.Status = &regions.ModelStatus{Name: row.Model, Pods: regions.PodCounts{Ready: 4}, InFlight: 30, Residence: 8_000_000, CacheTokens: 1 << 20}
+	if got, err := wire.DecodeSpillRow(must(wire.EncodeSpillRow(row))); err != nil || !reflect.DeepEqual(got, row) {
+		t.Errorf("got %+v, %v; want %+v", got, err, row)
+	}
+	target.Status.InFlight = wire.MaxRequests + 1
+	if _, err := wire.EncodeSpillRow(row); err == nil {
+		t.Error("an impossible load was accepted")
 	}
 }

@@ -185,6 +185,10 @@ func checkModel(m *Model) error {
 	if m.GetHost() != "" && regions.ID(m.GetHost()).Validate() != nil {
 		return fmt.Errorf("host %q is not a lower-case DNS label", m.GetHost())
 	}
+	return checkModelFigures(m)
+}
+
+func checkModelFigures(m *Model) error {
 	switch {
 	case m.GetSlots() > uint64(MaxSlots):
 		return fmt.Errorf("capacity of %d thousandths of a slot, at most %d allowed", m.GetSlots(), MaxSlots)
@@ -233,7 +237,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
 		Proven: uint64(s.Proven), Unproven: s.Unproven,
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
-		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
+		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack, Portable: s.Portable,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -254,7 +258,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
 		CacheQueries: m.GetCacheQueries(), CacheHits: min(m.GetCacheHits(), m.GetCacheQueries()),
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
-		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
+		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(), Portable: m.GetPortable(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

@@ -796,6 +796,7 @@ type Model struct {
 	ContextTokens uint64                 `protobuf:"varint,34,opt,name=context_tokens,json=contextTokens,proto3" json:"context_tokens,omitempty"` // what the region's active conversations need of those caches
 	HeldBack      uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                // requests that wait for room in a cache; not part of queued
 	HoldsBack     bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`             // the model's settings allow such waits
+	Portable      bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                // the agent sends each request to the region that finishes it soonest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1082,6 +1083,13 @@ func (x *Model) GetHoldsBack() bool {
 	return false
 }
 
+func (x *Model) GetPortable() bool {
+	if x != nil {
+		return x.Portable
+	}
+	return false
+}
+
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
 // body has the epoch and version of that status.
 type Digest struct {
@@ -1332,10 +1340,14 @@ func (x *SpillRow) GetReadsRosters() bool {
 
 // SpillTarget is one region of a SpillRow.
 type SpillTarget struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Region        string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
-	Endpoint      *Endpoint              `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	Budget        uint64                 `protobuf:"varint,3,opt,name=budget,proto3" json:"budget,omitempty"` // thousandths of a slot
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Region   string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	Endpoint *Endpoint              `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Budget   uint64                 `protobuf:"varint,3,opt,name=budget,proto3" json:"budget,omitempty"` // thousandths of a slot
+	// The target's load, without the model's name. It is absent while the model is idle. Older agents ignore these three fields.
+	Status        *Model `protobuf:"bytes,4,opt,name=status,proto3" json:"status,omitempty"`
+	Rtt           uint32 `protobuf:"varint,5,opt,name=rtt,proto3" json:"rtt,omitempty"`     // microseconds from the source
+	Helps         bool   `protobuf:"varint,6,opt,name=helps,proto3" json:"helps,omitempty"` // the source may send requests there merely to make them faster
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1389,6 +1401,27 @@ func (x *SpillTarget) GetBudget() uint64 {
 		return x.Budget
 	}
 	return 0
+}
+
+func (x *SpillTarget) GetStatus() *Model {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *SpillTarget) GetRtt() uint32 {
+	if x != nil {
+		return x.Rtt
+	}
+	return 0
+}
+
+func (x *SpillTarget) GetHelps() bool {
+	if x != nil {
+		return x.Helps
+	}
+	return false
 }
 
 // Pods is the payload of PODS: an agent's in-flight requests per pod, sent to the other agents
@@ -2365,7 +2398,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa6\b\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xc2\b\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2409,7 +2442,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x0econtext_tokens\x18\" \x01(\x04R\rcontextTokens\x12\x1b\n" +
 	"\theld_back\x18# \x01(\rR\bheldBack\x12\x1d\n" +
 	"\n" +
-	"holds_back\x18$ \x01(\bR\tholdsBackB\x05\n" +
+	"holds_back\x18$ \x01(\bR\tholdsBack\x12\x1a\n" +
+	"\bportable\x18% \x01(\bR\bportableB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
@@ -2436,11 +2470,14 @@ const file_wire_proto_rawDesc = "" +
 	"\afurther\x18\v \x03(\tR\afurther\x12'\n" +
 	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgets\x12#\n" +
 	"\rreads_rosters\x18\r \x01(\bR\freadsRostersB\v\n" +
-	"\t_failover\"t\n" +
+	"\t_failover\"\xcc\x01\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +
-	"\x06budget\x18\x03 \x01(\x04R\x06budget\"\x92\x02\n" +
+	"\x06budget\x18\x03 \x01(\x04R\x06budget\x12.\n" +
+	"\x06status\x18\x04 \x01(\v2\x16.rhumb.gossip.v1.ModelR\x06status\x12\x10\n" +
+	"\x03rtt\x18\x05 \x01(\rR\x03rtt\x12\x14\n" +
+	"\x05helps\x18\x06 \x01(\bR\x05helps\"\x92\x02\n" +
 	"\x04Pods\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x16\n" +
 	"\x06models\x18\x02 \x03(\tR\x06models\x12\x12\n" +
@@ -2592,15 +2629,16 @@ var file_wire_proto_depIdxs = []int32{
 	1,  // 5: rhumb.gossip.v1.Endpoint.scheme:type_name -> rhumb.gossip.v1.Scheme
 	12, // 6: rhumb.gossip.v1.SpillRow.targets:type_name -> rhumb.gossip.v1.SpillTarget
 	8,  // 7: rhumb.gossip.v1.SpillTarget.endpoint:type_name -> rhumb.gossip.v1.Endpoint
-	17, // 8: rhumb.gossip.v1.Keyring.sealed:type_name -> rhumb.gossip.v1.Sealed
-	2,  // 9: rhumb.gossip.v1.Meta.role:type_name -> rhumb.gossip.v1.Role
-	18, // 10: rhumb.gossip.v1.Membership.meta:type_name -> rhumb.gossip.v1.Meta
-	21, // 11: rhumb.gossip.v1.State.held:type_name -> rhumb.gossip.v1.Held
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	9,  // 8: rhumb.gossip.v1.SpillTarget.status:type_name -> rhumb.gossip.v1.Model
+	17, // 9: rhumb.gossip.v1.Keyring.sealed:type_name -> rhumb.gossip.v1.Sealed
+	2,  // 10: rhumb.gossip.v1.Meta.role:type_name -> rhumb.gossip.v1.Role
+	18, // 11: rhumb.gossip.v1.Membership.meta:type_name -> rhumb.gossip.v1.Meta
+	21, // 12: rhumb.gossip.v1.State.held:type_name -> rhumb.gossip.v1.Held
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }

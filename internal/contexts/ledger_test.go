@@ -229,12 +229,27 @@ func TestRoomGoesToTheKeyThatHoldsLeastAtAnyAgent(t *testing.T) {
 	}
 }
 
+func withoutRooms(a Advice) Advice {
+	return Advice{Held: a.Held, Moved: a.Moved, Roomy: a.Roomy, Avoided: a.Avoided}
+}
+
+func TestRoomsCountTheTurnAndConversationsThatHaveJustBegun(t *testing.T) {
+	r := newRegion(Spill)
+	r.send(r.a, prompt(1, 100*k, 0))
+	r.a.Move(r.now, r.arrive(r.a, prompt(2, 50*k, 0)), "other")
+	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0}})
+	tokens, home := RoomAtHome(&advice)
+	if there := RoomIn(&advice, "other"); tokens != 40*k || home.Used != 140*k || there.Size != 500*k || there.Used != 290*k {
+		t.Errorf("a turn of %v tokens finds %+v at home and %+v in the other region", tokens, home, there)
+	}
+}
+
 func TestConversationsMoveToRoomAndStay(t *testing.T) {
 	targets := []Target{{"full", 1000 * k, 800 * k, 0}, {"unknown", 0, 0, 0}, {"roomy", 1000 * k, 700 * k, 0}}
 	r := newRegion(Spill)
 	expect := func(what string, l *Ledger, req *regions.Request, want Advice) *Turn {
 		turn := r.arrive(l, req)
-		if got := l.Advise(r.now, turn, targets); !reflect.DeepEqual(got, want) {
+		if got := withoutRooms(l.Advise(r.now, turn, targets)); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", what, got, want)
 		}
 		return turn
@@ -258,7 +273,7 @@ func TestPopularDocumentOverflowsButDoesNotMove(t *testing.T) {
 	}
 	r.a.Move(r.now, r.arrive(r.a, prompt(8, 50*k+8, 50*k)), "other")
 	next := r.arrive(r.a, prompt(9, 50*k+9, 50*k))
-	if got := r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0}}); !reflect.DeepEqual(got, Advice{}) {
+	if got := withoutRooms(r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0}})); !reflect.DeepEqual(got, Advice{}) {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -3,6 +3,7 @@ package contexts
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -35,6 +36,31 @@ type Advice struct {
 	Moved regions.ID
 	// Roomy lists the regions that the turn should move to, best first. Avoided lists those that it must not overflow to.
 	Roomy, Avoided []regions.ID
+
+	// These are set only for a long turn. They are not exported, because a release would freeze their types.
+	tokens float64
+	home   soonest.Room
+	rooms  []targetRoom
+}
+
+type targetRoom struct {
+	region regions.ID
+	soonest.Room
+}
+
+// RoomAtHome returns the size of a long turn, and the use of this region's caches with it. Both are zero for other turns.
+func RoomAtHome(advice *Advice) (tokens float64, room soonest.Room) {
+	return advice.tokens, advice.home
+}
+
+// RoomIn returns the use of a target's caches with a long turn, or the zero value.
+func RoomIn(advice *Advice, region regions.ID) soonest.Room {
+	for _, room := range advice.rooms {
+		if room.region == region {
+			return room.Room
+		}
+	}
+	return soonest.Room{}
 }
 
 // Advise returns where a turn that has not started should run.
@@ -45,9 +71,12 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	}
 	keepsPlace := t.resident && !advice.Held && !l.isShared(t) && now.Sub(t.since) < SlotPatience
 	isTight := advice.Held || float64(l.here.with(t)) > tightShare*float64(l.size)
+	advice.tokens = float64(t.Tokens)
+	advice.home = soonest.Room{Size: float64(l.size), Used: float64(l.usedWith(now, t)), Away: float64(l.elsewhere.tokens)}
 	for _, to := range targets {
 		name := NameOf(to.Region)
 		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)
+		advice.rooms = append(advice.rooms, targetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: needed}})
 		switch {
 		case name == t.Region:
 			advice.Moved = to.Region
@@ -59,6 +88,14 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 		}
 	}
 	return advice
+}
+
+// usedWith returns the tokens of the active conversations and of those that may have just begun, with a turn that has not started.
+func (l *Ledger) usedWith(now time.Time, t *Turn) int64 {
+	if t.isNewcomer(now) {
+		return l.here.tokens + l.newcomers.tokens
+	}
+	return l.here.with(t) + l.newcomers.tokens
 }
 
 // isShared reports whether other active turns have nearly the same prompt, as questions on one document do. Those may need the

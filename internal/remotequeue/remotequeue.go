@@ -5,6 +5,7 @@ package remotequeue
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -20,6 +21,24 @@ type Forwarder interface {
 	Expects(now time.Time, req regions.Request) bool
 	// HasRoom reports whether another region has a free slot for a request.
 	HasRoom(now time.Time, req regions.Request) bool
+}
+
+// Comparer supplies package soonest with the other regions.
+type Comparer interface {
+	// Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
+	Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool)
+	// Join leases a place in the queue of one of them.
+	Join(now time.Time, req regions.Request, region regions.ID) (*Lease, bool)
+	// CountRequest records whether a request is portable. It is not unless one of its targets has a working link.
+	CountRequest(now time.Time, model regions.ModelName, isPortable bool, targets []soonest.Region)
+	// MarkPortable sets [regions.ModelStatus.Portable] in the statuses of all the agent's models.
+	MarkPortable(now time.Time, models []regions.ModelStatus)
+}
+
+// Peers has the methods of a spill.Spiller that only Rhumb's own packages call.
+type Peers interface {
+	Forwarder
+	Comparer
 }
 
 // SpillLease is place.SpillLease.

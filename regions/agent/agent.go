@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -89,6 +90,9 @@ type Agent struct {
 	balance    atomic.Pointer[string] // the default algorithm; written under podsMu
 	overflow   atomic.Pointer[string] // the default of cache_overflow
 
+	peerRegions        remotequeue.Peers // nil for a standalone agent
+	spillsOnlyWhenFull atomic.Bool
+
 	accessMu    sync.Mutex   // serializes changes of access; taken before podsMu
 	fleetAccess *fleetAccess // guarded by accessMu
 
@@ -143,6 +147,7 @@ func New(o Options) (*Agent, error) {
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.balance.Store(&o.Balance)
 	a.overflow.Store(&o.CacheOverflow)
+	a.spillsOnlyWhenFull.Store(o.SpillOnlyWhenFull)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	for _, step := range []func() error{a.openRecords, a.assemble, a.bind} {
 		if err := step(); err != nil {

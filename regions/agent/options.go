@@ -103,6 +103,8 @@ type Options struct {
 	Balance string
 	// CacheOverflow is what happens when conversations outgrow the caches: "spill", "wait" or "ignore". Empty means "spill".
 	CacheOverflow string
+	// SpillOnlyWhenFull keeps requests in the region unless they would wait or lose their cache. Directors then move clients by load.
+	SpillOnlyWhenFull bool
 	// Probe configures the health checks of pods.
 	Probe Probe
 	// Canary configures synthetic inference probes, which find pods that report

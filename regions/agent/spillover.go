@@ -20,7 +20,7 @@ import (
 // spillover adapts a spill.Spiller to the proxy's interface.
 type spillover struct {
 	*spill.Spiller
-	remotequeue.Forwarder
+	remotequeue.Peers
 	agent *Agent
 }
 
@@ -37,7 +37,7 @@ func (s spillover) Forward(now time.Time, req regions.Request) (*remotequeue.Lea
 	if !s.Knows(req.Model) {
 		return nil, false
 	}
-	return s.Forwarder.Forward(now, req)
+	return s.Peers.Forward(now, req)
 }
 
 // issueVoucher signs a single-use token for a request that spills over to

@@ -188,3 +188,36 @@ func TestSpillOverWithoutDirectors(t *testing.T) {
 		t.Error("eu-west had no arrivals")
 	}
 }
+
+func TestRequestRecordSaysWhyItLeft(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	us, eu := m.start(m.options("us-east", "llama")), m.start(m.options("eu-west", "mistral"))
+	row := spillRowFrom("us-east", "mistral", eu.target(8))
+	row.Table = 1
+	m.sends(us, row)
+	res, text, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 3))
+	if err != nil || res.StatusCode != http.StatusOK {
+		t.Fatal(text, err)
+	}
+	regionstest.Eventually(t, testTimeout, func() bool {
+		_, record := us.get(us.adminURL("/api/v1/requests/" + res.Header.Get("X-Request-Id")))
+		return strings.Contains(record, `"no-local-pod"`)
+	}, "the record gives the reason")
+}
+
+func TestSpillOnlyWhenFullLeavesTheLoadToDirectors(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	o, pods := m.options("us-east", "llama")
+	us := m.start(o, pods)
+	for _, onlyWhenFull := range []bool{false, true, false} {
+		o.SpillOnlyWhenFull = onlyWhenFull
+		if err := us.Reload(o); err != nil {
+			t.Fatal(err)
+		}
+		if got := us.Status().Models[0].Portable; got == onlyWhenFull {
+			t.Errorf("only when full is %t, and portable is %t", onlyWhenFull, got)
+		}
+	}
+}

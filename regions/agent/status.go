@@ -32,6 +32,9 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	queued, low := a.proxy.Queued()
 	models := a.pool.Models(now, queued)
 	a.pool.AddLowQueued(models, low)
+	if a.peerRegions != nil && !a.spillsOnlyWhenFull.Load() {
+		a.peerRegions.MarkPortable(now, models)
+	}
 	return models
 }
 

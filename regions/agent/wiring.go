@@ -175,7 +175,8 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
 			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
-		to.Spill = spillover{a.spill, remotequeue.Attach(a.spill, a.names.table.Load), a}
+		a.peerRegions = remotequeue.Attach(a.spill, a.names.table.Load)
+		to.Spill = spillover{a.spill, a.peerRegions, a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})

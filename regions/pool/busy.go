@@ -90,3 +90,21 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 	}
 	return m.residence.Value().Duration() / time.Duration(max(1, slots))
 }
+
+// Occupancy returns how many requests a model's pods in rotation have from all agents, the number of those pods, and the
+// model's service time, which is 0 if it is unknown.
+func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods int, service time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	if m == nil {
+		return 0, 0, 0
+	}
+	for _, b := range m.backends {
+		if b.open() > 0 {
+			requests += b.load(now) - b.sharedLoad(now)
+			pods += b.workers.scale(1)
+		}
+	}
+	return requests, pods, m.service.value.Duration()
+}

@@ -167,6 +167,15 @@ func (m *model) prefillRate() float64 {
 	return float64(m.promptBytes.Value()) / took.Seconds()
 }
 
+// readingRate is like prefillRate, but estimates the rate from the service time if no response was streamed.
+func (m *model) readingRate() float64 {
+	service := m.residence.Value().Duration()
+	if rate := m.prefillRate(); rate > 0 || service == 0 {
+		return rate
+	}
+	return float64(m.serviceBytes()) / service.Seconds()
+}
+
 // Caches returns what the model's pods in rotation are expected to have cached of the request's prompt. The result is zero if
 // all their caches are off. Other regions, which probably run the same engine, then draw no request by their caches either.
 func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
@@ -178,7 +187,7 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 		return out
 	}
 	out.Evicted = m.retention.Evicted(now)
-	out.BytesPerSecond = m.prefillRate()
+	out.BytesPerSecond = m.readingRate()
 	p.readHintsLocked(now, m, &req)
 	var among []*backend
 	if m.maySample(&req) {

@@ -29,7 +29,8 @@ type metrics struct {
 	moves    *prometheus.CounterVec   // model, result
 	errors   *prometheus.CounterVec   // model
 
-	streamTTFT *prometheus.HistogramVec // model
+	streamTTFT   *prometheus.HistogramVec // model
+	spilledBytes *prometheus.CounterVec   // model, peer, direction
 
 	models *series.Cache[regions.ModelName, *modelSeries]
 }
@@ -94,6 +95,11 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			Help: "Spillover requests sent to another region (out) or received from one (in).",
 		}, []string{"model", "direction"}),
 	}
+	m.spilledBytes = factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "rhumb_proxy_spilled_bytes_total",
+		Help: "Bytes of request bodies sent to another region, and of response bodies received from it, without headers. " +
+			"Only the region that spills a request over counts its bytes.",
+	}, []string{"model", "peer", "direction"})
 	m.resumes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_resumes_total",
 		Help: "Streams whose pod failed, by result: resumed, or the reason they were not.",
@@ -113,7 +119,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		Buckets: []float64{.025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 	}, []string{"model"})
 	m.models = series.NewCache(m.newModelSeries)
-	series.SweeperOf(reg).Track(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.resumes, m.moves, m.errors, m.streamTTFT)
+	series.SweeperOf(reg).Track(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.spilledBytes, m.resumes, m.moves, m.errors, m.streamTTFT)
 	return m
 }
 

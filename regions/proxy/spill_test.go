@@ -112,6 +112,9 @@ func TestSpillGoesOneHop(t *testing.T) {
 			t.Errorf("%s: spilled %v, want 1", name, got)
 		}
 	}
+	if got := here.metric("rhumb_proxy_spilled_bytes_total"); !slices.Equal(got, []float64{float64(len(text)), float64(len("{}"))}) {
+		t.Errorf("received and sent %v bytes", got)
+	}
 }
 
 func TestSpillNeverLoops(t *testing.T) {

@@ -23,10 +23,13 @@ import (
 //
 // Three places give the cause for which such an attempt is retried: check for a peer that has not started the request,
 // causeOf for its other responses, and classifyFailure in outcome.go for a lost connection.
-type peerAttempt struct{ remoteAttempt }
+type peerAttempt struct {
+	remoteAttempt
+	why string // the request has left this region
+}
 
 func newPeerAttempt(x *exchange, at place.Place, body payload) *attempt {
-	a := new(peerAttempt)
+	a := &peerAttempt{why: x.search.Reason()}
 	a.initRemote(a, retry.Peer, x, at, body)
 	a.setRemoteWaitLimit()
 	return &a.attempt
@@ -67,7 +70,7 @@ func (a *peerAttempt) check(res *http.Response) error {
 	reason := res.Header.Get(ReasonHeader)
 	willNeverServe := reason == pool.NoPort.String() || reason == stalledReason
 	switch {
-	case a.remoteWait.limit > 0 && notStarted == refusedByQueue:
+	case a.remoteWait.limit > 0 && notStarted == refusedByQueue && !a.x.hasLocalPods():
 		return a.x.queueRefusal(res.Header)
 	case a.remoteWait.limit > 0 && reason == pool.UnknownModel.String():
 		return errNoRoom // the peer has restarted, or this region is about to learn that the model is gone
@@ -99,7 +102,8 @@ func (a *peerAttempt) causeOf(res *http.Response) retry.Cause {
 }
 
 func (a *peerAttempt) finish(now time.Time, outcome regions.Outcome) {
-	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText()})
+	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText(), Why: a.why})
+	a.traffic("received").Add(float64(a.read))
 	a.reportWork(now, outcome)
 	a.recordLoss(&outcome)
 	if a.cause == retry.TooLong || a.cause == retry.NoState {

@@ -9,6 +9,7 @@ import (
 	"net/textproto"
 	"net/url"
 
+	"github.com/rhumb-lb/rhumb/internal/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -118,6 +119,13 @@ type payload = answer.Payload
 
 // openBody opens the request body. Sending it restarts the stall watchdog.
 func (a *attempt) openBody() io.ReadCloser {
+	if a.kind == retry.Peer {
+		return countedBody{a.openWatchedBody(), a.traffic("sent")}
+	}
+	return a.openWatchedBody()
+}
+
+func (a *attempt) openWatchedBody() io.ReadCloser {
 	if a.x.duplex() {
 		return a.grpc.load.requests(a.sent.Open(a.onInput))
 	}

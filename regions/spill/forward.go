@@ -14,11 +14,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 )
 
-// forwarder is a Spiller as a [remotequeue.Forwarder].
+// forwarder is a Spiller as [remotequeue.Peers].
 type forwarder struct{ *Spiller }
 
 // Attach connects the Spiller to Rhumb's own agent or simulator. Other programs need not call it.
-func (s *Spiller) Attach(a *remotequeue.Attachment) { s.table = remotequeue.Accept(a, forwarder{s}) }
+func (s *Spiller) Attach(a *remotequeue.Attachment) {
+	if table := remotequeue.Accept(a, forwarder{s}); table != nil {
+		s.table = table
+	}
+}
 
 // cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
 // take the next room at their hosted provider, or outlive that region although they cannot be sent twice.

@@ -83,12 +83,22 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
 		s.failed[l.target.Region] = now
+		s.links[l.target.Region] = s.links[l.target.Region].afterFailure(now, l.sent)
 	case out.End == regions.EndNotStarted && l.mayWait && now.Sub(l.sent) >= remotequeue.MinStay: // it was not refused
 	case out.End == regions.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:
 		used.full = used.full.after(now, l.sent, used.inFlight)
-	case out.End == regions.EndServed && l.retention != nil:
+	case out.End == regions.EndServed:
+		l.recordSuccessLocked(now, out)
+	}
+}
+
+func (l *Lease) recordSuccessLocked(now time.Time, out regions.Outcome) {
+	if links := l.spiller.links; l.sent.After(links[l.target.Region].failed) {
+		delete(links, l.target.Region)
+	}
+	if l.retention != nil {
 		l.retention.Learn(now, l.forecast, out)
 	}
 }

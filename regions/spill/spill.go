@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -47,10 +48,13 @@ type Spiller struct {
 	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
 	planned   time.Time                              // when those were computed
 	failed    map[regions.ID]time.Time               // latest connection failure
+	links     map[regions.ID]link
 	usage     map[target]*usage
 	retention map[target]*kvcache.Retention
 	index     int // this agent's index among the region's live agents
 	agents    int // number of live agents; 0 before Divide
+
+	portability map[regions.ModelName]*soonest.Portability // of the models in the agent's last status
 }
 
 type receivedRow struct {
@@ -71,7 +75,7 @@ type target struct {
 func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
-		usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{},
+		usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{}, links: map[regions.ID]link{},
 	}
 }
 

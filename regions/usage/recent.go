@@ -122,6 +122,9 @@ type Step struct {
 	// HTTP status that came from there, if any.
 	Result string `json:"result,omitempty"`
 	Status int    `json:"status,omitempty"`
+	// Why is set on the last step in another region, and says why the request went there: "shorter-wait", "faster-batch",
+	// "cached-there", "cache-room", "queue-overflow", "no-local-pod" or "local-trouble".
+	Why string `json:"why,omitempty"`
 	// EngineError is the start of the error that came from there, up to 256 bytes. It may quote the request.
 	EngineError string `json:"engine_error,omitempty"`
 }

@@ -31,6 +31,7 @@ type agent struct {
 	pool       *pool.Pool
 	prefixes   prefix.Index
 	queues     *admit.Lines
+	roomQueues *admit.Lines // in which long prompts wait for room in a cache
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
 	directedAt time.Duration // when a director last did so
@@ -67,6 +68,7 @@ func newAgent(r *region, i int) *agent {
 	o.Seed = r.w.rng.Uint64()
 	o.OnFree = a.free
 	o.WantGauges = a.wantGauges
+	o.CacheOverflow = r.cacheOverflow
 	o.Infer, o.Prefixes = r.w.native(), &a.prefixes
 	r.setSelector(&o)
 	a.pool = pool.New(o)
@@ -96,6 +98,7 @@ func newAgent(r *region, i int) *agent {
 	}
 	a.admit.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
 	a.queues = admit.NewLines(a.admit)
+	a.roomQueues = admit.NewLines(a.admit)
 	return a
 }
 
@@ -207,10 +210,13 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.pool.AddLowQueued(models, a.queues.WaitingLow())
 	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
 	a.shareSuspicions(models)
+	if peers, spills := a.places.Spill.(overflow); spills {
+		peers.MarkPortable(now, models)
+	}
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
 			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
-			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize, Previous: a.facts,
+			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts,
 		})
 	}
 	if a.region.slotFactor != 1 {

@@ -261,7 +261,7 @@ func (h *spillCaller) first() {
 func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
 		s := h.origin
-		if how == busy && h.remote.turn.over { // the queue's refusal is the client's
+		if how == busy && h.remote.turn.over && !s.agent.pool.Takes(s.req.Model) { // the queue's refusal is the client's
 			s.abandon(regions.EndNotStarted)
 			s.reject()
 			return

@@ -1,12 +1,9 @@
 package engine
 
 import (
-	"context"
-	"strings"
+	"cmp"
 	"testing"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // TestExplorationFindsNearestRegion tests RTT exploration. Estimates put Taiwan 8 ms closer to jp
@@ -32,26 +29,15 @@ clients:
   sdk: {reuse: 10s}
 load: [{fill: 0.25}]
 `)
-			minutes := make([]struct{ sg, all int }, 13)
-			second := 0
-			_, err := Watch(context.Background(), d, &Rhumb{}, Observer{
-				Second: func(w *World) {
-					if second == 0 && truth > 0 {
-						for cell := range w.net.Clients {
-							w.net.Clients[cell][w.Index("sg")] = truth
-						}
-					}
-					second++
-				},
-				Entered: func(at Process, _ regions.ModelName) {
-					m := &minutes[min(second/60, 12)]
-					if m.all++; strings.HasPrefix(string(at.Agent), "sg") {
-						m.sg++
-					}
-				},
+			entries := entriesBySecond(t, d, func(w *World) {
+				for cell := range w.net.Clients {
+					w.net.Clients[cell][w.Index("sg")] = cmp.Or(truth, w.net.Clients[cell][w.Index("sg")])
+				}
 			})
-			if err != nil {
-				t.Fatal(err)
+			minutes := make([]struct{ sg, all int }, 12)
+			for i := range minutes {
+				sum := sumEntries(entries, 60*i, 60*(i+1))
+				minutes[i].sg, minutes[i].all = sum[0], sum[0]+sum[1]
 			}
 			t.Logf("sg and total requests by minute: %v", minutes)
 			sg, all := 0, 0

@@ -22,7 +22,16 @@ type guestTurn struct {
 
 // Forward leases the region in which a request that no local pod can serve takes its turn.
 func (o overflow) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
-	lease, ok := o.Forwarder.Forward(now, req)
+	lease, ok := o.Peers.Forward(now, req)
+	if ok {
+		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
+	}
+	return lease, ok
+}
+
+// Join leases a place in the queue of a region that has a shorter one.
+func (o overflow) Join(now time.Time, req regions.Request, region regions.ID) (*remotequeue.Lease, bool) {
+	lease, ok := o.Peers.Join(now, req, region)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
 	}

@@ -63,6 +63,7 @@ type exchange struct {
 	resort  resort
 	turn    guestTurn
 	ticket  *admit.Ticket
+	queue   *admit.Lines // that has issued the ticket
 	over    bool
 	slot    int // index in agent.exchanges
 
@@ -111,7 +112,7 @@ const (
 // overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller
-	remotequeue.Forwarder
+	remotequeue.Peers
 	agent *agent
 }
 
@@ -162,7 +163,7 @@ func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *ex
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, turn: turn, begun: a.w.clock.Time()}
 	s.offerProviders()
-	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
+	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest, BodyBytes: req.PromptBytes}
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
 		s.search.GrantTurn(s.begun, turn.age)
@@ -208,7 +209,7 @@ func (s *exchange) cancel() {
 		return
 	}
 	if s.ticket != nil {
-		_ = s.agent.queues.Withdraw(s.now(), s.ticket, admit.Late)
+		_ = s.queue.Withdraw(s.now(), s.ticket, admit.Late)
 	}
 	s.abandon(regions.EndClientGone)
 	s.close()
@@ -246,6 +247,7 @@ func (s *exchange) end(how outcome) {
 func (s *exchange) close() {
 	a := s.agent
 	s.over, s.ticket = true, nil
+	s.conclude()
 	s.dropCopy()
 	s.leaveProvider()
 	s.policy.Acquit()
@@ -253,57 +255,6 @@ func (s *exchange) close() {
 	a.exchanges[s.slot], a.exchanges[last].slot = a.exchanges[last], s.slot
 	a.exchanges[last], a.exchanges = nil, a.exchanges[:last]
 	a.budgets.End(s.req.Model)
-}
-
-// acquire finds a pod or another region for the request, queueing if necessary.
-func (s *exchange) acquire() {
-	if s.isCopy() { // it never queues
-		s.end(busy)
-		return
-	}
-	s.dropCopy()
-	now, a := s.now(), s.agent
-	s.search.Begin(now)
-	s.search.BusyWait = s.busyWait()
-	ticket, err := a.queues.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun.Add(-s.turn.age), s.search.Try, func(_ time.Time, err error) {
-		s.ticket = nil
-		s.after(0, func() { s.dispatch(err) }) // do not re-enter the queue from its callback
-	})
-	if ticket == nil {
-		s.dispatch(err)
-		return
-	}
-	s.ticket = ticket
-	if ticket.Polls() {
-		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
-			return !a.ended && a.queues.Poll(a.w.clock.Time(), s.req.Model)
-		})
-	}
-	s.withdrawWhenDue(ticket)
-}
-
-// withdrawWhenDue ends the wait at the ticket's deadline, unless that has been extended.
-func (s *exchange) withdrawWhenDue(ticket *admit.Ticket) {
-	s.agent.w.clock.After(max(0, ticket.Due().Sub(s.now())), func() {
-		switch {
-		case s.ticket != ticket:
-		case ticket.Extend(s.now()):
-			s.withdrawWhenDue(ticket)
-		default:
-			s.ticket = nil
-			s.dispatch(s.agent.queues.Withdraw(s.now(), ticket, admit.Late))
-		}
-	})
-}
-
-// dispatch sends the request to the destination found, or rejects it if there is none.
-func (s *exchange) dispatch(err error) {
-	if to, _ := s.search.Found(); err == nil && !to.None() {
-		s.send(to)
-		return
-	}
-	s.turn.over = s.turn.granted && err != nil
-	s.reject()
 }
 
 // send starts an attempt at a destination that has been claimed.

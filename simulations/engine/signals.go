@@ -1,9 +1,12 @@
 package engine
 
 import (
+	"math"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/signals"
 )
@@ -39,7 +42,24 @@ func (a *agent) scrapePod(p *pod) {
 	}
 	a.pool.Learn(now, p.id, p.model.Name, regions.Facts{
 		Active: running, Waiting: waiting, KV: regions.Permille(kv * float64(regions.Whole)), Generated: p.counter, At: now,
+		CacheTokens: p.cacheTokens(),
 	})
+}
+
+// cacheTokens returns the size of the cache that the pod reports, or 0 if its memory is unlimited.
+func (p *pod) cacheTokens() int64 {
+	if p.kind.Room == math.MaxInt32 {
+		return 0
+	}
+	return int64(p.kind.Room)
+}
+
+// cacheOverflow returns the default of that setting. As in an agent, only cache-aware balancing recognizes conversations.
+func (r *region) cacheOverflow(model regions.ModelName) contexts.Overflow {
+	if r.balance(model) != balance.CacheAwareName {
+		return contexts.Ignore
+	}
+	return contexts.Spill
 }
 
 // cacheReport returns the token counts that the engine reports for a completed request. Like the proxy,
@@ -51,12 +71,14 @@ func (s *exchange) cacheReport() (prompt, cached int) {
 	return s.work.prompt, s.cached
 }
 
-// sharePrefixes tells the region's other agents which prompt prefixes this agent has sent to which pods.
+// sharePrefixes tells the region's other agents which prompt prefixes this agent has sent to which pods, and the changes of
+// its conversations.
 func (a *agent) sharePrefixes(now time.Time) {
-	keys := a.prefixes.Unshared()
+	keys, conversations := a.prefixes.Unshared(), a.pool.ReportContexts(now)
 	for _, other := range a.region.allAgents() {
 		if other != a && !other.ended {
 			other.prefixes.Merge(now, keys)
+			_ = other.pool.MergeContexts(now, conversations) // the report is well-formed
 		}
 	}
 }

@@ -38,6 +38,7 @@ func (c *checker) agent(a *Agent) {
 	}
 	c.oneOf("agent.cache_overflow", a.CacheOverflow, cacheOverflows...)
 	c.canWait("agent.cache_overflow", a.CacheOverflow, a.Balance)
+	c.oneOf("agent.spillover", a.Spillover, "faster", "full")
 	c.probe(a.Probe)
 	between(c, "agent.linger", a.Linger, 0, time.Hour)
 	c.limits(a.Limits)

@@ -39,6 +39,10 @@ type Agent struct {
 	// What happens when conversations outgrow the pods' caches: spill moves long ones to a region with room, wait also holds
 	// some back for up to five minutes if there is none, and ignore treats the caches' size as unknown.
 	CacheOverflow string `mapstructure:"cache_overflow" default:"spill" case:"lower" reload:"live"`
+	// When a request that the local pods could serve goes to another region: faster whenever it finishes clearly sooner there,
+	// and full only if it would wait or lose its cache here. With full, directors move clients by load, which causes less
+	// traffic between regions.
+	Spillover string `mapstructure:"spillover" default:"faster" case:"lower" reload:"live"`
 	// Finds a pod's slots (concurrent requests) from Triton's configuration or from measurements, if none
 	// are set or reported. With false, such a pod has 8.
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`

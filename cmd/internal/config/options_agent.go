@@ -95,6 +95,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	}
 	o.Balance, o.StateFile = a.Balance, a.CountsFile()
 	o.CacheOverflow = a.CacheOverflow
+	o.SpillOnlyWhenFull = a.Spillover == "full"
 	c.applyAccess(&o)
 	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout, LetSleep: a.Probe.LetSleep}
 	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {

@@ -6,6 +6,7 @@ package kvcache
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 )
 
@@ -55,15 +56,11 @@ type Outlook struct {
 	Evicted float64
 }
 
-// Turns is how many turns of a conversation, including the current one, count in the choice of region.
-// Coding agents take dozens and chats a few. A conversation that has continued once is likely to again.
-const Turns = 8
-
 // Unread returns the prompt bytes that the region is expected to read for a conversation's current
 // turn, plus those that it will evict and read again in later turns. The second part is the same for all
 // conversations, so those that have the least to lose are the first to leave a region.
 func (o *Outlook) Unread(promptBytes int) float64 {
-	return float64(max(0, promptBytes-o.Cached)) + (Turns-1)*o.Evicted
+	return float64(max(0, promptBytes-o.Cached)) + (soonest.Turns-1)*o.Evicted
 }
 
 // Local is the outlook of the agent's own region.

@@ -21,6 +21,7 @@ type Attempt struct {
 	AfterGap                 bool   // the attempts before this one were dropped
 	Judged                   bool   // it has been counted for or against its pod
 	Error                    string // the start of the engine's error
+	Why                      string // the reason for spilling over
 }
 
 // AddAttempt records an attempt that has ended. Beyond maxAttempts, it replaces the last one.

@@ -95,6 +95,7 @@ func (e *entry) steps() []usage.Step {
 		}
 		s.Result, s.Status = result(a), int(a.Status)
 		s.EngineError = a.Error
+		s.Why = a.Why
 		add(s, a.Start+a.Took)
 	}
 	if e.record.Outcome != usage.Served && e.record.Queue > 0 && took-at >= minGap {

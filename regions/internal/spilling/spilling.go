@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/evict"
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
 )
 
@@ -23,12 +22,10 @@ type Optional interface {
 	TargetChecker
 	TargetJudge
 	PeerJudge
-	DetourJudge
-	CacheComparer
 	RoomFinder
 	Directory
 	ResponseFinder
-	remotequeue.Forwarder
+	remotequeue.Peers
 }
 
 // TargetChecker knows whether a request has any target region, even a full one.
@@ -46,23 +43,6 @@ type TargetJudge interface {
 
 // WorkingTargets returns s as a TargetJudge, or a default that finds no region.
 func WorkingTargets(s Spiller) TargetJudge { return optional.Or[TargetJudge](s, noRegions{}) }
-
-// DetourJudge knows how much each of its targets would delay a request.
-type DetourJudge interface {
-	Beyond(now time.Time, req regions.Request, wait time.Duration) (far []regions.ID, anyNearer bool)
-}
-
-// Detours returns s as a DetourJudge, or a default that finds no region.
-func Detours(s Spiller) DetourJudge { return optional.Or[DetourJudge](s, noRegions{}) }
-
-// CacheComparer knows whether another region would read a prompt sooner.
-type CacheComparer interface {
-	Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool)
-	Sooner(now time.Time, req regions.Request, backlog time.Duration) (regions.ID, bool)
-}
-
-// Caches returns s as a CacheComparer, or a default that finds no region.
-func Caches(s Spiller) CacheComparer { return optional.Or[CacheComparer](s, noRegions{}) }
 
 // RoomFinder knows how full the caches of its targets are.
 type RoomFinder interface {
@@ -109,6 +89,18 @@ func Forwarder(s Spiller) (remotequeue.Forwarder, bool) {
 	return forwarder, ok
 }
 
+// Comparer returns s as a Comparer, or nil. Another program's spiller has one if it embeds a spill.Spiller.
+func Comparer(s Spiller) remotequeue.Comparer {
+	switch s := s.(type) {
+	case remotequeue.Comparer:
+		return s
+	case interface{ Attach(*remotequeue.Attachment) }:
+		return remotequeue.Attach(s, nil)
+	default:
+		return nil
+	}
+}
+
 // noRegions holds the defaults.
 type noRegions struct{}
 
@@ -118,15 +110,3 @@ func (noRegions) HasOtherHolder(time.Time, regions.Request, regions.ID) bool    
 func (noRegions) Rooms(time.Time, *regions.Request) []contexts.Target           { return nil }
 func (noRegions) IsElsewhere(*regions.Request) bool                             { return false }
 func (noRegions) NoLarger(time.Time, *regions.Request, regions.ID) []regions.ID { return nil }
-
-func (noRegions) Beyond(time.Time, regions.Request, time.Duration) ([]regions.ID, bool) {
-	return nil, false
-}
-
-func (noRegions) Warmer(time.Time, regions.Request, *kvcache.Local) (regions.ID, bool) {
-	return "", false
-}
-
-func (noRegions) Sooner(time.Time, regions.Request, time.Duration) (regions.ID, bool) {
-	return "", false
-}

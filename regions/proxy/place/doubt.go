@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -49,7 +50,7 @@ func (s *Search) Fork(req *regions.Request) Search {
 func (s *Search) Spare(now time.Time, queued bool) Place {
 	s.Begin(now)
 	first := func() bool { return !queued && s.claimWorkingPod(now) }
-	second := func() bool { return s.mayLeave() && s.spillTo(now, s.leavesPeer, s.leaves) }
+	second := func() bool { return s.mayLeave() && s.spillTo(now, s.leavesPeer, s.leaves, soonest.LocalTrouble) }
 	if s.leaves {
 		first, second = second, first
 	}

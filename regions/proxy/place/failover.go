@@ -3,6 +3,7 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
@@ -50,7 +51,7 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
 	// together would otherwise exchange their requests.
 	back := !working || emptying || s.leaves
-	if (waits || s.spills < spillTries) && s.spillTo(now, true, back) {
+	if (waits || s.spills < spillTries) && s.spillTo(now, true, back, soonest.LocalTrouble) {
 		return admit.Done, true
 	}
 	if waits && s.resort(now) {
@@ -93,7 +94,7 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 	if failed.Region != nil && first {
 		return Place{}, s.hasLocalPods() || s.CanSpill(now)
 	}
-	if s.Begin(now); !s.spill(now, true) {
+	if s.Begin(now); !s.spill(now, true, soonest.LocalTrouble) {
 		return Place{}, s.awaitPeer(now)
 	}
 	if failed.Pod != nil {
@@ -122,7 +123,7 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 		return Place{}
 	}
 	s.crossings++
-	if s.Begin(now); !s.spill(now, true) {
+	if s.Begin(now); !s.spill(now, true, soonest.LocalTrouble) {
 		return Place{}
 	}
 	s.Failed(refused, regions.EndFailed, false)

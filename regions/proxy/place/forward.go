@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -28,14 +29,26 @@ func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
 	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
 	if !forwards || hasPods {
-		return s.spill(now, refusal != pool.Full)
+		return s.spill(now, refusal != pool.Full, reasonOf(refusal))
 	}
 	lease, ok := peers.Forward(now, *s.Request)
 	if ok {
 		s.forwarded = now
-		s.leased(now, lease)
+		s.leased(now, lease, soonest.NoLocalPod)
 	}
 	return ok
+}
+
+// reasonOf returns why a request leaves after the pool's refusal.
+func reasonOf(refusal pool.Refusal) soonest.Reason {
+	switch refusal {
+	case pool.Full:
+		return soonest.QueueOverflow
+	case pool.AllTried:
+		return soonest.LocalTrouble
+	default:
+		return soonest.NoLocalPod
+	}
 }
 
 // askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.

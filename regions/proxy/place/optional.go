@@ -18,7 +18,7 @@ type fullPool interface {
 	healthJudge
 	silenceJudge
 	busyJudge
-	waitEstimator
+	loadEstimator
 	contextKeeper
 }
 
@@ -47,16 +47,12 @@ type busyJudge interface {
 	LastBusy(now time.Time, req regions.Request) time.Time
 }
 
-// cacheEstimator is a Pool that estimates what its pods have cached, and have yet to read.
-type cacheEstimator interface {
+// loadEstimator is a Pool that estimates what its pods have cached and have yet to read, and how busy they are.
+type loadEstimator interface {
 	Caches(now time.Time, req regions.Request) kvcache.Local
 	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
-}
-
-// waitEstimator is a Pool that estimates how quickly its slots are freed.
-type waitEstimator interface {
-	cacheEstimator
 	SlotInterval(model regions.ModelName) time.Duration
+	Occupancy(now time.Time, model regions.ModelName) (requests, pods int, service time.Duration)
 }
 
 // contextKeeper is a Pool that knows whether its caches have room for a conversation.
@@ -75,12 +71,11 @@ func (p *Places) judgesHealth() bool {
 	return !isDefault
 }
 
-// The next four have no default. They return nil for a pool that lacks the methods, which turns their rules off.
+// The next three have no default. They return nil for a pool that lacks the methods, which turns their rules off.
 
-func (p *Places) busy() busyJudge         { return optional.Or[busyJudge](p.Pool, nil) }
-func (p *Places) caches() cacheEstimator  { return optional.Or[cacheEstimator](p.Pool, nil) }
-func (p *Places) contexts() contextKeeper { return optional.Or[contextKeeper](p.Pool, nil) }
-func (p *Places) waits() waitEstimator    { return optional.Or[waitEstimator](p.Pool, nil) }
+func (p *Places) busy() busyJudge          { return optional.Or[busyJudge](p.Pool, nil) }
+func (p *Places) contexts() contextKeeper  { return optional.Or[contextKeeper](p.Pool, nil) }
+func (p *Places) estimates() loadEstimator { return optional.Or[loadEstimator](p.Pool, nil) }
 
 // soundPods holds the defaults: every pod works, and serves every API.
 type soundPods struct{}

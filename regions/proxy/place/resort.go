@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -47,6 +48,10 @@ func (s *Search) askNextRegion(now time.Time) bool {
 	}
 	if ok {
 		s.known, s.found, s.lastSpill = true, Place{Region: lease}, now
+		s.reason = soonest.QueueOverflow
+		if s.none {
+			s.reason = soonest.NoLocalPod
+		}
 		*s.asked = append(*s.asked, lease.Region())
 	}
 	return ok

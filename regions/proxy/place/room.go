@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
@@ -42,11 +43,11 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	// Half of the request's wait is left for the local pods.
 	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
 	switch {
-	case awaitsMoved && isDue && s.leaseAmong(now, true, advice.Moved):
+	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
 		return admit.Done
 	case awaitsMoved && line.MayHold:
 		return admit.Hold
-	case isDue && s.leaseAmong(now, false, advice.Roomy...):
+	case isDue && len(advice.Roomy) > 0 && s.leaveIfSooner(now, 0):
 		return admit.Done
 	case advice.Held && line.Overflow && s.resort(now):
 		return admit.Done
@@ -83,17 +84,10 @@ func (s *Search) Conclude(now time.Time) {
 func (s *Search) advice(now time.Time) contexts.Advice {
 	req := s.Request
 	var targets []contexts.Target
-	if s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse {
+	if s.mayChooseRegion() {
 		targets = spilling.Rooms(s.Places.Spill).Rooms(now, req)
 	}
 	return s.Places.contexts().Advise(now, req, targets)
-}
-
-// leaseAmong tries to lease one of the given regions, which must be among the request's targets.
-func (s *Search) leaseAmong(now time.Time, must bool, among ...regions.ID) bool {
-	req := *s.Request
-	req.Only = among
-	return len(among) > 0 && s.leaseRegion(now, req, must)
 }
 
 // avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this

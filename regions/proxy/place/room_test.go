@@ -14,7 +14,7 @@ import (
 )
 
 // roomyElsewhere is a Spiller whose region eu has empty caches.
-type roomyElsewhere struct{ elsewhere }
+type roomyElsewhere struct{ *comparedPeer }
 
 func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []contexts.Target {
 	return []contexts.Target{{Region: "eu", CacheTokens: 1e6}}
@@ -23,7 +23,8 @@ func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []contexts.Target {
 func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 	pods := podsOf(8, "a")
 	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
-	peers := &roomyElsewhere{elsewhere{room: []regions.ID{"eu", "eu"}}}
+	peers := &roomyElsewhere{idleEU("eu", "eu")}
+	peers.target.Helps = false
 	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
 	for i, turn := range []struct {
 		conversation string

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
@@ -51,6 +52,8 @@ type Search struct {
 	Rest time.Duration
 	// BusyWait, if not zero, is how long the request may wait in all while its pods are working.
 	BusyWait time.Duration
+	// BodyBytes is the size of the request's body, which another region would have to be sent, or 0 if it is unknown.
+	BodyBytes int
 
 	spills    int           // spillover attempts so far
 	lastSpill time.Time     // time of the latest one
@@ -60,10 +63,11 @@ type Search struct {
 	// pointer keeps Search comparable.
 	shunned *[]regions.PodID
 
-	announced      time.Time // when the request first looked for room in a cache
-	heldSince      time.Time // when the request first passed up a free slot for its cache
-	comparedCaches bool      // followCache has run
-	leavesPeer     bool      // the destination that was shunned last is another region
+	announced       time.Time // when the request first looked for room in a cache
+	heldSince       time.Time // when the request first passed up a free slot for its cache
+	comparedRegions bool      // leaveOnArrival has run
+	counted         bool      // countOnce has run
+	leavesPeer      bool      // the destination that was shunned last is another region
 
 	deadline time.Time     // for all waiting; see Queued
 	limit    time.Duration // from which deadline was set
@@ -75,7 +79,8 @@ type Search struct {
 	// State of the current attempt.
 	begun   time.Time
 	found   Place
-	refusal pool.Refusal // why no destination was found
+	reason  soonest.Reason // why found is another region
+	refusal pool.Refusal   // why no destination was found
 	// tried means that Try has run. none means that the latest Try found no pod at all, as opposed to
 	// only busy ones.
 	tried, none bool
@@ -85,6 +90,7 @@ type Search struct {
 func (s *Search) Begin(now time.Time) {
 	s.returned(now)
 	s.begun, s.found, s.refusal, s.tried, s.none = now, Place{}, pool.Claimed, false, false
+	s.reason = ""
 }
 
 // takesAnyPod reports whether the request rules out none of its model's pods.
@@ -164,28 +170,30 @@ func (s *Search) maySpillNow(now time.Time) bool {
 
 // spill tries to lease a peer region. Unless must is set, it skips regions that are spilling over
 // to this one. must means that no local pod can serve the request, as opposed to all being busy.
-func (s *Search) spill(now time.Time, must bool) bool { return s.spillTo(now, must, must) }
+func (s *Search) spill(now time.Time, must bool, reason soonest.Reason) bool {
+	return s.spillTo(now, must, must, reason)
+}
 
 // spillTo is like spill. It skips regions that are spilling over to this one unless back is set.
-func (s *Search) spillTo(now time.Time, must, back bool) bool {
+func (s *Search) spillTo(now time.Time, must, back bool, reason soonest.Reason) bool {
 	req := *s.Request
 	if !back {
 		req.Not = s.avoided(now)
 	}
-	return s.leaseRegion(now, req, must)
+	return s.leaseRegion(now, req, must, reason)
 }
 
 // leaseRegion tries to lease one of the regions that req allows.
-func (s *Search) leaseRegion(now time.Time, req regions.Request, must bool) bool {
+func (s *Search) leaseRegion(now time.Time, req regions.Request, must bool, reason soonest.Reason) bool {
 	lease, ok := s.Places.Spill.Spill(now, req, must)
 	if ok {
-		s.leased(now, lease)
+		s.leased(now, lease, reason)
 	}
 	return ok
 }
 
-func (s *Search) leased(now time.Time, lease SpillLease) {
-	s.known, s.found = true, Place{Region: lease}
+func (s *Search) leased(now time.Time, lease SpillLease, reason soonest.Reason) {
+	s.known, s.found, s.reason = true, Place{Region: lease}, reason
 	s.spills, s.lastSpill = s.spills+1, now
 }
 
@@ -206,6 +214,9 @@ func (s *Search) Found() (Place, pool.Refusal) {
 	}
 	return s.found, s.refusal
 }
+
+// Reason returns a word for why the destination is another region, such as "shorter-wait". It is empty for a local pod.
+func (s *Search) Reason() string { return string(s.reason) }
 
 // Podless reports whether the last Try found no pod at all, rather than busy ones. Before any
 // Try, it checks the pool.
@@ -247,7 +258,7 @@ func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
 // Renew resets the search, for the next request on a stream.
 func (s *Search) Renew() {
 	s.Probed()
-	s.comparedCaches = false
+	s.comparedRegions = false
 	s.announced = time.Time{}
 	s.heldSince = time.Time{}
 	s.leaves, s.shunned = false, nil
@@ -259,5 +270,5 @@ func (s *Search) Renew() {
 func (s *Search) Probed() {
 	s.spills, s.again, s.deadline = 0, "", time.Time{}
 	s.failover = failover{leaves: s.leaves}
-	s.comparedCaches = s.found.Pod != nil // a local pod has just read the prompt
+	s.comparedRegions = s.found.Pod != nil // a local pod has just read the prompt
 }

@@ -45,7 +45,7 @@ func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided
 	if verdict, decided = s.divert(now); decided {
 		return verdict, true
 	}
-	if s.followCache(now) {
+	if s.leaveOnArrival(now) {
 		return admit.Done, true
 	}
 	return admit.Pass, false
@@ -82,13 +82,14 @@ func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
 // leaveAfterRefusal tries to claim another region or the last resort for a request that got no local pod.
 // It reports whether it has claimed either.
 func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, line admit.Line) bool {
-	if canQueueHere := refusal == pool.Full && !line.Overflow; canQueueHere {
-		return s.spillIfSooner(now, line)
-	}
-	if s.resort(now) {
+	mustLeave := refusal != pool.Full || line.Overflow
+	if mustLeave && s.resort(now) {
 		return true
 	}
-	if !s.maySpillNow(now) {
+	if refusal == pool.Full && s.leaveQueueIfSooner(now, line) {
+		return true
+	}
+	if !mustLeave || !s.maySpillNow(now) {
 		return false
 	}
 	return s.spillOrForward(now, refusal)

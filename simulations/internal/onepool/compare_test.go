@@ -14,6 +14,7 @@ import (
 var (
 	seeds     = flag.Uint64("seeds", 0, "compare the fleet with one pool on this number of seeds")
 	firstSeed = flag.Uint64("first", 1, "the first seed")
+	onlyLoad  = flag.String("load", "", "compare only this load")
 )
 
 // A tally sums the requests that arrived after the warm-up.
@@ -45,21 +46,33 @@ func (s *tally) record(request simulations.Request, now time.Duration) {
 
 func (s *tally) meanSeconds() float64 { return s.duration.Seconds() / float64(s.served) }
 
-func measure(t *testing.T, drill simulations.Drill) tally {
+// watch runs a drill, and calls ended for each request that arrived after the warm-up. entered is the index of the region whose
+// gateway the client reached first.
+func watch(t *testing.T, drill simulations.Drill, ended func(request simulations.Request, entered int, now time.Duration)) {
 	t.Helper()
-	var sum tally
 	var world *engine.World
+	entries := map[uint64]int{}
 	observer := engine.Observer{
 		Begin: func(w *engine.World) { world = w },
-		Ended: func(_ uint64, request simulations.Request) {
+		Reached: func(id uint64, _ *simulations.Load, region *simulations.Region) {
+			if _, hasEntered := entries[id]; !hasEntered {
+				entries[id] = slices.IndexFunc(drill.World.Regions, func(r simulations.Region) bool { return r.Name == region.Name })
+			}
+		},
+		Ended: func(id uint64, request simulations.Request) {
 			if request.Arrived >= drill.Warm {
-				sum.record(request, world.Now())
+				ended(request, entries[id], world.Now())
 			}
 		},
 	}
 	if _, err := engine.Watch(t.Context(), &drill, &engine.Rhumb{}, observer); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func measure(t *testing.T, drill simulations.Drill) (sum tally) {
+	t.Helper()
+	watch(t, drill, func(request simulations.Request, _ int, now time.Duration) { sum.record(request, now) })
 	return sum
 }
 
@@ -87,8 +100,12 @@ func TestFleetAgainstOnePool(t *testing.T) {
 	fmt.Fprintln(t.Output(), "| Load, clients | Fleet, s | One pool, s | Ratio | By seed | Away | Errors: fleet, pool |")
 	fmt.Fprintln(t.Output(), "|---|---|---|---|---|---|---|")
 	for _, load := range loads {
+		if *onlyLoad != "" && *onlyLoad != load {
+			continue
+		}
 		drill := readDrill(t, load)
 		printRow(t, load+", many clients", drill)
 		printRow(t, load+", one server", withOneServer(drill))
+		printRow(t, load+", even demand", withEvenDemand(drill))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-var loads = []string{"agents", "documents"}
+var loads = []string{"agents", "documents", "chats"}
 
 func readDrill(t *testing.T, load string) simulations.Drill {
 	t.Helper()
@@ -28,6 +28,15 @@ func readDrill(t *testing.T, load string) simulations.Drill {
 // withOneServer turns the clients of each place into the connections of one server, which share one DNS answer.
 func withOneServer(drill simulations.Drill) simulations.Drill {
 	drill.Clients.Resolvers = []simulations.Resolver{{Share: 1000, Clients: drill.Clients.Prefixes}}
+	return drill
+}
+
+// withEvenDemand gives each region a third of the clients.
+func withEvenDemand(drill simulations.Drill) simulations.Drill {
+	drill.Clients.Places = slices.Clone(drill.Clients.Places)
+	for i := range drill.Clients.Places {
+		drill.Clients.Places[i].Weight = 1
+	}
 	return drill
 }
 

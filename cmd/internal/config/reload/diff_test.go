@@ -24,7 +24,7 @@ var live = []string{
 	"agent.limits.low_share", "agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
 	"agent.auth.issuers", "agent.auth.issuer_cache", "agent.auth.share_responses", "agent.routes", "agent.providers", "cors_origins",
-	"director.redirect.tickets", "agent.endpoints", "agent.cache_overflow", "agent.models", "agent.expected_models", "agent.backends", "agent.discovery", "agent.extra_paths",
+	"director.redirect.tickets", "agent.endpoints", "agent.cache_overflow", "agent.spillover", "agent.models", "agent.expected_models", "agent.backends", "agent.discovery", "agent.extra_paths",
 	"agent.allow_controls", "agent.upstream.header", "agent.upstream.tls.server_name",
 	"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/spill"
 )
 
-// plannedPeers adapts the real Spiller.
+// plannedPeers embeds the real Spiller, as another program would.
 type plannedPeers struct{ *spill.Spiller }
 
 func (p plannedPeers) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {

@@ -1,0 +1,134 @@
+package director
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/override"
+)
+
+func portable(slots int, inFlight, queued uint32) regions.ModelStatus {
+	m := model("llama", slots, inFlight, queued)
+	m.Portable, m.Residence = true, 8_000_000
+	return m
+}
+
+// skewedWorld has all clients beside region a, which has half as many requests again as slots. Region b serves some for it.
+func skewedWorld() *world {
+	w := newWorld().region("a", 0, portable(100, 100, 20)).region("b", 4, portable(100, 30, 0)).region("c", 9, portable(100, 0, 0))
+	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+	return w
+}
+
+func llamaIn(w *world, id regions.ID) *regions.ModelStatus { return w.status(id).Model("llama") }
+
+func helpers(w *world, t *Table, source regions.ID) (ids string) {
+	for _, to := range SpillRows(t, w.in.Latency, source)[0].Targets {
+		if to.Helps {
+			ids += string(to.Region)
+		}
+	}
+	return ids
+}
+
+func TestOneControllerMovesARegionsLoad(t *testing.T) {
+	slowTokens := func(w *world) {
+		llamaIn(w, "a").Curve, llamaIn(w, "b").Curve = taking(4000, 2000).Curve, taking(4000, 200).Curve
+	}
+	failover := tree(t, policy.Failover, policy.Choice{Region: "a"}, policy.Choice{Region: "b"})
+	for name, c := range map[string]struct {
+		change  func(*world)
+		helpers string // of region a. DNS moves its clients exactly if it has none
+	}{
+		"gateways do":                   {func(*world) {}, "bc"},
+		"a has other requests":          {func(w *world) { llamaIn(w, "a").Portable = false }, ""},
+		"c runs an earlier release":     {func(w *world) { llamaIn(w, "c").Portable = false }, "b"},
+		"b does too":                    {func(w *world) { llamaIn(w, "b").Portable, llamaIn(w, "c").Portable = false, false }, ""},
+		"c is recovering":               {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
+		"a is recovering":               {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
+		"a has cache misses":            {slowTokens, "bc"},
+		"a is slow":                     {func(w *world) { slowTokens(w); llamaIn(w, "a").Residence *= 3 }, ""},
+		"c has a weight":                {func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "c", Weight: 500}) }, ""},
+		"clients are pinned to a":       {func(w *world) { w.orders(clientPin("a")) }, ""},
+		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},
+		"a host has a policy":           {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "llama", Policy: failover}} }, ""},
+		"a host of another model has":   {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "other", Policy: failover}} }, "bc"},
+		"a host is limited to a region": {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: regions.Apex, Only: []regions.ID{"c"}}} }, ""},
+	} {
+		w := skewedWorld()
+		c.change(w)
+		table := w.plan(epoch.Add(wellHeard))
+		if got := helpers(w, table, "a"); got != c.helpers {
+			t.Errorf("%s: the helpers are %q, want %q", name, got, c.helpers)
+		}
+		for _, service := range []regions.ModelName{"llama", regions.Apex} {
+			if keeps := share(table, service, 0, "a") == rowEntries; keeps != (c.helpers != "") {
+				t.Errorf("%s: for %q, a has %d of 256 shares", name, service, share(table, service, 0, "a"))
+			}
+		}
+	}
+}
+
+func clientPin(to regions.ID) override.Override {
+	return override.Override{Do: override.Pin, Region: to, Clients: netip.MustParsePrefix("192.0.2.0/24")}
+}
+
+func TestPinnedModelDoesNotLeaveToBeFaster(t *testing.T) {
+	w := skewedWorld().orders(override.Override{Do: override.Pin, Region: "b", Model: "llama"})
+	table := w.plan(epoch.Add(wellHeard))
+	if got, leave := helpers(w, table, "b"), SpillRows(table, w.in.Latency, "a")[0].Leave; got != "" || leave != regions.Whole {
+		t.Errorf("b has the helpers %q, and a closes %d thousandths of its connections", got, leave)
+	}
+}
+
+func TestPooledRegionsKeepTheirConnections(t *testing.T) {
+	w := skewedWorld()
+	table := w.plan(epoch.Add(wellHeard))
+	for _, id := range idsOf("abc") {
+		if leave := SpillRows(table, w.in.Latency, id)[0].Leave; leave != 0 {
+			t.Errorf("%s closes %d thousandths of its connections", id, leave)
+		}
+	}
+}
+
+func TestUnknownClientsOfPooledRegionsIgnoreTheLoad(t *testing.T) {
+	unknown := regions.Client{Unit: client(0, 1).Unit, Cell: regions.UnknownCell}
+	for _, service := range []regions.ModelName{"llama", regions.Apex} {
+		for _, load := range []int{0, 40, 400} {
+			w := newWorld().region("a", 0, portable(32+load/2, uint32(load), 0)).region("b", 9, portable(32, 0, 0))
+			llamaIn(w, "a").SlotsSource, llamaIn(w, "b").Pods.Ready = regions.SlotsLearned, 3
+			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {regions.UnknownCell: 1_000_000}}
+			if e, _ := Explain(w.plan(epoch.Add(wellHeard)), service, unknown); e.Shares["a"] != rowEntries/4 {
+				t.Errorf("%q with a load of %d: got %v, want a quarter for a", service, load, e.Shares)
+			}
+		}
+	}
+}
+
+func TestDNSMovesWhatAPooledRegionsTargetsCannotServe(t *testing.T) {
+	for load, wantKept := range map[uint32]bool{45: true, 70: false} {
+		w := newWorld().region("a", 0, portable(10, 10, load-10))
+		for x := range int32(9) {
+			w.region(regions.ID(fmt.Sprint("b", x)), 1+x, portable(10, 0, 0))
+		}
+		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+		if got := share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a"); (got == rowEntries) != wantKept || got < 170 {
+			t.Errorf("with a load of %d on five regions of 10 slots, a keeps %d of 256 shares", load, got)
+		}
+	}
+}
+
+func TestRowsDescribeTargetsOnlyUnderLoad(t *testing.T) {
+	w := skewedWorld()
+	near := SpillRows(w.plan(epoch.Add(wellHeard)), w.in.Latency, "a")[0].Targets[0]
+	if near.Status == nil || near.Status.InFlight != 30 || near.RTT != 41_000 {
+		t.Errorf("got %+v", near)
+	}
+	idle := newWorld().region("a", 0, portable(100, 0, 0)).region("b", 4, portable(100, 0, 0))
+	if to := SpillRows(idle.plan(epoch.Add(wellHeard)), idle.in.Latency, "a")[0].Targets[0]; to.Status != nil || to.RTT != 0 || to.Helps {
+		t.Errorf("an idle fleet's row has %+v", to)
+	}
+}

@@ -1,0 +1,118 @@
+package soonest
+
+import (
+	"testing"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// scene has a question on a document at a home region with 12 requests on each of four pods, and one target with two on each.
+type scene struct {
+	req          Request
+	home, target Region
+}
+
+func newScene() scene {
+	return scene{
+		req:    Request{PromptBytes: 80_000, BodyBytes: 80_000, BytesPerSecond: 64_000},
+		home:   Region{Pods: 4, Requests: 48, Service: 10 * time.Second},
+		target: Region{ID: "us", RTT: 70 * ms, Pods: 4, Requests: 8, Service: 7 * time.Second, HasSlot: true, MayQueue: true, Helps: true},
+	}
+}
+
+func (s *scene) setRequests(home, target float64) { s.home.Requests, s.target.Requests = home, target }
+
+// setConversation makes the request a long conversation, whose history the given region has. That may be nil.
+func (s *scene) setConversation(holder *Region) {
+	s.req.PromptBytes, s.req.BodyBytes, s.req.Tokens = 300_000, 300_000, 75_000
+	if holder != nil {
+		holder.Cached, holder.Continues = 290_000, true
+	}
+}
+
+func (s *scene) setFills(home, target float64) {
+	const size = 1_280_000
+	s.home.Room, s.target.Room = Room{Size: size, Used: home * size}, Room{Size: size, Used: target * size}
+}
+
+// setQueues fills both regions, and gives their waits in service times.
+func (s *scene) setQueues(home, target float64) {
+	s.setRequests(48, 48)
+	s.target.HasSlot = false
+	s.home.Wait, s.target.Wait = time.Duration(home*float64(s.home.Service)), time.Duration(target*float64(s.home.Service))
+}
+
+func TestChoose(t *testing.T) {
+	const stays Reason = ""
+	for name, c := range map[string]struct {
+		change func(*scene)
+		want   Reason
+	}{
+		"a much smaller batch":           {func(*scene) {}, FasterBatch},
+		"a difference within chance":     {func(s *scene) { s.setRequests(32, 18) }, stays},
+		"the same after earlier moves":   {func(s *scene) { s.setRequests(32, 18); s.target.Sent = 12 }, FasterBatch},
+		"earlier moves have evened out":  {func(s *scene) { s.setRequests(28, 28); s.target.Sent = 22 }, stays},
+		"as many requests for each pod":  {func(s *scene) { s.home.Pods = 24 }, stays},
+		"a light load of short prompts":  {func(s *scene) { s.setRequests(12, 0); s.req.PromptBytes = 2000 }, stays},
+		"a target that does not help":    {func(s *scene) { s.target.Helps = false }, stays},
+		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
+		"a target with slow pods":        {func(s *scene) { s.target.Service = 20 * time.Second }, stays},
+		"a fast model":                   {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
+		"a large body":                   {func(s *scene) { s.req.BodyBytes = 60 << 20 }, stays},
+		"an unknown service time":        {func(s *scene) { s.home.Service = 0 }, stays},
+		"no slot there, and one at home": {func(s *scene) { s.target.HasSlot = false }, stays},
+
+		"a document is copied for a large gain": {func(s *scene) { s.home.Cached = 72_000 }, FasterBatch},
+		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(34, 14) }, stays},
+		"a document returns when the rush ends": {func(s *scene) { s.target.Cached = 72_000; s.setRequests(8, 8) }, stays},
+
+		"a conversation keeps its cache":         {func(s *scene) { s.setConversation(&s.home) }, stays},
+		"also in a region that has grown busy":   {func(s *scene) { s.setConversation(&s.target); s.setRequests(8, 12) }, CachedThere},
+		"also if that region no longer helps":    {func(s *scene) { s.setConversation(&s.target); s.target.Helps = false }, CachedThere},
+		"a new conversation goes to free caches": {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.8, 0.2) }, CacheRoom},
+		"not while the local ones are ample":     {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.45, 0.1) }, stays},
+		"nor for a difference within chance":     {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.8, 0.6) }, stays},
+		"overflowing caches need no helper": {func(s *scene) {
+			s.setConversation(&s.home)
+			s.setFills(0.97, 0.85)
+			s.target.Helps, s.target.Relieves = false, true
+		}, CacheRoom},
+		"evictions move a conversation":   {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000 }, CacheRoom},
+		"not to a region that is as busy": {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000; s.setRequests(20, 16) }, stays},
+
+		"a wait beyond the round trip":       {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms }, ShorterWait},
+		"a wait below it":                    {func(s *scene) { s.target.Helps = false; s.home.Wait = 50 * ms }, stays},
+		"one turn of a short chat may visit": {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms; s.home.Continues = true }, ShorterWait},
+		"a much shorter queue":               {func(s *scene) { s.setQueues(2, 0.5) }, ShorterWait},
+		"a similar queue":                    {func(s *scene) { s.setQueues(1.2, 1) }, stays},
+		"a flood stays in its own queue":     {func(s *scene) { s.setQueues(5, 0) }, stays},
+		"a flood takes a free slot":          {func(s *scene) { s.setQueues(5, 0); s.target.HasSlot = true }, ShorterWait},
+		"a queue that may not be joined":     {func(s *scene) { s.setQueues(2, 0.5); s.target.MayQueue = false }, stays},
+		"a queue that does not help":         {func(s *scene) { s.setQueues(2, 0.5); s.target.Helps = false }, stays},
+	} {
+		s := newScene()
+		c.change(&s)
+		if got := Choose(&s.req, &s.home, []Region{s.target}); got.Reason != c.want || (got.Region == nil) != (c.want == stays) {
+			t.Errorf("%s: got %+v, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRequestsFillTheTargetsEvenly(t *testing.T) {
+	s := newScene()
+	far := s.target
+	far.ID, far.RTT = "tokyo", 200*ms
+	targets := []Region{s.target, far}
+	for range 42 {
+		if to := Choose(&s.req, &s.home, targets).Region; to != nil {
+			to.Requests++
+			to.Sent++
+		} else {
+			s.home.Requests++
+		}
+	}
+	if us, tokyo := targets[0].Requests, targets[1].Requests; s.home.Requests != 48 || us < tokyo || us > tokyo+4 {
+		t.Errorf("home has %v requests, us %v and tokyo %v", s.home.Requests, us, tokyo)
+	}
+}

@@ -1,0 +1,201 @@
+package soonest
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// Turns is how many turns of a conversation, including the current one, count in the choice of region.
+// Coding agents take dozens and chats a few. A conversation that has continued once is likely to again.
+const Turns = 8
+
+const (
+	// uploadBytesPerSecond is the assumed speed of one upload between regions: 100 Mbit/s.
+	uploadBytesPerSecond = 12_500_000
+
+	// Each request on a pod slows the others by crowding of their time alone, plus as much as that time for halvingBytes of its prompt.
+	crowding     = 0.02
+	halvingBytes = 1_000_000
+
+	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
+	worthwhile = 0.03
+
+	// A target's reported service time is taken at face value beyond ignoredRatio. Regions with equal pods differ by that much.
+	ignoredRatio = 1.3
+
+	// Differences of demand up to these many standard deviations are chance, and move nothing. Conversations last much longer than
+	// requests, so a smaller difference between them is worth evening out.
+	requestSigmas = 2.5
+	contextSigmas = 1
+
+	// A conversation changes its region for a faster batch only if one turn gains rereadWeight times the time to read it again.
+	rereadWeight = 2
+
+	// Evictions begin at ampleFill of the caches, because conversations grow and do not divide evenly among pods. In full caches
+	// they cost one reading of the prompt in each turn. In caches that overflow, they cost overflowReadings.
+	ampleFill        = 0.5
+	overflowReadings = 4
+
+	// assumedBytesPerSecond values the room in the caches while the pods' rate of reading is unknown.
+	assumedBytesPerSecond = 50_000
+
+	// minBacklog is the shortest wait behind other prompts that counts. Long prompts saturate an engine while most of its slots are free.
+	minBacklog = 500 * time.Millisecond
+
+	// A request changes queues only if that shortens its wait by queueMargin of the other wait, plus queueMargin of a service time.
+	queueMargin = 0.15
+
+	// Two regions even out their queues only while the result is a wait of at most sharedRounds service times. A larger backlog
+	// is a flood, which stays in its own region and gets only the slots that the other region's clients leave free.
+	sharedRounds = 2
+)
+
+// comparison holds what the targets for one request have in common.
+type comparison struct {
+	req   *Request
+	home  *Region
+	turns float64
+	sent  float64 // to all targets
+}
+
+func newComparison(req *Request, home *Region, targets []Region) comparison {
+	c := comparison{req: req, home: home, turns: 1}
+	if home.Continues || req.Tokens > 0 || slices.ContainsFunc(targets, func(r Region) bool { return r.Continues }) {
+		c.turns = Turns
+	}
+	for i := range targets {
+		c.sent += targets[i].Sent
+	}
+	return c
+}
+
+// accepts reports whether a target has a free slot or a place in its queue for the request.
+func (c *comparison) accepts(target *Region) bool {
+	home := c.home
+	switch {
+	case target.Barred:
+		return false
+	case target.HasSlot:
+		return true
+	case !target.Helps, !target.MayQueue, home.Wait == 0:
+		return false
+	}
+	evenWait := (home.Wait.Seconds()*home.Pods + target.Wait.Seconds()*target.Pods) / (home.Pods + target.Pods)
+	return evenWait <= sharedRounds*home.Service.Seconds()
+}
+
+func (c *comparison) gainsIn(target *Region) gains {
+	g := gains{
+		travel: -target.RTT.Seconds() - float64(c.req.BodyBytes)/uploadBytesPerSecond,
+		wait:   c.waitGain(target),
+		batch:  c.batchGain(target),
+		room:   c.roomGain(target),
+	}
+	if c.req.BytesPerSecond == 0 {
+		return g
+	}
+	g.reading = float64(target.Cached-c.home.Cached) / c.req.BytesPerSecond
+	if target.Relieves {
+		g.reading = max(0, g.reading) // the home region's caches will not keep the prompt
+	}
+	g.room += c.evictionGain(target)
+	switch isConversation := c.turns > 1; {
+	case isConversation && g.batch*g.reading < 0:
+		g.batch = math.Copysign(max(0, math.Abs(g.batch)-rereadWeight*math.Abs(g.reading)), g.batch)
+	case !isConversation && g.batch <= 0:
+		g.reading = min(0, g.reading) // a document is read once here, and then serves all later questions
+	}
+	return g
+}
+
+func (c *comparison) waitGain(target *Region) float64 {
+	home := c.home
+	there := target.Wait.Seconds()
+	if !target.HasSlot {
+		there += queueMargin * (there + home.Service.Seconds())
+	}
+	gain := home.Wait.Seconds() - there
+	if home.Backlog >= minBacklog {
+		gain += max(0, home.Backlog-target.Backlog).Seconds()
+	}
+	return gain
+}
+
+// batchGain returns how much sooner the target's pods generate the response, because they run fewer requests.
+func (c *comparison) batchGain(target *Region) float64 {
+	home := c.home
+	if !target.Helps || home.Pods == 0 {
+		return 0
+	}
+	here := home.Requests / home.Pods
+	fewer := here - target.Requests/target.Pods
+	if fewer > 0 {
+		fewer = min(fewer, c.excessDemand(target))
+	}
+	service := home.Service.Seconds()
+	slowing := crowding + float64(c.req.PromptBytes)/halvingBytes
+	gain := min(service*slowing*fewer/(1+slowing*here), service-target.Service.Seconds()/ignoredRatio)
+	if gain <= 0 {
+		return gain
+	}
+	return max(0, gain-worthwhile*service)
+}
+
+// excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.
+func (c *comparison) excessDemand(target *Region) float64 {
+	ownHere := share{c.home.Requests + c.sent, c.home.Pods}
+	ownThere := share{max(0, target.Requests-target.Sent), target.Pods}
+	return beyondChance(ownHere, ownThere, requestSigmas)
+}
+
+// evictionGain is like roomGain, but goes by the evictions that recent turns have met. It needs no cache sizes. The home region
+// knows a target's evictions only from the few turns that it has sent, so a target that is as busy is assumed to evict as much.
+func (c *comparison) evictionGain(target *Region) float64 {
+	home := c.home
+	gain := (c.turns - 1) * (home.Evicted - target.Evicted) / c.req.BytesPerSecond
+	if !target.Helps || home.Pods == 0 {
+		return gain
+	}
+	if isAsBusy := target.Requests/target.Pods >= home.Requests/home.Pods || c.excessDemand(target) == 0; isAsBusy {
+		return 0
+	}
+	return max(0, gain)
+}
+
+// roomGain returns the time for which the conversation's later turns would read evicted text at home, but not in the target.
+func (c *comparison) roomGain(target *Region) float64 {
+	here, there, tokens := c.home.Room, target.Room, c.req.Tokens
+	if tokens == 0 || here.Size == 0 || there.Size == 0 {
+		return 0
+	}
+	fillHere, fillThere := here.Used/here.Size, there.Used/there.Size
+	var readings float64
+	switch {
+	case target.Relieves:
+		readings = overflowReadings - readingsPerTurn(fillThere)
+	case target.Helps:
+		ownHere := share{(here.Used + here.Away) / tokens, here.Size / tokens}
+		allThere := share{there.Used / tokens, there.Size / tokens}
+		fillThere = max(fillThere, fillHere-beyondChance(ownHere, allThere, contextSigmas))
+		readings = readingsPerTurn(fillHere) - readingsPerTurn(fillThere)
+	}
+	return (c.turns - 1) * readings * float64(c.req.PromptBytes) / cmp.Or(c.req.BytesPerSecond, assumedBytesPerSecond)
+}
+
+// readingsPerTurn returns the cost of evictions for each turn, in readings of its prompt, if conversations fill that share of the caches.
+func readingsPerTurn(fill float64) float64 {
+	tightness := max(0, fill-ampleFill) / (1 - ampleFill)
+	return min(tightness*tightness, overflowReadings)
+}
+
+// share is a count of things that arrive at random, and the capacity that they are divided over.
+type share struct{ count, capacity float64 }
+
+// beyondChance returns by how much a exceeds b for each unit of capacity, less sigmas standard deviations. It is never negative.
+// The counts must be those without the home region's moves, or the first moves would hide the need for more.
+func beyondChance(a, b share, sigmas float64) float64 {
+	deviation := math.Sqrt(a.count/(a.capacity*a.capacity) + b.count/(b.capacity*b.capacity))
+	return max(0, a.count/a.capacity-b.count/b.capacity-sigmas*deviation)
+}

@@ -1,0 +1,166 @@
+package place
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+)
+
+// This file gathers the facts from which package soonest chooses a region for a request that the local pods could serve.
+
+// usualTargets is how many targets a row has for most requests.
+const usualTargets = 4
+
+// mayChooseRegion reports whether the request may leave although the local pods could serve it. Only a request that can
+// still be served here if the other region fails takes that risk.
+func (s *Search) mayChooseRegion() bool {
+	req := s.Request
+	return s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse
+}
+
+// leaveOnArrival compares the regions once, before the request has tried a local pod. It reports whether it has leased another.
+func (s *Search) leaveOnArrival(now time.Time) bool {
+	if s.comparedRegions {
+		return false
+	}
+	s.comparedRegions = true
+	if s.spills > 0 || !s.leaveIfSooner(now, 0) {
+		return false
+	}
+	s.spills-- // the request keeps both of its attempts to overflow
+	return true
+}
+
+// leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
+func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
+	pods := s.Places.estimates()
+	if pods == nil || !s.maySpillNow(now) {
+		return false
+	}
+	// A request that leaves shortens the wait of all others, so the whole queue counts. The wait so far corrects an
+	// estimate that is missing or too low.
+	queued := max(line.Waiting, line.Ahead+1)
+	return s.leaveIfSooner(now, max(time.Duration(queued)*pods.SlotInterval(s.Request.Model), now.Sub(s.begun)))
+}
+
+// leaveIfSooner tries to lease the region in which the request would finish soonest, given its wait for a local slot.
+// It returns false if that is this region.
+//
+// Inlined, its variables would add to the deepest stack of a request.
+//
+//go:noinline
+func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
+	peers, pods := spilling.Comparer(s.Places.Spill), s.Places.estimates()
+	if peers == nil || pods == nil {
+		return false
+	}
+	var targets []soonest.Region
+	var areCurrent bool
+	if s.mayChooseRegion() {
+		targets, areCurrent = peers.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
+	}
+	s.countOnce(now, peers, targets)
+	if len(targets) == 0 {
+		return false
+	}
+	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes}
+	var home soonest.Region
+	s.describeCaches(now, pods, &req, &home)
+	if areCurrent { // trying a region that is lost would cost more than a wait
+		s.describeLoad(now, pods, &home, targets)
+		home.Wait = wait
+	}
+	s.describeRoom(now, &req, &home, targets)
+	s.barSenders(now, targets)
+	choice := soonest.Choose(&req, &home, targets)
+	return choice.Region != nil && s.leaseChoice(now, peers, choice)
+}
+
+// countOnce records whether a request of the region's own clients is portable. Requests of low priority move no clients, so
+// they do not count.
+func (s *Search) countOnce(now time.Time, peers remotequeue.Comparer, targets []soonest.Region) {
+	req := s.Request
+	if s.counted || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
+		return
+	}
+	s.counted = true
+	peers.CountRequest(now, req.Model, s.BodyBytes <= soonest.MaxPortableBytes, targets)
+}
+
+func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.Request, home *soonest.Region) {
+	if len(s.Request.Prefix) == 0 {
+		return
+	}
+	local := pods.Caches(now, *s.Request)
+	req.BytesPerSecond = local.BytesPerSecond
+	home.Cached = local.Cached
+	home.Continues = local.Longest.Continues
+	home.Evicted = local.Evicted
+}
+
+func (s *Search) describeLoad(now time.Time, pods loadEstimator, home *soonest.Region, targets []soonest.Region) {
+	req := s.Request
+	if req.Streams && !home.Continues {
+		home.Backlog = pods.Backlog(now, req.Model, 0)
+	}
+	if slices.ContainsFunc(targets, func(target soonest.Region) bool { return target.Helps }) {
+		requests, count, service := pods.Occupancy(now, req.Model)
+		home.Requests = float64(requests)
+		home.Pods = float64(count)
+		home.Service = service
+	}
+}
+
+// describeRoom adds what the ledger of conversations knows about a long prompt.
+func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
+	if s.Request.Announced == 0 {
+		return
+	}
+	advice := s.advice(now)
+	req.Tokens, home.Room = contexts.RoomAtHome(&advice)
+	for i := range targets {
+		target := &targets[i]
+		target.Room = contexts.RoomIn(&advice, target.ID)
+		target.Relieves = slices.Contains(advice.Roomy, target.ID)
+		target.Barred = slices.Contains(advice.Avoided, target.ID)
+	}
+	if advice.Held {
+		home.Backlog = contexts.LongestHold
+	}
+}
+
+// barSenders rules out the regions that have just overflowed to this one, unless their reported load decides.
+func (s *Search) barSenders(now time.Time, targets []soonest.Region) {
+	senders := s.Places.Guests.From(now, s.Request.Model)
+	for i := range targets {
+		target := &targets[i]
+		if !target.Helps && !target.Relieves && slices.Contains(senders, target.ID) {
+			target.Barred = true
+		}
+	}
+}
+
+func (s *Search) leaseChoice(now time.Time, peers remotequeue.Comparer, choice soonest.Choice) bool {
+	if choice.Region.HasSlot {
+		return s.leaseAt(now, choice.Region.ID, false, choice.Reason)
+	}
+	lease, ok := peers.Join(now, *s.Request, choice.Region.ID)
+	if ok {
+		s.forwarded = now
+		s.leased(now, lease, choice.Reason)
+	}
+	return ok
+}
+
+// leaseAt tries to lease a slot in one of the request's targets.
+func (s *Search) leaseAt(now time.Time, region regions.ID, must bool, reason soonest.Reason) bool {
+	req := *s.Request
+	req.Only = []regions.ID{region}
+	return s.leaseRegion(now, req, must, reason)
+}

@@ -1,0 +1,116 @@
+package spill
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// helper is a target that helps, and has ten requests on two pods.
+func helper(id regions.ID) regions.SpillTarget {
+	t := room(id, 8)
+	t.Helps, t.RTT = true, 70_000
+	t.Status = &regions.ModelStatus{Name: "llama", Pods: regions.PodCounts{Ready: 2}, Slots: regions.Slots(16), InFlight: 10, Residence: 8_000_000}
+	return t
+}
+
+// describeEU returns the only target, after a row that arrives at now.
+func describeEU(s *Spiller, now time.Time, req regions.Request) soonest.Region {
+	s.Heard(now, rowFrom("us", "llama", helper("eu")))
+	targets, _ := forwarder{s}.Targets(now, &req, nil)
+	if len(targets) == 0 {
+		return soonest.Region{}
+	}
+	return targets[0]
+}
+
+func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
+	s, req := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}
+	s.agents = 2
+	describeEU(s, epoch, req)
+	for range 4 {
+		s.Spill(epoch, req, false)
+	}
+	eu := describeEU(s, at(100), req)
+	if eu.Requests != 18 || eu.Sent != 8 || eu.HasSlot || eu.Wait != 1500*time.Millisecond || eu.RTT != 70*time.Millisecond {
+		t.Errorf("after each of two agents has used its budget: %+v", eu)
+	}
+	if eu = describeEU(s, at(5000), req); eu.Requests != 10 || eu.Sent != 8 || !eu.HasSlot {
+		t.Errorf("once the report includes those requests: %+v", eu)
+	}
+}
+
+func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
+	s, req := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}
+	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, regions.Request{Model: "llama", Class: regions.ClassLow}).Helps {
+		t.Error("want help only for the request of normal priority")
+	}
+	if targets, areCurrent := (forwarder{s}).Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
+		t.Errorf("without directors: %+v", targets)
+	}
+}
+
+func TestBrokenLinkIsAvoidedForLongerEachTime(t *testing.T) {
+	s, req, now := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}, epoch
+	pauseAfter := func(ends ...regions.End) time.Duration {
+		now = now.Add(time.Second)
+		describeEU(s, now, req)
+		var leases []*Lease
+		for range ends {
+			lease, _ := s.Spill(now, req, true)
+			leases = append(leases, lease)
+		}
+		for i, end := range ends {
+			leases[i].Done(now, regions.Outcome{End: end})
+		}
+		ended := now
+		for !describeEU(s, now, req).Helps {
+			now = now.Add(time.Second)
+		}
+		return now.Sub(ended)
+	}
+	const lost = regions.EndPodLost
+	got := fmt.Sprint(pauseAfter(lost, lost, lost), pauseAfter(lost), pauseAfter(lost), pauseAfter(lost), pauseAfter(regions.EndServed), pauseAfter(lost))
+	if want := "5s 20s 1m20s 5m0s 0s 5s"; got != want {
+		t.Errorf("got the pauses %s, want %s", got, want)
+	}
+}
+
+func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
+	for _, isBroken := range []bool{false, true} {
+		s := forwarder{usAgent("us/a", known(nil))}
+		if isBroken {
+			s.links["eu"] = link{failed: epoch, pause: time.Minute}
+		}
+		models := []regions.ModelStatus{{Name: "llama"}}
+		s.MarkPortable(epoch, models)
+		for range 20 {
+			s.CountRequest(epoch, "llama", true, []soonest.Region{{ID: "eu"}})
+		}
+		if s.MarkPortable(at(500), models); models[0].Portable == isBroken {
+			t.Errorf("broken link %t: portable is %t", isBroken, models[0].Portable)
+		}
+	}
+}
+
+// BenchmarkTargets shows whether a request's cost grows with the fleet.
+func BenchmarkTargets(b *testing.B) {
+	for _, size := range []int32{20, 200} {
+		places := map[regions.ID]int32{}
+		for i := range size {
+			places[regions.ID(fmt.Sprint("r", i))] = i / 2
+		}
+		fleet := known(places)()
+		s := usAgent("us/a", func() regions.Snapshot { return fleet })
+		s.Heard(epoch, rowFrom("us", "llama", helper("r1"), helper("r2"), helper("r3"), helper("r4")))
+		req, into := regions.Request{Model: "llama"}, make([]soonest.Region, 0, 4)
+		b.Run(fmt.Sprint(size, " regions"), func(b *testing.B) {
+			for b.Loop() {
+				forwarder{s}.Targets(epoch, &req, into)
+			}
+		})
+	}
+}

@@ -1,0 +1,87 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions/admit"
+)
+
+// acquire finds a pod or another region for the request, queueing if necessary. A long prompt first needs room in a cache.
+func (s *exchange) acquire() {
+	if s.isCopy() { // it never queues
+		s.end(busy)
+		return
+	}
+	s.dropCopy()
+	s.search.Begin(s.now())
+	s.search.BusyWait = s.busyWait()
+	if !s.search.Announce(s.now()) {
+		s.awaitSlot()
+		return
+	}
+	s.agent.loadChanged()
+	s.wait(s.agent.roomQueues, contexts.UpdateEvery, s.search.TryRoom, func(err error) {
+		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
+			s.dispatch(err)
+			return
+		}
+		s.awaitSlot()
+	})
+}
+
+func (s *exchange) awaitSlot() { s.wait(s.agent.queues, s.agent.admit.Poll, s.search.Try, s.dispatch) }
+
+// wait offers the request to a queue, and calls then with the result.
+func (s *exchange) wait(queue *admit.Lines, poll time.Duration, try admit.Try, then func(error)) {
+	now, a := s.now(), s.agent
+	ticket, err := queue.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
+		s.ticket = nil
+		s.after(0, func() { then(err) }) // do not re-enter the queue from its callback
+	})
+	if ticket == nil {
+		then(err)
+		return
+	}
+	s.ticket = ticket
+	s.queue = queue
+	if ticket.Polls() {
+		a.w.clock.Every(a.w.clock.Now()+poll, poll, func() bool {
+			return !a.ended && queue.Poll(a.w.clock.Time(), s.req.Model)
+		})
+	}
+	s.withdrawWhenDue(ticket, then)
+}
+
+// withdrawWhenDue ends the wait at the ticket's deadline, unless that has been extended.
+func (s *exchange) withdrawWhenDue(ticket *admit.Ticket, then func(error)) {
+	s.agent.w.clock.After(max(0, ticket.Due().Sub(s.now())), func() {
+		switch {
+		case s.ticket != ticket:
+		case ticket.Extend(s.now()):
+			s.withdrawWhenDue(ticket, then)
+		default:
+			s.ticket = nil
+			then(s.queue.Withdraw(s.now(), ticket, admit.Late))
+		}
+	})
+}
+
+// dispatch sends the request to the destination found, or rejects it if there is none.
+func (s *exchange) dispatch(err error) {
+	s.conclude()
+	if to, _ := s.search.Found(); err == nil && !to.None() {
+		s.send(to)
+		return
+	}
+	s.turn.over = s.turn.granted && err != nil
+	s.reject()
+}
+
+// conclude tells the ledger of conversations where an announced request has gone.
+func (s *exchange) conclude() {
+	if s.req.Announced != 0 {
+		s.search.Conclude(s.now())
+		s.agent.loadChanged()
+	}
+}

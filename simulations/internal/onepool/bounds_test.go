@@ -1,0 +1,67 @@
+package onepool
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/simulations"
+)
+
+func TestFleetIsAsFastAsOnePool(t *testing.T) {
+	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	for _, load := range []string{"documents", "chats"} {
+		drill := withOneServer(readDrill(t, load))
+		fleet, pool := measure(t, drill), measure(t, withOnePool(drill))
+		if fleet.failed > 0 || fleet.meanSeconds() > 1.05*pool.meanSeconds() {
+			t.Errorf("%s: %.2f s and %d errors in the fleet, and %.2f s in one pool", load, fleet.meanSeconds(), fleet.failed, pool.meanSeconds())
+		}
+	}
+}
+
+func TestRequestsStayAtHomeUnderEvenDemand(t *testing.T) {
+	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	for _, load := range []string{"documents", "chats"} {
+		if fleet := measure(t, withEvenDemand(readDrill(t, load))); 100*fleet.away > 5*fleet.served {
+			t.Errorf("%s: %d of %d requests left their region", load, fleet.away, fleet.served)
+		}
+	}
+}
+
+// waitsOfPlaces returns the mean times to first token of a load of chats, for the clients in each of three places. The second place has
+// the given share of them, in hundredths, and the fleet serves about 16 requests a second.
+func waitsOfPlaces(t *testing.T, busyShare int, rate float64) (waits [3]time.Duration) {
+	t.Helper()
+	drill := readDrill(t, "chats")
+	drill.For, drill.Warm = 100*time.Second, 60*time.Second
+	drill.Load[0].Rate = rate
+	drill.Clients.Prefixes = 200
+	for i, weight := range []int{100 - busyShare, 2 * busyShare, 100 - busyShare} {
+		drill.Clients.Places[i].Weight = int64(weight)
+	}
+	var counts [3]time.Duration
+	watch(t, drill, func(request simulations.Request, entered int, _ time.Duration) {
+		if !request.Failed {
+			waits[entered] += request.First
+			counts[entered]++
+		}
+	})
+	for i := range waits {
+		waits[i] /= counts[i]
+	}
+	return waits
+}
+
+func TestBacklogsEvenOutInAnOverload(t *testing.T) {
+	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	if waits := waitsOfPlaces(t, 60, 20); waits[1] < 5*time.Second || waits[1] > 2*min(waits[0], waits[2]) {
+		t.Errorf("the places wait %v, want several seconds in each", waits)
+	}
+}
+
+func TestOwnClientsAreProtectedFromAnotherRegionsFlood(t *testing.T) {
+	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	if waits := waitsOfPlaces(t, 90, 40); waits[1] < 20*time.Second || max(waits[0], waits[2]) > 2*time.Second {
+		t.Errorf("the places wait %v, want a long wait only in the second", waits)
+	}
+}
