@@ -45,6 +45,9 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	}
 }
 
+// keepsClients reports whether the region is pooled, and the plan gives it all the clients that are nearest to it.
+func (s *Supply) keepsClients() bool { return s.pooled && s.Given >= s.Home }
+
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
 // which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies themselves.
 func (p *planner) isDirected(m regions.ModelName) bool {

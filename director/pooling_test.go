@@ -65,8 +65,9 @@ func TestOneControllerMovesARegionsLoad(t *testing.T) {
 			t.Errorf("%s: the helpers are %q, want %q", name, got, c.helpers)
 		}
 		for _, service := range []regions.ModelName{"llama", regions.Apex} {
-			if keeps := share(table, service, 0, "a") == rowEntries; keeps != (c.helpers != "") {
-				t.Errorf("%s: for %q, a has %d of 256 shares", name, service, share(table, service, 0, "a"))
+			e, _ := Explain(table, service, client(0, 0))
+			if keeps := e.Shares["a"] == rowEntries && e.Stays; keeps != (c.helpers != "") {
+				t.Errorf("%s: for %q, a has %d of 256 shares, and Stays is %t", name, service, e.Shares["a"], e.Stays)
 			}
 		}
 	}

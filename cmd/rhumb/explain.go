@@ -118,8 +118,8 @@ func (e *explanation) String() string {
 		first, next := e.Candidates[0], e.Candidates[1]
 		when := fmt.Sprintf("; traffic starts to shift at %.0f concurrent requests", first.Target)
 		switch {
-		case first.Target == 0: // the client is pinned, or the plan is frozen
-			when = "; load does not shift traffic"
+		case first.Target == 0: // the client is pinned, the plan is frozen, or gateways move the load
+			when = "; load does not move these clients"
 		case first.Load >= first.Target: // over target, by chance or through clients that cannot be rerouted
 			when = "; traffic starts to shift if load rises further"
 		}

@@ -12,7 +12,7 @@ func TestExplainOverflowThreshold(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"load": 19, "target": 20.4`: "; traffic starts to shift at 20 concurrent requests",
 		`"load": 22, "target": 20.4`: "; traffic starts to shift if load rises further",
-		`"load": 22`:                 "; load does not shift traffic",
+		`"load": 22`:                 "; load does not move these clients",
 	} {
 		var e explanation
 		response := `{"candidates": [{"region": "eu", "capacity": 24, ` + fields + `}, {"region": "us", "capacity": 24, "target": 20.4}]}`

@@ -3,7 +3,7 @@
 // each turn evicts another conversation's history, and the pods spend their time reading.
 //
 // A [Ledger] holds the latest [Turn] of each conversation. It tells how full the caches are (usage.go), which pods a conversation
-// should avoid (fill.go), which conversations move to another region (move.go), and which wait for room (hold.go).
+// should avoid (fill.go), how much room a conversation finds here and in other regions (move.go), and which wait for room (hold.go).
 // The agents of a region exchange their turns
 // (peers.go), so that they decide alike.
 //

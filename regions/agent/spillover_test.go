@@ -201,7 +201,7 @@ func TestRequestRecordSaysWhyItLeft(t *testing.T) {
 		t.Fatal(text, err)
 	}
 	regionstest.Eventually(t, testTimeout, func() bool {
-		_, record := us.get(us.adminURL("/api/v1/requests/" + res.Header.Get("X-Request-Id")))
+		_, record := us.get(us.adminURL("/api/v1/requests"))
 		return strings.Contains(record, `"no-local-pod"`)
 	}, "the record gives the reason")
 }

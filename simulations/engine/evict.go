@@ -206,6 +206,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 		a.w.clock.After(0, func() { c.dispatchCopy(err) }) // do not re-enter the queue from its callback
 	})
 	c.ticket = ticket
+	c.queue = c.agent.queues
 	switch {
 	case ticket == nil:
 		c.dispatch(err)

@@ -81,7 +81,7 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 // checkOverload verifies that no region is planned above capacity while another has room. A region
 // has room only if both its current and its planned load are below capacity, because a full region
 // gets few new clients until its backlog clears. Regions with a weight override do not count as
-// having room.
+// having room. A region whose gateways move its load themselves may be planned above capacity.
 func (p *plans) checkOverload(x engine.Planning) {
 	for _, m := range x.Table.Models() {
 		supply := x.Table.Services[m].Supply
@@ -89,6 +89,8 @@ func (p *plans) checkOverload(x engine.Planning) {
 		for _, s := range supply {
 			best = min(best, s.Tier)
 		}
+		// The plan still follows the average of a load that has ended, but the rows no longer say which regions help.
+		isIdle := !slices.ContainsFunc(supply, func(s director.Supply) bool { return s.Now > 0 && s.Tier != director.Silent })
 		var full, room, load regions.MilliSlots
 		var which regions.ID
 		for i, s := range supply {
@@ -99,6 +101,7 @@ func (p *plans) checkOverload(x engine.Planning) {
 					"negative, and only the regions in the best state of health may get one",
 					x.Director, s.Given, m, x.Table.Regions[i].ID)
 			case s.Tier != best:
+			case s.Planned > s.Capacity && (isIdle || isHelped(x, i, m)):
 			case min(s.Planned-s.Capacity, s.Given) > full:
 				full, which = min(s.Planned-s.Capacity, s.Given), x.Table.Regions[i].ID
 			case x.Table.Orders.Weighed(x.Table.Regions[i].ID) == nil:
@@ -111,6 +114,13 @@ func (p *plans) checkOverload(x engine.Planning) {
 				"free; the tolerance is %d millislots", x.Director, which, full, m, room, slack)
 		}
 	}
+}
+
+// isHelped reports whether the plan lets a region's gateways send a model's requests to another region to make them faster.
+func isHelped(x engine.Planning, region int, m regions.ModelName) bool {
+	return slices.ContainsFunc(director.SpillRows(x.Table, x.Inputs.Latency, x.Table.Regions[region].ID), func(row regions.SpillRow) bool {
+		return row.Model == m && slices.ContainsFunc(row.Targets, func(target regions.SpillTarget) bool { return target.Helps })
+	})
 }
 
 // noise returns how many requests a load is expected to fluctuate by: two standard deviations of a
