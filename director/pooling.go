@@ -25,10 +25,7 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	var pods int64
 	speed := relativeSpeeds(supply, Fit)
 	for i := range supply {
-		// Cache misses delay first tokens too, and moving a region's conversations would cause more of them. A slowdown therefore
-		// takes clients from a pooled region only if its service time confirms it.
-		isSlow := supply[i].Slowdown > 0 && speed[i] <= regions.Whole*regions.Whole/fullRatio
-		if have := &supply[i]; !isSlow && p.mayPool(i, have) {
+		if have := &supply[i]; p.mayPool(i, have) && !have.isSlow(speed[i]) {
 			pooled = append(pooled, have)
 			load += have.Now
 			pods += have.pods
@@ -43,6 +40,13 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 		have.Slowdown = 0
 		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
+}
+
+// isSlow reports whether a region's slowdown takes clients from it. Cache misses delay first tokens too, and moving the clients
+// would cause more misses. Where requests rely on the caches, the service time must therefore confirm the slowdown.
+func (s *Supply) isSlow(speed regions.Permille) bool {
+	reliesOnCaches := s.status.ContextTokens > 0 || s.status.CacheHits > s.status.CacheQueries/2
+	return s.Slowdown > 0 && (!reliesOnCaches || speed <= regions.Whole*regions.Whole/fullRatio)
 }
 
 // keepsClients reports whether the region is pooled, and the plan gives it all the clients that are nearest to it.

@@ -38,6 +38,7 @@ func TestOneControllerMovesARegionsLoad(t *testing.T) {
 	slowTokens := func(w *world) {
 		llamaIn(w, "a").Curve, llamaIn(w, "b").Curve = taking(4000, 2000).Curve, taking(4000, 200).Curve
 	}
+	cacheMisses := func(w *world) { slowTokens(w); llamaIn(w, "a").ContextTokens = 500_000 }
 	failover := tree(t, policy.Failover, policy.Choice{Region: "a"}, policy.Choice{Region: "b"})
 	for name, c := range map[string]struct {
 		change  func(*world)
@@ -49,8 +50,9 @@ func TestOneControllerMovesARegionsLoad(t *testing.T) {
 		"b does too":                    {func(w *world) { llamaIn(w, "b").Portable, llamaIn(w, "c").Portable = false, false }, ""},
 		"c is recovering":               {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
 		"a is recovering":               {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
-		"a has cache misses":            {slowTokens, "bc"},
-		"a is slow":                     {func(w *world) { slowTokens(w); llamaIn(w, "a").Residence *= 3 }, ""},
+		"a has cache misses":            {cacheMisses, "bc"},
+		"a is slow without caches":      {slowTokens, ""},
+		"a is slow":                     {func(w *world) { cacheMisses(w); llamaIn(w, "a").Residence *= 3 }, ""},
 		"c has a weight":                {func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "c", Weight: 500}) }, ""},
 		"clients are pinned to a":       {func(w *world) { w.orders(clientPin("a")) }, ""},
 		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},
