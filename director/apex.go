@@ -60,7 +60,7 @@ func (p *planner) idleFlow(s *Service) flow {
 	for _, have := range s.Supply {
 		idle.Supply = append(idle.Supply, Supply{
 			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, stillServes: have.stillServes,
-			pooled: have.pooled, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
+			pooled: have.pooled, anchored: have.anchored, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
 		})
 	}
 	f := p.flow(&idle, s.best(), nil)
@@ -85,9 +85,10 @@ func (p *planner) apexSupply(t *Table) []Supply {
 				failing = append(failing, have.Failing)
 				all.hasTroubledModel = all.hasTroubledModel || !have.untroubled()
 				all.pooled = all.pooled || have.pooled
+				all.anchored = all.anchored || have.anchored
 			}
 		}
-		all.pooled = all.pooled && !all.hasTroubledModel
+		all.anchored = all.anchored && !all.hasTroubledModel
 		if len(failing) > 0 {
 			all.Failing = slices.Min(failing)
 		}

@@ -137,7 +137,7 @@ type Explanation struct {
 	Shares map[regions.ID]int
 	// Turns is set if the client's answers rotate: it moves to another bucket every [TurnEvery].
 	Turns bool
-	// Stays is set if load cannot reroute the client, because of a pin or a freeze, or because its region's gateways move the load.
+	// Stays is set if load cannot reroute the client, because of a pin or a freeze, or because its region's conversations must keep their caches.
 	Stays bool
 	// Supply is each region's capacity and load at planning time.
 	Supply map[regions.ID]Supply
@@ -151,7 +151,8 @@ func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanat
 	}
 	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
 	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || s.Supply[drawn.first].keepsClients()
+	isAnchored := s.Supply[drawn.first].anchored && s.Supply[drawn.first].keepsClients()
+	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || isAnchored
 	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // a client pin sets Wide, and its answers do not rotate
 		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
 	}

@@ -63,8 +63,8 @@ type flow struct {
 	load         []microSlots // per region, the sum of x
 	home         []microSlots // per region: its load if capacity were unlimited
 	equidistant  []int        // cells with the same cost to every region
-	// keeps returns the load that stays in each region even above its limit. It may be nil.
-	keeps func(*flow) []microSlots
+	// raiseLimits, if not nil, lets regions keep more load than their limits.
+	raiseLimits func(f *flow, limits []microSlots)
 }
 
 type part = market.Part[microSlots]
@@ -87,10 +87,8 @@ func (f *flow) rebalance() {
 	if split.Most == nil {
 		return
 	}
-	if f.keeps != nil {
-		for r, kept := range f.keeps(f) {
-			split.Most[r] = max(split.Most[r], kept)
-		}
+	if f.raiseLimits != nil {
+		f.raiseLimits(f, split.Most)
 	}
 	free := make([][]part, len(f.equidistant))
 	for i, c := range f.equidistant {

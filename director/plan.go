@@ -205,7 +205,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 	}
 	slowdowns := slowdownsOf(supply)
 	f := p.flow(s, best, slowdowns)
-	f.keeps = func(f *flow) []microSlots { return p.pooledLimits(s, f) }
+	f.raiseLimits = func(f *flow, limits []microSlots) { p.keepClients(s, f, limits) }
 	f.solve()
 	f.applyWeights(p.weights)
 	if slowdowns != nil {

@@ -8,14 +8,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
-// A region is pooled for a model if its gateways send each request to the region that finishes it soonest. The plan then keeps
-// the region's clients there whatever its load, because only those gateways know where each conversation is cached.
+// A region is pooled for a model if its gateways send each request to the region that finishes it soonest. If its clients hold
+// conversations, it is also anchored: the plan keeps the clients there whatever the load, because only those gateways know where
+// each conversation is cached. Other clients still move from a full region, which spares their requests a hop.
 
 // busyPart is the share by which a pooled region's requests per pod must exceed those of all pooled regions, for it to get a larger
 // part of its targets' free slots.
 const busyPart = 4
 
-// markPooled sets the field pooled in a model's supply. It takes at least two regions.
+// floodLevel is the fleet's utilization, in millionths and with its queues, from which no client leaves a pooled region.
+const floodLevel = 1_500_000
+
+// markPooled marks the pooled and the anchored regions in a model's supply. Pooling takes at least two regions.
 func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	if p.isDirected(m) {
 		return
@@ -37,6 +41,7 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	for _, have := range pooled {
 		evenLoad := regions.MilliSlots(mulDiv(int64(load), have.pods, pods))
 		have.pooled = true
+		have.anchored = have.status.Converses
 		have.Slowdown = 0
 		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
@@ -45,12 +50,12 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 // isSlow reports whether a region's slowdown takes clients from it. Cache misses delay first tokens too, and moving the clients
 // would cause more misses. Where requests rely on the caches, the service time must therefore confirm the slowdown.
 func (s *Supply) isSlow(speed regions.Permille) bool {
-	reliesOnCaches := s.status.ContextTokens > 0 || s.status.CacheHits > s.status.CacheQueries/2
+	reliesOnCaches := s.status.Converses || s.status.CacheHits > s.status.CacheQueries/2
 	return s.Slowdown > 0 && (!reliesOnCaches || speed <= regions.Whole*regions.Whole/fullRatio)
 }
 
-// keepsClients reports whether the region is pooled, and the plan gives it all the clients that are nearest to it.
-func (s *Supply) keepsClients() bool { return s.pooled && s.Given >= s.Home }
+// keepsClients reports whether the plan gives a region all the clients that are nearest to it.
+func (s *Supply) keepsClients() bool { return s.Given >= s.Home }
 
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
 // which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies themselves.
@@ -73,15 +78,19 @@ func (p *planner) mayPool(region int, have *Supply) bool {
 	return isSound && have.Failing == 0 && !hasPinnedClients
 }
 
-// steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled.
-// Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
+// steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled
+// and one is anchored. Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
 func steadyShares(supply []Supply, usable []bool) []int64 {
-	var anyLearned bool
+	var anyAnchored, anyLearned bool
 	for i := range supply {
 		if usable[i] && !supply[i].pooled {
 			return nil
 		}
+		anyAnchored = anyAnchored || usable[i] && supply[i].anchored
 		anyLearned = anyLearned || usable[i] && supply[i].hasLearnedSlots
+	}
+	if !anyAnchored {
+		return nil
 	}
 	shares := make([]int64, len(supply))
 	for i := range supply {
@@ -93,26 +102,34 @@ func steadyShares(supply []Supply, usable []bool) []int64 {
 	return shares
 }
 
-// pooledLimits returns the load that each region keeps whatever its own capacity, once f has assigned each cell to its nearest
-// regions. In a large fleet, a pooled region keeps only what it and its nearest targets can serve.
-func (p *planner) pooledLimits(s *Service, f *flow) []microSlots {
-	var others []int
+// keepClients raises the limits of pooled regions, once f has assigned each cell to its nearest regions.
+//
+// An anchored region keeps all of its load. In a large fleet, it keeps only what it and its nearest targets can serve. Any other
+// pooled region keeps more of its excess as the whole fleet overflows: moving a flood would only make other regions' clients wait.
+func (p *planner) keepClients(s *Service, f *flow, limits []microSlots) {
+	var usable []int
+	var slots microSlots
 	for r, ok := range f.usable {
 		if ok {
-			others = append(others, r)
+			usable = append(usable, r)
+			slots += f.slots[r]
 		}
 	}
-	limits := make([]microSlots, len(f.load))
+	flooding := ramp(mulDiv(int64(sum(f.load)), million, max(1, int64(slots))), million, floodLevel)
 	for r, ok := range f.usable {
-		if !ok || !s.Supply[r].pooled {
+		if !ok || !s.Supply[r].pooled || f.load[r] <= limits[r] {
 			continue
 		}
-		limits[r] = f.load[r]
-		if len(others)-1 > maxSpillTargets && f.load[r] > f.slots[r] {
-			limits[r] = min(f.load[r], f.slots[r]+p.spareNear(r, others, f))
+		kept := limits[r] + (f.load[r] - limits[r]).part(flooding)
+		switch {
+		case !s.Supply[r].anchored:
+		case len(usable)-1 > maxSpillTargets:
+			kept = max(kept, min(f.load[r], f.slots[r]+p.spareNear(r, usable, f)))
+		default:
+			kept = f.load[r]
 		}
+		limits[r] = kept
 	}
-	return limits
 }
 
 // spareNear returns the capacity that a region's nearest targets do not need for their own clients. It sorts candidates.

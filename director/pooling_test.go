@@ -12,7 +12,7 @@ import (
 
 func portable(slots int, inFlight, queued uint32) regions.ModelStatus {
 	m := model("llama", slots, inFlight, queued)
-	m.Portable, m.Residence = true, 8_000_000
+	m.Portable, m.Converses, m.Residence = true, true, 8_000_000
 	return m
 }
 
@@ -34,11 +34,10 @@ func helpers(w *world, t *Table, source regions.ID) (ids string) {
 	return ids
 }
 
-func TestOneControllerMovesARegionsLoad(t *testing.T) {
+func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 	slowTokens := func(w *world) {
 		llamaIn(w, "a").Curve, llamaIn(w, "b").Curve = taking(4000, 2000).Curve, taking(4000, 200).Curve
 	}
-	cacheMisses := func(w *world) { slowTokens(w); llamaIn(w, "a").ContextTokens = 500_000 }
 	failover := tree(t, policy.Failover, policy.Choice{Region: "a"}, policy.Choice{Region: "b"})
 	for name, c := range map[string]struct {
 		change  func(*world)
@@ -50,9 +49,9 @@ func TestOneControllerMovesARegionsLoad(t *testing.T) {
 		"b does too":                    {func(w *world) { llamaIn(w, "b").Portable, llamaIn(w, "c").Portable = false, false }, ""},
 		"c is recovering":               {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
 		"a is recovering":               {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
-		"a has cache misses":            {cacheMisses, "bc"},
-		"a is slow without caches":      {slowTokens, ""},
-		"a is slow":                     {func(w *world) { cacheMisses(w); llamaIn(w, "a").Residence *= 3 }, ""},
+		"a has cache misses":            {slowTokens, "bc"},
+		"a is slow without caches":      {func(w *world) { slowTokens(w); llamaIn(w, "a").Converses = false }, ""},
+		"a is slow":                     {func(w *world) { slowTokens(w); llamaIn(w, "a").Residence *= 3 }, ""},
 		"c has a weight":                {func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "c", Weight: 500}) }, ""},
 		"clients are pinned to a":       {func(w *world) { w.orders(clientPin("a")) }, ""},
 		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},
@@ -72,6 +71,23 @@ func TestOneControllerMovesARegionsLoad(t *testing.T) {
 				t.Errorf("%s: for %q, a has %d of 256 shares, and Stays is %t", name, service, e.Shares["a"], e.Stays)
 			}
 		}
+	}
+}
+
+func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
+	w := skewedWorld()
+	llamaIn(w, "a").Converses = false
+	table := w.plan(epoch.Add(wellHeard))
+	if kept, got := share(table, "llama", 0, "a"), helpers(w, table, "a"); kept > 150 || got != "bc" {
+		t.Errorf("a keeps %d of 256 shares, and has the helpers %q", kept, got)
+	}
+}
+
+func TestFloodStaysInItsPooledRegion(t *testing.T) {
+	w := skewedWorld()
+	llamaIn(w, "a").Converses, llamaIn(w, "a").Queued = false, 400
+	if kept := share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a"); kept != rowEntries {
+		t.Errorf("a keeps %d of 256 shares", kept)
 	}
 }
 

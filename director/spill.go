@@ -151,7 +151,7 @@ func leave(s *Service, source int) regions.Permille {
 	switch {
 	case have.Tier != s.best():
 		return regions.Whole
-	case load <= keep, have.keepsClients():
+	case load <= keep, have.pooled && have.keepsClients():
 		return 0
 	default:
 		return regions.Permille(mulDiv(int64(load-keep), int64(regions.Whole), int64(load)))

@@ -112,8 +112,9 @@ type Supply struct {
 	status          *regions.ModelStatus
 	pods            int64
 	hasLearnedSlots bool
-	// pooled is explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod than the others.
-	pooled, isBusy bool
+	// pooled and anchored are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
+	// than the others.
+	pooled, anchored, isBusy bool
 }
 
 // precedence is the order of the tiers, with room between them. Lower is better.
@@ -133,9 +134,9 @@ func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
-// untroubled reports whether the region has room or is pooled, and is neither slow nor failing.
+// untroubled reports whether the region has room or is anchored, and is neither slow nor failing.
 func (s *Supply) untroubled() bool {
-	hasRoom := s.pooled || s.Load < s.Target()
+	hasRoom := s.anchored || s.Load < s.Target()
 	return hasRoom && s.Failing == 0 && s.Slowdown == 0 && !s.hasTroubledModel
 }
 

@@ -158,6 +158,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.Portable = a.Portable && b.Portable
+	a.Converses = a.Converses || b.Converses
 	a.KV, a.HasKV = max(a.KV, b.KV), a.HasKV || b.HasKV
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)

@@ -179,8 +179,10 @@ type ModelStatus struct {
 	Proven   MilliSlots `json:",omitempty"`
 	Unproven bool       `json:",omitempty"`
 	// Portable means that the agent sends each request to the region that finishes it soonest, and that most of the model's
-	// requests can go there cheaply. Directors then need not move clients because of load. Agents up to 0.7.0 do not set it.
-	Portable bool `json:",omitempty"`
+	// requests can go there cheaply. Converses means that the agent's clients hold conversations that rely on the caches.
+	// Directors move no clients because of load from a region that sets both. Agents up to 0.7.0 set neither.
+	Portable  bool `json:",omitempty"`
+	Converses bool `json:",omitempty"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
 	Follows ModelName `json:",omitempty"`
 }

@@ -237,7 +237,8 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
 		Proven: uint64(s.Proven), Unproven: s.Unproven,
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
-		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack, Portable: s.Portable,
+		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
+		Portable: s.Portable, Converses: s.Converses,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -258,7 +259,8 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
 		CacheQueries: m.GetCacheQueries(), CacheHits: min(m.GetCacheHits(), m.GetCacheQueries()),
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
-		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(), Portable: m.GetPortable(),
+		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
+		Portable: m.GetPortable(), Converses: m.GetConverses(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,

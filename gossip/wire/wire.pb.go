@@ -797,6 +797,7 @@ type Model struct {
 	HeldBack      uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                // requests that wait for room in a cache; not part of queued
 	HoldsBack     bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`             // the model's settings allow such waits
 	Portable      bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                // the agent sends each request to the region that finishes it soonest
+	Converses     bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                              // the agent's clients hold conversations that rely on the caches
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1086,6 +1087,13 @@ func (x *Model) GetHoldsBack() bool {
 func (x *Model) GetPortable() bool {
 	if x != nil {
 		return x.Portable
+	}
+	return false
+}
+
+func (x *Model) GetConverses() bool {
+	if x != nil {
+		return x.Converses
 	}
 	return false
 }
@@ -2398,7 +2406,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xc2\b\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xe0\b\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2443,7 +2451,8 @@ const file_wire_proto_rawDesc = "" +
 	"\theld_back\x18# \x01(\rR\bheldBack\x12\x1d\n" +
 	"\n" +
 	"holds_back\x18$ \x01(\bR\tholdsBack\x12\x1a\n" +
-	"\bportable\x18% \x01(\bR\bportableB\x05\n" +
+	"\bportable\x18% \x01(\bR\bportable\x12\x1c\n" +
+	"\tconverses\x18& \x01(\bR\tconversesB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

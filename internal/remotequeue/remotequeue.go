@@ -29,10 +29,10 @@ type Comparer interface {
 	Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool)
 	// Join leases a place in the queue of one of them.
 	Join(now time.Time, req regions.Request, region regions.ID) (*Lease, bool)
-	// CountRequest records whether a request is portable. It is not unless one of its targets has a working link.
-	CountRequest(now time.Time, model regions.ModelName, isPortable bool, targets []soonest.Region)
-	// MarkPortable sets [regions.ModelStatus.Portable] in the statuses of all the agent's models.
-	MarkPortable(now time.Time, models []regions.ModelStatus)
+	// CountRequest records a request of the region's own clients. It is not portable unless one of its targets has a working link.
+	CountRequest(now time.Time, model regions.ModelName, sample soonest.Sample, targets []soonest.Region)
+	// DescribeTraffic adds what those requests show to the statuses of all the agent's models.
+	DescribeTraffic(now time.Time, models []regions.ModelStatus)
 }
 
 // Peers has the methods of a spill.Spiller that only Rhumb's own packages call.

@@ -16,11 +16,14 @@ const (
 	uploadBytesPerSecond = 12_500_000
 
 	// Each request on a pod slows the others by crowding of their time alone, plus as much as that time for halvingBytes of its prompt.
-	crowding     = 0.02
+	// The share is that of an 8B model on an H100. Larger models slow down more, so the gain is rarely overestimated.
+	crowding     = 0.006
 	halvingBytes = 1_000_000
 
 	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
+	// It must also save extraTrips round trips, because users notice a later first token more than a slower stream.
 	worthwhile = 0.03
+	extraTrips = 2
 
 	// A target's reported service time is taken at face value beyond ignoredRatio. Regions with equal pods differ by that much.
 	ignoredRatio = 1.3
@@ -140,7 +143,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 	if gain <= 0 {
 		return gain
 	}
-	return max(0, gain-worthwhile*service)
+	return max(0, gain-worthwhile*service-extraTrips*target.RTT.Seconds())
 }
 
 // excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.

@@ -2,9 +2,9 @@
 // has the request, with each spillover target. It counts the round trip and the upload, the wait, the text to read, the speed
 // of the batch and the room in the caches.
 //
-// A target helps if directors leave the model's load to the gateways of both regions. Only such a target is sent requests for a
+// A target helps if directors have pooled it with the home region. Only such a target is sent requests for a
 // faster batch or an emptier cache, or lets them join its queue. A request is portable if its gateway can send it to another
-// region cheaply. [Portability] tells directors whether enough of a model's requests are.
+// region cheaply. [Traffic] tells directors whether enough of a model's requests are, and whether they hold conversations.
 //
 // The package has no clock, lock or I/O. Judge a change with "make drill-regions" and "make bench-regions".
 package soonest

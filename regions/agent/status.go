@@ -33,7 +33,7 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	models := a.pool.Models(now, queued)
 	a.pool.AddLowQueued(models, low)
 	if a.peerRegions != nil && !a.spillsOnlyWhenFull.Load() {
-		a.peerRegions.MarkPortable(now, models)
+		a.peerRegions.DescribeTraffic(now, models)
 	}
 	return models
 }

@@ -98,28 +98,29 @@ func (s forwarder) Join(now time.Time, req regions.Request, region regions.ID) (
 }
 
 // CountRequest implements [remotequeue.Comparer].
-func (s forwarder) CountRequest(now time.Time, model regions.ModelName, isPortable bool, targets []soonest.Region) {
+func (s forwarder) CountRequest(now time.Time, model regions.ModelName, sample soonest.Sample, targets []soonest.Region) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if portability := s.portability[model]; portability != nil {
+	if traffic := s.traffic[model]; traffic != nil {
 		isLinked := func(target soonest.Region) bool { return s.links[target.ID].works(now) }
-		portability.Count(isPortable && slices.ContainsFunc(targets, isLinked))
+		sample.IsPortable = sample.IsPortable && slices.ContainsFunc(targets, isLinked)
+		traffic.Count(sample)
 	}
 }
 
-// MarkPortable implements [remotequeue.Comparer].
-func (s forwarder) MarkPortable(now time.Time, models []regions.ModelStatus) {
+// DescribeTraffic implements [remotequeue.Comparer].
+func (s forwarder) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	known := s.portability
-	s.portability = make(map[regions.ModelName]*soonest.Portability, len(models))
+	known := s.traffic
+	s.traffic = make(map[regions.ModelName]*soonest.Traffic, len(models))
 	for i := range models {
 		m := &models[i]
-		portability := known[m.Name]
-		if portability == nil {
-			portability = new(soonest.Portability)
+		traffic := known[m.Name]
+		if traffic == nil {
+			traffic = new(soonest.Traffic)
 		}
-		s.portability[m.Name] = portability
-		m.Portable = portability.Judge(now, m.Residence.Duration())
+		s.traffic[m.Name] = traffic
+		traffic.Describe(now, m)
 	}
 }

@@ -86,11 +86,11 @@ func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
 			s.links["eu"] = link{failed: epoch, pause: time.Minute}
 		}
 		models := []regions.ModelStatus{{Name: "llama"}}
-		s.MarkPortable(epoch, models)
+		s.DescribeTraffic(epoch, models)
 		for range 20 {
-			s.CountRequest(epoch, "llama", true, []soonest.Region{{ID: "eu"}})
+			s.CountRequest(epoch, "llama", soonest.Sample{IsPortable: true}, []soonest.Region{{ID: "eu"}})
 		}
-		if s.MarkPortable(at(500), models); models[0].Portable == isBroken {
+		if s.DescribeTraffic(at(500), models); models[0].Portable == isBroken {
 			t.Errorf("broken link %t: portable is %t", isBroken, models[0].Portable)
 		}
 	}

@@ -54,7 +54,7 @@ type Spiller struct {
 	index     int // this agent's index among the region's live agents
 	agents    int // number of live agents; 0 before Divide
 
-	portability map[regions.ModelName]*soonest.Portability // of the models in the agent's last status
+	traffic map[regions.ModelName]*soonest.Traffic // of the models in the agent's last status
 }
 
 type receivedRow struct {

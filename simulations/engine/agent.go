@@ -211,7 +211,7 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
 	a.shareSuspicions(models)
 	if peers, spills := a.places.Spill.(overflow); spills {
-		peers.MarkPortable(now, models)
+		peers.DescribeTraffic(now, models)
 	}
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{

@@ -44,6 +44,7 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
 	switch {
 	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
+		s.countOnce(now, true, []soonest.Region{{ID: advice.Moved}})
 		return admit.Done
 	case awaitsMoved && line.MayHold:
 		return admit.Hold

@@ -65,13 +65,14 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
 	if s.mayChooseRegion() {
 		targets, areCurrent = peers.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
 	}
-	s.countOnce(now, peers, targets)
 	if len(targets) == 0 {
+		s.countOnce(now, false, nil)
 		return false
 	}
 	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes}
 	var home soonest.Region
 	s.describeCaches(now, pods, &req, &home)
+	s.countOnce(now, soonest.ReliesOnCache(&home, targets), targets)
 	if areCurrent { // trying a region that is lost would cost more than a wait
 		s.describeLoad(now, pods, &home, targets)
 		home.Wait = wait
@@ -82,15 +83,15 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
 	return choice.Region != nil && s.leaseChoice(now, peers, choice)
 }
 
-// countOnce records whether a request of the region's own clients is portable. Requests of low priority move no clients, so
-// they do not count.
-func (s *Search) countOnce(now time.Time, peers remotequeue.Comparer, targets []soonest.Region) {
-	req := s.Request
-	if s.counted || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
+// countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
+func (s *Search) countOnce(now time.Time, reliesOnCache bool, targets []soonest.Region) {
+	req, peers := s.Request, spilling.Comparer(s.Places.Spill)
+	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
 		return
 	}
 	s.counted = true
-	peers.CountRequest(now, req.Model, s.BodyBytes <= soonest.MaxPortableBytes, targets)
+	sample := soonest.Sample{IsPortable: s.BodyBytes <= soonest.MaxPortableBytes, ReliesOnCache: reliesOnCache}
+	peers.CountRequest(now, req.Model, sample, targets)
 }
 
 func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.Request, home *soonest.Region) {

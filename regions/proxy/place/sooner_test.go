@@ -39,11 +39,11 @@ func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*remot
 	return &remotequeue.Lease{SpillLease: region(id), MayWait: true, IsFull: true}, true
 }
 
-func (p *comparedPeer) CountRequest(_ time.Time, _ regions.ModelName, isPortable bool, targets []soonest.Region) {
-	p.portable = append(p.portable, isPortable && len(targets) > 0)
+func (p *comparedPeer) CountRequest(_ time.Time, _ regions.ModelName, sample soonest.Sample, targets []soonest.Region) {
+	p.portable = append(p.portable, sample.IsPortable && len(targets) > 0)
 }
 
-func (*comparedPeer) MarkPortable(time.Time, []regions.ModelStatus) {}
+func (*comparedPeer) DescribeTraffic(time.Time, []regions.ModelStatus) {}
 
 // crowdedPods reports a large batch, and frees a slot each second.
 type crowdedPods struct{ *pool.Pool }

@@ -7,12 +7,11 @@ rival: >-
   all regions serves them, but adds its hop to every request.
 for: 4m
 warm: 20s
-# Small batches keep America from sending requests for llama to Europe's idle pods, so that the shares below show only what DNS does.
 world:
   regions:
-    - {name: eu-west, at: aws/eu-west-1, models: [{name: llama, pods: 12, slots: 4}]}
-    - {name: us-east, at: aws/us-east-1, models: [{name: llama, pods: 18, slots: 4}, {name: large, pods: 6, slots: 24}]}
-    - {name: ap-northeast, at: aws/ap-northeast-1, models: [{name: llama, pods: 12, slots: 4}]}
+    - {name: eu-west, at: aws/eu-west-1, models: [{name: llama, pods: 2, slots: 24}]}
+    - {name: us-east, at: aws/us-east-1, models: [{name: llama, pods: 3, slots: 24}, {name: large, pods: 6, slots: 24}]}
+    - {name: ap-northeast, at: aws/ap-northeast-1, models: [{name: llama, pods: 2, slots: 24}]}
 clients:
   places: [{at: GB, weight: 2}, {at: DE, weight: 2}, {at: US, weight: 5}, {at: BR, weight: 1}, {at: JP, weight: 4}, {at: KR, weight: 2}]
   sdk: {name: zone}

@@ -34,6 +34,6 @@ clients:
   resolvers: [{kind: public-ecs, share: 1}]
   sdk: {name: zone, reuse: 5s, retries: 2}
 load:
-  - {rate: 5.2, prompt: {median: 450, sigma: 0.45}, answer: {median: 440, sigma: 0.75}}
+  - {rate: 11.5, prompt: {median: 450, sigma: 0.45}, answer: {median: 440, sigma: 0.75}}
 want:
   - {errors: 0}

@@ -1,0 +1,79 @@
+package soonest
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// MaxPortableBytes is the size of the largest body that is portable. It holds a context of a million tokens.
+const MaxPortableBytes = 4 << 20
+
+const (
+	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow. At
+	// stuckAbove, those requests alone fill a region whose demand is three times its capacity.
+	stuckAbove, stuckBelow = 0.33, 0.2
+
+	// A model also stops being portable when its service time falls below fastBelow, which is ten long round trips. It is
+	// portable again from slowFrom.
+	fastBelow, slowFrom = 2 * time.Second, 2500 * time.Millisecond
+
+	// A turn relies on the caches if an earlier turn has left historyBytes there, which take a quarter of a second to read. Clients
+	// hold conversations from when conversingAbove of the requests are such turns, until under conversingBelow are.
+	historyBytes                     = 16_000
+	conversingAbove, conversingBelow = 0.02, 0.002
+
+	// The counts of requests halve in countHalfLife. They include priorRequests that are portable, so that a few others decide nothing.
+	countHalfLife = 30 * time.Second
+	priorRequests = 8
+)
+
+// Sample describes a request from one of the region's own clients.
+type Sample struct{ IsPortable, ReliesOnCache bool }
+
+// ReliesOnCache reports whether a request continues a conversation whose history would take long to read again.
+func ReliesOnCache(home *Region, targets []Region) bool {
+	hasHistory := func(r Region) bool { return r.Continues && r.Cached >= historyBytes }
+	return hasHistory(*home) || slices.ContainsFunc(targets, hasHistory)
+}
+
+// Traffic describes a model's recent requests at one gateway. The zero value has seen none, and assumes that they are portable.
+type Traffic struct {
+	all, stuck, turns float64
+	faded             time.Time
+
+	isStuck, isFast, isConversing bool
+}
+
+// Count records a request.
+func (t *Traffic) Count(sample Sample) {
+	t.all++
+	if !sample.IsPortable {
+		t.stuck++
+	}
+	if sample.ReliesOnCache {
+		t.turns++
+	}
+}
+
+// Describe sets the fields Portable and Converses of the model's status. Call it every few seconds or more often.
+func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
+	if !t.faded.IsZero() {
+		kept := math.Exp2(-max(0, now.Sub(t.faded).Seconds()) / countHalfLife.Seconds())
+		t.all *= kept
+		t.stuck *= kept
+		t.turns *= kept
+	}
+	t.faded = now
+	stuckShare := t.stuck / (t.all + priorRequests)
+	t.isStuck = stuckShare > stuckAbove || t.isStuck && stuckShare >= stuckBelow
+	turnShare := t.turns / (t.all + priorRequests)
+	t.isConversing = turnShare > conversingAbove || t.isConversing && turnShare >= conversingBelow
+	if service := status.Residence.Duration(); service > 0 {
+		t.isFast = service < fastBelow || t.isFast && service < slowFrom
+	}
+	status.Portable = !t.isStuck && !t.isFast
+	status.Converses = t.isConversing
+}
