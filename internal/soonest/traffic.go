@@ -77,3 +77,13 @@ func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
 	status.Portable = !t.isStuck && !t.isFast
 	status.Converses = t.isConversing
 }
+
+// ExemptSessions clears the field Portable of each model whose balancing algorithm keeps sessions on their pods by a hash. Its
+// gateway does not recognize conversations, and would scatter a session's requests over the regions.
+func ExemptSessions(models []regions.ModelStatus, algorithmOf func(regions.ModelName) string) {
+	for i := range models {
+		if slices.Contains([]string{"hash", "ip-hash", "uri-hash"}, algorithmOf(models[i].Name)) {
+			models[i].Portable = false
+		}
+	}
+}

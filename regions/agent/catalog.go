@@ -185,7 +185,12 @@ func (a *Agent) affinity(name regions.ModelName) regions.Affinity {
 
 // cacheAware reports whether a model uses cache-aware balancing.
 func (a *Agent) cacheAware(name regions.ModelName) bool {
-	return cmp.Or(a.catalog.Load().model(name).Balance, *a.balance.Load()) == balance.CacheAwareName
+	return a.algorithmOf(name) == balance.CacheAwareName
+}
+
+// algorithmOf returns the name of a model's balancing algorithm.
+func (a *Agent) algorithmOf(name regions.ModelName) string {
+	return cmp.Or(a.catalog.Load().model(name).Balance, *a.balance.Load())
 }
 
 // generates reports whether a model is known to generate text.

@@ -206,18 +206,22 @@ func TestRequestRecordSaysWhyItLeft(t *testing.T) {
 	}, "the record gives the reason")
 }
 
-func TestSpillOnlyWhenFullLeavesTheLoadToDirectors(t *testing.T) {
+func TestSettingsLeaveTheLoadToDirectors(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o, pods := m.options("us-east", "llama")
 	us := m.start(o, pods)
-	for _, onlyWhenFull := range []bool{false, true, false} {
-		o.SpillOnlyWhenFull = onlyWhenFull
+	for _, step := range []struct {
+		onlyWhenFull bool
+		balance      string
+		want         bool
+	}{{false, "cache-aware", true}, {true, "cache-aware", false}, {false, "least-connections", true}, {false, "ip-hash", false}} {
+		o.SpillOnlyWhenFull, o.Balance = step.onlyWhenFull, step.balance
 		if err := us.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		if got := us.Status().Models[0].Portable; got == onlyWhenFull {
-			t.Errorf("only when full is %t, and portable is %t", onlyWhenFull, got)
+		if got := us.Status().Models[0].Portable; got != step.want {
+			t.Errorf("%+v: portable is %t", step, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -34,6 +35,7 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	a.pool.AddLowQueued(models, low)
 	if a.peerRegions != nil && !a.spillsOnlyWhenFull.Load() {
 		a.peerRegions.DescribeTraffic(now, models)
+		soonest.ExemptSessions(models, a.algorithmOf)
 	}
 	return models
 }

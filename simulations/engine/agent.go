@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/loadreport"
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
 	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	daemon "github.com/rhumb-lb/rhumb/regions/agent"
@@ -212,6 +213,7 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.shareSuspicions(models)
 	if peers, spills := a.places.Spill.(overflow); spills {
 		peers.DescribeTraffic(now, models)
+		soonest.ExemptSessions(models, a.region.balance)
 	}
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
