@@ -13,7 +13,7 @@ import tritonclient.grpc as triton
 
 from common import TIMEOUT
 
-CONVERSATIONS = 7
+CONVERSATIONS = 6  # they divide evenly among the pods, so that one way of calling leaves no cache fuller for the next
 TURNS = 8
 
 address, key, way = sys.argv[1:]
