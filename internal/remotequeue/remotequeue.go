@@ -30,7 +30,7 @@ type Comparer interface {
 	// Join leases a place in the queue of one of them.
 	Join(now time.Time, req regions.Request, region regions.ID) (*Lease, bool)
 	// CountRequest records a request of the region's own clients. It is not portable unless one of its targets has a working link.
-	CountRequest(now time.Time, model regions.ModelName, sample soonest.Sample, targets []soonest.Region)
+	CountRequest(now time.Time, req *regions.Request, sample soonest.Sample)
 	// DescribeTraffic adds what those requests show to the statuses of all the agent's models.
 	DescribeTraffic(now time.Time, models []regions.ModelStatus)
 }

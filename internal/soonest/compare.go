@@ -15,9 +15,9 @@ const (
 	// uploadBytesPerSecond is the assumed speed of one upload between regions: 100 Mbit/s.
 	uploadBytesPerSecond = 12_500_000
 
-	// Each request on a pod slows the others by crowding of their time alone, plus as much as that time for halvingBytes of its prompt.
-	// The share is that of an 8B model on an H100. Larger models slow down more, so the gain is rarely overestimated.
-	crowding     = 0.006
+	// Each halvingBytes of prompts in a batch slow it down by the time that a request takes alone. The figure is that of an 8B model
+	// on an H100. Larger models slow down more, so the gain is rarely overestimated. A batch of short prompts fills its slots
+	// before it is much slower.
 	halvingBytes = 1_000_000
 
 	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
@@ -138,7 +138,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 		fewer = min(fewer, c.excessDemand(target))
 	}
 	service := home.Service.Seconds()
-	slowing := crowding + float64(c.req.PromptBytes)/halvingBytes
+	slowing := float64(c.req.PromptBytes)/halvingBytes
 	gain := min(service*slowing*fewer/(1+slowing*here), service-target.Service.Seconds()/ignoredRatio)
 	if gain <= 0 {
 		return gain

@@ -1,7 +1,6 @@
 package spill
 
 import (
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/remotequeue"
@@ -16,8 +15,10 @@ func (s forwarder) Targets(now time.Time, req *regions.Request, into []soonest.R
 	scope, same := s.scopeOf(req), s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	row, _ := s.rowLocked(now, nameOf(req))
-	_, isDirected := s.directedLocked(now, nameOf(req))
+	row, isDirected := s.directedLocked(now, nameOf(req))
+	if !isDirected {
+		row, _ = s.rowLocked(now, nameOf(req))
+	}
 	areCurrent = isDirected && now.Sub(s.heard) < lostPause
 	for i, t := range scope.targets(&row) {
 		if !same(t.Region) || s.failedLocked(t.Region, now) {
@@ -61,7 +62,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 	if !target.HasSlot && m.Slots > 0 {
 		slots := float64(m.Slots) / float64(regions.Slots(1))
 		target.Wait = max(target.Wait, time.Duration((target.Requests+1-slots)/slots*float64(target.Service)))
-		target.MayQueue = req.LastResort == nil && used.mayAsk(now, req.Class, true)
+		target.MayQueue = mayAsk && m.Failing == 0 && req.LastResort == nil
 	}
 	return target
 }
@@ -98,14 +99,25 @@ func (s forwarder) Join(now time.Time, req regions.Request, region regions.ID) (
 }
 
 // CountRequest implements [remotequeue.Comparer].
-func (s forwarder) CountRequest(now time.Time, model regions.ModelName, sample soonest.Sample, targets []soonest.Region) {
+func (s forwarder) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
+	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if traffic := s.traffic[model]; traffic != nil {
-		isLinked := func(target soonest.Region) bool { return s.links[target.ID].works(now) }
-		sample.IsPortable = sample.IsPortable && slices.ContainsFunc(targets, isLinked)
+	if traffic := s.traffic[req.Model]; traffic != nil {
+		sample.IsPortable = sample.IsPortable && s.isLinkedLocked(now, scope)
 		traffic.Count(sample)
 	}
+}
+
+// isLinkedLocked reports whether one of a request's targets has a working link.
+func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
+	row, _ := s.rowLocked(now, nameOf(scope.req))
+	for _, t := range scope.targets(&row) {
+		if s.links[t.Region].works(now) {
+			return true
+		}
+	}
+	return false
 }
 
 // DescribeTraffic implements [remotequeue.Comparer].

@@ -43,6 +43,30 @@ func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
 	}
 }
 
+func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
+	req, full := regions.Request{Model: "llama"}, helper("eu")
+	full.Budget = 0
+	mayQueue := func(s *Spiller, now time.Time) bool {
+		s.Heard(now, rowFrom("us", "llama", full))
+		return s.describeLoadLocked(now, &req, &full, 0).MayQueue
+	}
+	s := usAgent("us/a", known(nil))
+	if !mayQueue(s, epoch) {
+		t.Error("a region that is only full has no place in its queue")
+	}
+	for _, sent := range []int{0, 300} { // the second refusal doubles the pause
+		lease, _ := s.Spill(at(sent), req, true)
+		lease.Done(at(sent), regions.Outcome{End: regions.EndNotStarted})
+	}
+	if mayQueue(s, at(700)) || !mayQueue(s, at(900)) {
+		t.Error("want no place in the queue during the pause after a refusal, and one afterwards")
+	}
+	full.Status.Failing = regions.Whole - 1
+	if mayQueue(s, at(5000)) {
+		t.Error("a request may wait for silent pods")
+	}
+}
+
 func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 	s, req := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}
 	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, regions.Request{Model: "llama", Class: regions.ClassLow}).Helps {
@@ -85,10 +109,11 @@ func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
 		if isBroken {
 			s.links["eu"] = link{failed: epoch, pause: time.Minute}
 		}
+		s.Heard(epoch, rowFrom("us", "llama", helper("eu")))
 		models := []regions.ModelStatus{{Name: "llama"}}
 		s.DescribeTraffic(epoch, models)
 		for range 20 {
-			s.CountRequest(epoch, "llama", soonest.Sample{IsPortable: true}, []soonest.Region{{ID: "eu"}})
+			s.CountRequest(epoch, &regions.Request{Model: "llama"}, soonest.Sample{IsPortable: true})
 		}
 		if s.DescribeTraffic(at(500), models); models[0].Portable == isBroken {
 			t.Errorf("broken link %t: portable is %t", isBroken, models[0].Portable)

@@ -39,12 +39,14 @@ func (s *Search) announce(now time.Time) bool {
 func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	advice := s.advice(now)
 	s.known = true
+	if advice.Moved != "" {
+		s.countOnce(now, true)
+	}
 	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
 	// Half of the request's wait is left for the local pods.
 	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
 	switch {
 	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
-		s.countOnce(now, true, []soonest.Region{{ID: advice.Moved}})
 		return admit.Done
 	case awaitsMoved && line.MayHold:
 		return admit.Hold

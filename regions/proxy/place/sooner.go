@@ -66,13 +66,13 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
 		targets, areCurrent = peers.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
 	}
 	if len(targets) == 0 {
-		s.countOnce(now, false, nil)
+		s.countOnce(now, false)
 		return false
 	}
 	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes}
 	var home soonest.Region
 	s.describeCaches(now, pods, &req, &home)
-	s.countOnce(now, soonest.ReliesOnCache(&home, targets), targets)
+	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	if areCurrent { // trying a region that is lost would cost more than a wait
 		s.describeLoad(now, pods, &home, targets)
 		home.Wait = wait
@@ -84,14 +84,14 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
 }
 
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
-func (s *Search) countOnce(now time.Time, reliesOnCache bool, targets []soonest.Region) {
+func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	req, peers := s.Request, spilling.Comparer(s.Places.Spill)
 	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
 		return
 	}
 	s.counted = true
-	sample := soonest.Sample{IsPortable: s.BodyBytes <= soonest.MaxPortableBytes, ReliesOnCache: reliesOnCache}
-	peers.CountRequest(now, req.Model, sample, targets)
+	isPortable := s.mayChooseRegion() && s.BodyBytes <= soonest.MaxPortableBytes
+	peers.CountRequest(now, req, soonest.Sample{IsPortable: isPortable, ReliesOnCache: reliesOnCache})
 }
 
 func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.Request, home *soonest.Region) {

@@ -39,8 +39,8 @@ func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*remot
 	return &remotequeue.Lease{SpillLease: region(id), MayWait: true, IsFull: true}, true
 }
 
-func (p *comparedPeer) CountRequest(_ time.Time, _ regions.ModelName, sample soonest.Sample, targets []soonest.Region) {
-	p.portable = append(p.portable, sample.IsPortable && len(targets) > 0)
+func (p *comparedPeer) CountRequest(_ time.Time, req *regions.Request, sample soonest.Sample) {
+	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
 }
 
 func (*comparedPeer) DescribeTraffic(time.Time, []regions.ModelStatus) {}
