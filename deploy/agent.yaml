@@ -83,6 +83,7 @@ agent:
       # affinity: header:X-Session     (for example; or cookie:NAME, key, uri, client, prompt)
       # queue_wait: 5s                 (for example; wait for a free slot in any region; 1ms rejects at once)
       # queue_order: newest            (for example; keeps most users fast in an overload, but starves the rest)
+      # cache_tokens: 2200000          (for example; by default, the size of a pod's cache is measured)
       # cache_overflow: wait           (for example; overrides agent.cache_overflow)
     - name: Mistral-7B-Instruct-v0.3
       host: mistral

@@ -1,11 +1,14 @@
 package director
 
 import (
+	"iter"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing"
+	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -27,7 +30,11 @@ const (
 type Headroom struct {
 	observed time.Time
 	models   map[regions.ModelName]modelHeadroom
+	caches   map[regions.ModelName]modelHeadroom // of the models that have conversations, in units of tokensPerUnit
 }
+
+// tokensPerUnit is how many tokens of cache count as one slot in the figures for caches.
+const tokensPerUnit = 10_000
 
 type modelHeadroom struct {
 	regions   map[regions.ID]regionHeadroom
@@ -52,16 +59,21 @@ func (h *Headroom) Observe(t *Table, in Inputs) {
 	}
 	weight := 1 - math.Exp(-t.Made.Sub(h.observed).Abs().Seconds()/headroomSmoothing.Seconds())
 	models := make(map[regions.ModelName]modelHeadroom, len(t.Services))
+	caches := map[regions.ModelName]modelHeadroom{}
 	for _, m := range t.Models() {
 		models[m] = h.models[m].next(newModelLoad(t, &in, m), weight)
+		if contexts, inUse := newContextLoad(t, &in, m, h.caches[m].isNeeded()); inUse {
+			caches[m] = h.caches[m].next(contexts, weight)
+		}
 	}
-	h.observed, h.models = t.Made, models
+	h.observed, h.models, h.caches = t.Made, models, caches
 }
 
-// Fill sets [regions.SpillRow.Failover] in each row.
+// Fill sets [regions.SpillRow.Failover] and [regions.SpillRow.FailoverContexts] in each row.
 func (h *Headroom) Fill(rows []regions.SpillRow) {
 	for i := range rows {
 		rows[i].Failover, rows[i].HasFailover = reportedSlots(h.models[rows[i].Model].regions[rows[i].Source].need), true
+		rows[i].FailoverContexts = uint64(reportedSlots(h.caches[rows[i].Model].regions[rows[i].Source].need)) * tokensPerUnit / uint64(regions.Slots(1))
 	}
 }
 
@@ -78,6 +90,16 @@ func reportedSlots(slots float64) regions.MilliSlots {
 		return 0
 	}
 	return out
+}
+
+// isNeeded reports whether any region's figure is above zero.
+func (h modelHeadroom) isNeeded() bool {
+	for _, r := range h.regions {
+		if reportedSlots(r.need) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // next returns the figures after one more observation, which has the given weight in the moving averages.
@@ -131,38 +153,85 @@ type modelLoad struct {
 
 func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 	s := t.Services[m]
-	l := &modelLoad{
-		table: t, service: s, regions: in.Snapshot.Regions(), speed: relativeSpeeds(s.Supply, s.best()),
-		home: make([]float64, len(s.Supply)), capacity: make([]float64, len(s.Supply)), limit: make([]float64, len(s.Supply)),
-	}
+	l := emptyLoad(t, in, s, relativeSpeeds(s.Supply, s.best()))
 	var total float64
-	for i, have := range s.Supply {
-		status := l.regions[i].Model(m)
-		if status == nil || have.Tier == Silent || t.Made.Sub(l.regions[i].Heard) > StaleAfter+in.answerLifetime() {
-			continue // its clients count in the regions where they arrive next
-		}
+	for i, status := range currentStatuses(t, in, m) {
 		// Load beyond a region's capacity is left out, or one stalled region's queue would grow the whole fleet.
 		total += l.medianSlots(i, min(loadOf(status), capacityOf(status)))
-		capacity := l.medianSlots(i, capacityOf(status))
-		l.demand.Pod = max(l.demand.Pod, capacity/float64(max(1, status.Pods.Taking())))
-		if have.Tier == Fit {
-			l.capacity[i] = capacity
-			l.limit[i] = maxSequences
-			if proven, isLimit := peaks.ProvenSlots(status); isLimit {
-				l.limit[i] = l.medianSlots(i, min(proven, capacityOf(status)))
+		limit := float64(maxSequences)
+		if proven, isLimit := peaks.ProvenSlots(status); isLimit {
+			limit = l.medianSlots(i, min(proven, capacityOf(status)))
+		}
+		l.addRegion(i, status, l.medianSlots(i, capacityOf(status)), limit)
+	}
+	l.divide(in, m, total)
+	return l
+}
+
+// newContextLoad is like newModelLoad for the conversations and the caches. It returns false if the model has no conversations,
+// unless an earlier figure has yet to fade.
+func newContextLoad(t *Table, in *Inputs, m regions.ModelName, isFading bool) (*modelLoad, bool) {
+	var total float64
+	for _, status := range currentStatuses(t, in, m) {
+		total += float64(status.ContextTokens) / tokensPerUnit
+	}
+	if total == 0 && !isFading {
+		return nil, false
+	}
+	s := t.Services[m]
+	l := emptyLoad(t, in, s, slices.Repeat(relativeSpeed{regions.Whole}, len(s.Supply)))
+	for i, status := range currentStatuses(t, in, m) {
+		room := survives.UsableCache * float64(status.CacheTokens) / tokensPerUnit
+		if status.CacheTokens == 0 && status.Pods.Taking() > 0 {
+			room = total // the other regions must not grow to make up for a size that is only unknown
+		}
+		l.addRegion(i, status, room, room)
+	}
+	l.divide(in, m, total)
+	return l, true
+}
+
+func emptyLoad(t *Table, in *Inputs, s *Service, speed relativeSpeed) *modelLoad {
+	return &modelLoad{
+		table: t, service: s, regions: in.Snapshot.Regions(), speed: speed,
+		home: make([]float64, len(s.Supply)), capacity: make([]float64, len(s.Supply)), limit: make([]float64, len(s.Supply)),
+	}
+}
+
+// currentStatuses yields a model's status in each region that has recently reported. The clients of another region count in the
+// regions where they arrive next.
+func currentStatuses(t *Table, in *Inputs, m regions.ModelName) iter.Seq2[int, *regions.ModelStatus] {
+	return func(yield func(int, *regions.ModelStatus) bool) {
+		all := in.Snapshot.Regions()
+		for i, have := range t.Services[m].Supply {
+			status := all[i].Model(m)
+			isCurrent := status != nil && have.Tier != Silent && t.Made.Sub(all[i].Heard) <= StaleAfter+in.answerLifetime()
+			if isCurrent && !yield(i, status) {
+				return
 			}
 		}
 	}
+}
+
+func (l *modelLoad) addRegion(region int, status *regions.ModelStatus, capacity, limit float64) {
+	l.demand.Pod = max(l.demand.Pod, capacity/float64(max(1, status.Pods.Taking())))
+	if l.service.Supply[region].Tier == Fit {
+		l.capacity[region] = capacity
+		l.limit[region] = limit
+	}
+}
+
+// divide adds a model's whole load, of which hosts with rules have their shares.
+func (l *modelLoad) divide(in *Inputs, m regions.ModelName, total float64) {
 	rest := total
 	for _, h := range in.Hosts {
-		if own := t.hosts[h.Label]; own != nil && own.Services[m] != nil {
+		if own := l.table.hosts[h.Label]; own != nil && own.Services[m] != nil {
 			load := min(rest, total*float64(in.Demand.Hosts[h.Label])/million)
 			l.add(own.Services[m], load)
 			rest -= load
 		}
 	}
-	l.add(s, rest)
-	return l
+	l.add(l.service, rest)
 }
 
 // add adds the load of a service: the model's own, or that of a host with rules.

@@ -166,3 +166,22 @@ func TestShortfallRestsOnProvenCapacity(t *testing.T) {
 		r.wantShortfall(t, want)
 	}
 }
+
+func TestHeadroomIncludesConversations(t *testing.T) {
+	r := newHeadroomRig()
+	tokensAfter := func(contexts uint64) uint64 {
+		for _, id := range []regions.ID{"a", "b", "c"} {
+			status := pods(8, 1)
+			status.CacheTokens = 8_000_000
+			status.ContextTokens = contexts
+			r.set(id, status)
+		}
+		r.run(10 * time.Minute)
+		rows := []regions.SpillRow{{Source: "b", Model: "llama"}}
+		r.Fill(rows)
+		return rows[0].FailoverContexts
+	}
+	if busy, idle := tokensAfter(4_000_000), tokensAfter(0); busy != 6_000_000 || idle != 0 {
+		t.Errorf("the region needs %d tokens with conversations, and %d after them; want half of all, and none", busy, idle)
+	}
+}

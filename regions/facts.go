@@ -25,8 +25,10 @@ type Facts struct {
 	// utilization.
 	Waiting, Active int
 	KV              Permille
-	// CacheTokens is how many tokens the pod's prefix cache holds, or 0 if that is unknown.
+	// CacheTokens is how many tokens the pod says that its prefix cache holds, or 0 if it does not say.
 	CacheTokens int64
+	// CacheQueries counts the prompt tokens that the engine has looked up in that cache, and CacheHits those that it has found.
+	CacheQueries, CacheHits uint64
 	// CacheOff means that the engine says that it keeps no prompts.
 	CacheOff bool
 	// Generated is a counter that rises while the engine generates, or 0 if it has none.

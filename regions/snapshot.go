@@ -153,7 +153,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Failures += b.Failures
 	a.CacheQueries += b.CacheQueries
 	a.CacheHits += b.CacheHits
-	a.CacheTokens = max(a.CacheTokens, b.CacheTokens)
+	a.mergeCacheSize(&b)
 	a.ContextTokens = max(a.ContextTokens, b.ContextTokens) // an agent that has just started knows of fewer conversations
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
@@ -168,6 +168,22 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 		a.Curve, a.UsualTTFT = b.Curve, b.UsualTTFT
 	}
 	return a
+}
+
+// mergeCacheSize takes the size of the caches from the agent that has proven more of it. An agent that has just started has only
+// the engines' figure.
+func (m *ModelStatus) mergeCacheSize(other *ModelStatus) {
+	proof := func(s *ModelStatus) uint64 {
+		if s.CacheUnproven {
+			return s.ProvenCache + 1 // which ranks before an agent up to 0.7.0
+		}
+		return s.ProvenCache
+	}
+	if cmp.Or(cmp.Compare(proof(other), proof(m)), cmp.Compare(other.CacheTokens, m.CacheTokens)) > 0 {
+		m.CacheTokens = other.CacheTokens
+		m.CacheUnproven = other.CacheUnproven
+		m.ProvenCache = other.ProvenCache
+	}
 }
 
 // saturatingAdd returns a + b, or the maximum uint32 if the sum overflows. Wrapping around would

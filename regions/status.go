@@ -154,6 +154,10 @@ type ModelStatus struct {
 	// what the active conversations of all the region's agents need of those caches, also between their turns.
 	CacheTokens   uint64 `json:",omitempty"`
 	ContextTokens uint64 `json:",omitempty"`
+	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
+	// Agents up to 0.7.0 set neither, and no ContextTokens without CacheTokens.
+	CacheUnproven bool   `json:",omitempty"`
+	ProvenCache   uint64 `json:",omitempty"`
 	// HeldBack counts this agent's requests that wait for room in a cache, which are not part of Queued. HoldsBack means that
 	// the model's settings allow such waits.
 	HeldBack  uint32 `json:",omitempty"`
@@ -222,6 +226,8 @@ type SpillRow struct {
 	// one region. It is valid only if HasFailover is set, which older directors do not do.
 	Failover    MilliSlots `json:",omitempty"`
 	HasFailover bool       `json:",omitempty"`
+	// FailoverContexts is like Failover, but in tokens of cache. It is 0 without conversations, and from directors up to 0.7.0.
+	FailoverContexts uint64 `json:",omitempty"`
 	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
 	// ReadsRosters is unset up to release 0.4.0. Such a director knows only the names in [Status.Models].

@@ -51,6 +51,9 @@ type RecordedPeak struct {
 type RecordedCache struct {
 	Region string  `yaml:"region"`
 	Tokens float64 `yaml:"tokens"`
+	// Unproven means that Tokens is a guess, and that the cache is known to hold only Proven tokens.
+	Unproven bool    `yaml:"unproven"`
+	Proven   float64 `yaml:"proven"`
 }
 
 // RecordedRegion is a region during a peak.

@@ -59,6 +59,9 @@ func (all podList) String() string {
 		if p.KV != nil {
 			kv = fmt.Sprintf("%.0f%%", *p.KV*100)
 		}
+		if p.Ranks > 0 {
+			p.Engine += fmt.Sprintf(", %d ranks", p.Ranks)
+		}
 		return []any{p.Region, p.ID, p.Model, p.Verdict, p.Engine, p.InFlight, p.Slots, kv, p.Served, p.Failed, p.Why}
 	})
 }

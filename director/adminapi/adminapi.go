@@ -74,9 +74,12 @@ type Model struct {
 
 // Caches says how full the prefix caches of a model's pods are.
 type Caches struct {
-	// SizeKnown is false if the engines report no usable size, or the model's settings ignore it.
+	// SizeKnown is false if the size is neither reported, measured nor stated, or if the model's settings ignore it.
 	SizeKnown   bool   `json:"size_known"`
 	CacheTokens uint64 `json:"cache_tokens,omitempty"` // the size of the caches of the pods in rotation
+	// Unproven means that the caches are known to hold only ProvenTokens, so that CacheTokens is a guess.
+	Unproven     bool   `json:"unproven,omitempty"`
+	ProvenTokens uint64 `json:"proven_tokens,omitempty"`
 	// ContextTokens estimates what active conversations of 8,000 tokens or more need, also between their turns.
 	ContextTokens uint64 `json:"context_tokens,omitempty"`
 	// Fill is ContextTokens divided by CacheTokens, and may exceed 1. It is absent if the size is unknown.

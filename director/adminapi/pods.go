@@ -17,6 +17,7 @@ type Pod struct {
 	Verdict  string   `json:"verdict"`
 	Why      string   `json:"why,omitempty"` // reason for the verdict
 	Engine   string   `json:"engine,omitempty"`
+	Ranks    int      `json:"ranks,omitempty"` // data-parallel ranks among which Rhumb chooses
 	InFlight int      `json:"in_flight"`
 	Slots    int      `json:"slots"`
 	KV       *float64 `json:"kv_cache,omitempty"` // KV cache utilization, 0 to 1

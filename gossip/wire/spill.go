@@ -38,6 +38,7 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 		Source: string(r.Source), Model: string(r.Model), Table: r.Table, ReadsRosters: r.ReadsRosters,
 		LifetimeMs: uint32(r.Lifetime.Milliseconds()), Leave: uint32(r.Leave), Diverted: uint64(r.Diverted),
 		RehomeMinMs: uint64(r.Rehome.Min.Milliseconds()), RehomeMaxMs: uint64(r.Rehome.Max.Milliseconds()),
+		FailoverContexts: r.FailoverContexts,
 	}
 	if r.HasFailover {
 		m.Failover = new(uint64(r.Failover))
@@ -80,6 +81,7 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 		Rehome:   regions.AgeRange{Min: decodeAge(m.GetRehomeMinMs()), Max: decodeAge(m.GetRehomeMaxMs())},
 		Diverted: regions.MilliSlots(min(m.GetDiverted(), uint64(MaxSlots))),
 		Failover: regions.MilliSlots(min(m.GetFailover(), uint64(MaxSlots))), HasFailover: m.Failover != nil,
+		FailoverContexts: min(m.GetFailoverContexts(), maxTokens),
 	}
 	for _, t := range m.GetTargets() {
 		e, known := decodeEndpoint(t.GetEndpoint())

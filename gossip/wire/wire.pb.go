@@ -798,6 +798,8 @@ type Model struct {
 	HoldsBack     bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`             // the model's settings allow such waits
 	Portable      bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                // the agent sends each request to the region that finishes it soonest
 	Converses     bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                              // the agent's clients hold conversations that rely on the caches
+	CacheUnproven bool                   `protobuf:"varint,39,opt,name=cache_unproven,json=cacheUnproven,proto3" json:"cache_unproven,omitempty"` // cache_tokens is a guess or unknown
+	ProvenCache   uint64                 `protobuf:"varint,40,opt,name=proven_cache,json=provenCache,proto3" json:"proven_cache,omitempty"`       // the tokens that the caches are known to hold
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1098,6 +1100,20 @@ func (x *Model) GetConverses() bool {
 	return false
 }
 
+func (x *Model) GetCacheUnproven() bool {
+	if x != nil {
+		return x.CacheUnproven
+	}
+	return false
+}
+
+func (x *Model) GetProvenCache() uint64 {
+	if x != nil {
+		return x.ProvenCache
+	}
+	return 0
+}
+
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
 // body has the epoch and version of that status.
 type Digest struct {
@@ -1218,11 +1234,12 @@ type SpillRow struct {
 	// Older directors omit it, and older agents ignore it.
 	Failover *uint64 `protobuf:"varint,10,opt,name=failover,proto3,oneof" json:"failover,omitempty"`
 	// Regions that rank after the targets, and one budget for each. Older agents ignore them.
-	Further        []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
-	FurtherBudgets []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
-	ReadsRosters   bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // unset up to release 0.4.0
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Further          []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
+	FurtherBudgets   []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
+	ReadsRosters     bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"`             // unset up to release 0.4.0
+	FailoverContexts uint64   `protobuf:"varint,14,opt,name=failover_contexts,json=failoverContexts,proto3" json:"failover_contexts,omitempty"` // like failover, in tokens of cache
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SpillRow) Reset() {
@@ -1344,6 +1361,13 @@ func (x *SpillRow) GetReadsRosters() bool {
 		return x.ReadsRosters
 	}
 	return false
+}
+
+func (x *SpillRow) GetFailoverContexts() uint64 {
+	if x != nil {
+		return x.FailoverContexts
+	}
+	return 0
 }
 
 // SpillTarget is one region of a SpillRow.
@@ -2406,7 +2430,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xe0\b\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xaa\t\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2452,7 +2476,9 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"holds_back\x18$ \x01(\bR\tholdsBack\x12\x1a\n" +
 	"\bportable\x18% \x01(\bR\bportable\x12\x1c\n" +
-	"\tconverses\x18& \x01(\bR\tconversesB\x05\n" +
+	"\tconverses\x18& \x01(\bR\tconverses\x12%\n" +
+	"\x0ecache_unproven\x18' \x01(\bR\rcacheUnproven\x12!\n" +
+	"\fproven_cache\x18( \x01(\x04R\vprovenCacheB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
@@ -2462,7 +2488,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
 	"\x04load\x18\x06 \x01(\rR\x04load\x12\x16\n" +
 	"\x06roster\x18\a \x01(\x06R\x06roster\x12\x16\n" +
-	"\x06caches\x18\b \x01(\aR\x06caches\"\xb7\x03\n" +
+	"\x06caches\x18\b \x01(\aR\x06caches\"\xe4\x03\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2478,7 +2504,8 @@ const file_wire_proto_rawDesc = "" +
 	" \x01(\x04H\x00R\bfailover\x88\x01\x01\x12\x18\n" +
 	"\afurther\x18\v \x03(\tR\afurther\x12'\n" +
 	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgets\x12#\n" +
-	"\rreads_rosters\x18\r \x01(\bR\freadsRostersB\v\n" +
+	"\rreads_rosters\x18\r \x01(\bR\freadsRosters\x12+\n" +
+	"\x11failover_contexts\x18\x0e \x01(\x04R\x10failoverContextsB\v\n" +
 	"\t_failover\"\xcc\x01\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +

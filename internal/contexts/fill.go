@@ -28,7 +28,7 @@ func (l *Ledger) MeanFill(t *Turn) float64 {
 // meanFill is the result of [Ledger.MeanFill].
 func (l *Ledger) Overfills(t *Turn, pod Name, meanFill float64) bool {
 	c := l.byPod[pod]
-	if c == nil || !t.isLong() {
+	if c == nil || !t.isLong() || !l.KnowsSize() {
 		return false
 	}
 	limit := max(ampleShare, meanFill+unevenShare)

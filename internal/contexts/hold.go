@@ -36,7 +36,7 @@ const (
 
 // Hold makes a new turn wait if the model's setting says so and no pod has room for it. mayUse reports whether a pod can serve the turn.
 func (l *Ledger) Hold(now time.Time, t *Turn, mayUse func(Name) bool) {
-	if l.overflow != Wait || !t.isLong() {
+	if l.overflow != Wait || !t.isLong() || !l.KnowsSize() {
 		return
 	}
 	t.mayUse = mayUse
@@ -100,7 +100,7 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 		t.homeless = true
 		home = l.roomiest(t, func(*cache) bool { return true })
 	}
-	if home == nil || l.overflow != Wait || now.Sub(t.since) >= LongestHold {
+	if home == nil || l.overflow != Wait || !l.KnowsSize() || now.Sub(t.since) >= LongestHold {
 		l.enter(now, t, queued)
 		return
 	}
@@ -194,7 +194,7 @@ func (l *Ledger) Allows(t *Turn, pod Name) bool {
 func (l *Ledger) mustYield(now time.Time, t *Turn) bool {
 	c := l.byPod[t.Pod]
 	switch {
-	case c == nil, !t.isLong():
+	case c == nil, !t.isLong(), !l.KnowsSize():
 		return false
 	case c.protected.tokens > c.Tokens && c.busy.tokens > c.share(swampedShare):
 		return true

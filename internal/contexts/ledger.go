@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -23,7 +24,24 @@ const (
 // Pod is a pod in rotation.
 type Pod struct {
 	Name   Name
-	Tokens int64 // that its cache holds
+	Tokens int64 // that its cache holds, or 0 if that is unknown
+	Proven int64 // that its cache is known to hold
+	// Meter, if not nil, is told of each turn that the pod gets from any agent.
+	Meter *cachesize.Meter
+}
+
+// Sharing returns the pod as one of several models that use its cache. own and others are the tokens of their conversations. The
+// model may use the room that the others leave. But when a region is lost, all of them grow, so it can count only on its present share.
+func (p Pod) Sharing(own, others float64) Pod {
+	if others == 0 {
+		return p
+	}
+	share := own / (own + others)
+	if p.Tokens > 0 {
+		p.Tokens = max(1, p.Tokens-int64(others), int64(share*float64(p.Tokens)))
+	}
+	p.Proven = int64(share * float64(p.Proven))
+	return p
 }
 
 // cache is the use of a pod's cache. Each union is a part of the one before.
@@ -42,7 +60,7 @@ type Ledger struct {
 	overflow Overflow
 	caches   []*cache
 	byPod    map[Name]*cache
-	size     int64 // of all caches
+	size     int64 // of all caches, or 0 if that of any is unknown
 
 	turns    []*Turn // in order of arrival
 	byID     map[uint64]*Turn
@@ -57,8 +75,7 @@ type Ledger struct {
 	changed         bool // a turn is due to be shared
 }
 
-// Update applies the passing of time, the model's setting and its pods, and admits the held turns that have room. pods is
-// empty while the size of the caches is unknown.
+// Update applies the passing of time, the model's setting and its pods, and admits the held turns that have room.
 func (l *Ledger) Update(now time.Time, overflow Overflow, pods []Pod) {
 	l.overflow = overflow
 	l.setPods(pods)
@@ -88,14 +105,18 @@ func (l *Ledger) setPods(pods []Pod) {
 		l.caches = append(l.caches, c)
 		l.size += p.Tokens
 	}
+	if slices.ContainsFunc(pods, func(p Pod) bool { return p.Tokens == 0 }) {
+		l.size = 0
+	}
 }
 
 func (l *Ledger) forgetOld(now time.Time) {
 	var idle, ended int
 	for _, t := range slices.Backward(l.turns) {
 		if t.gone || !t.hasEnded() {
-			if !t.own && now.Sub(t.synced) > peerSilence {
+			if !t.own && now.Sub(t.synced) > peerSilence && !t.gone {
 				l.remove(t)
+				l.meter(t)
 			}
 			continue
 		}
@@ -115,6 +136,9 @@ func (l *Ledger) forgetOld(now time.Time) {
 
 // evict takes the places of the oldest unprotected turns in overfull caches, as the engines do.
 func (l *Ledger) evict(now time.Time) {
+	if !l.KnowsSize() {
+		return
+	}
 	for _, t := range l.turns {
 		isEvictable := t.countedIn.placed != nil && t.countedIn.protected == nil
 		if isEvictable && t.countedIn.placed.tokens > l.byPod[t.Pod].Tokens {
@@ -157,6 +181,7 @@ func (l *Ledger) enter(now time.Time, t *Turn, next phase) {
 	}
 	l.changed = true
 	l.recount(now, t)
+	l.meter(t)
 }
 
 // lastTurn returns the turn whose prompt a new one continues, or nil.
@@ -199,6 +224,26 @@ func (l *Ledger) remove(t *Turn) {
 
 // KnowsSize reports whether the size of the caches is known.
 func (l *Ledger) KnowsSize() bool { return l.size > 0 }
+
+// IsEmpty reports whether the ledger has no turn.
+func (l *Ledger) IsEmpty() bool { return len(l.turns) == 0 }
+
+// meter tells the meter of a turn's pod that the turn has entered its phase, or that its agent has fallen silent.
+func (l *Ledger) meter(t *Turn) {
+	c := l.byPod[t.Pod]
+	if c == nil {
+		return
+	}
+	prompt := cachesize.Prompt{Blocks: t.blocks, TokensIn: t.tokensIn}
+	switch {
+	case t.Phase == running && !t.gone:
+		c.Meter.Send(t.Sender, prompt)
+	case t.Phase == served:
+		c.Meter.Finish(prompt)
+	case t.Phase == running, t.Phase == dropped:
+		c.Meter.Drop(prompt)
+	}
+}
 
 // Arrive adds a request that [Counts]. id must be unique in the region. The caller must later call [Ledger.End] or [Ledger.Move].
 func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *regions.Request) *Turn {

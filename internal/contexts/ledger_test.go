@@ -189,7 +189,7 @@ func TestWaitsEnd(t *testing.T) {
 		"it has priority":     {regions.ClassHigh, 0, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
 		"nothing ends":        {0, 290 * time.Second, func(*region, []*Turn) {}, 9 * time.Second},
 		"the peer dies":       {0, time.Minute, func(r *region, _ []*Turn) { r.cut = true }, 15 * time.Second},
-		"a pod is added":      {0, 0, func(r *region, _ []*Turn) { r.pods = []Pod{onePod[0], {2, 1000 * k}} }, time.Second},
+		"a pod is added":      {0, 0, func(r *region, _ []*Turn) { r.pods = []Pod{onePod[0], {Name: 2, Tokens: 1000 * k}} }, time.Second},
 		"the size is unknown": {0, 0, func(r *region, _ []*Turn) { r.pods = nil }, time.Second},
 		"the setting changes": {0, 0, func(r *region, _ []*Turn) { r.overflow = Spill }, time.Second},
 	} {

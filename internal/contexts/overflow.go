@@ -7,5 +7,5 @@ type Overflow uint8
 const (
 	Spill  Overflow = iota // move long conversations to a region with room
 	Wait                   // also hold some back while no region has room
-	Ignore                 // treat the size of the caches as unknown
+	Ignore                 // count no conversations
 )

@@ -93,6 +93,7 @@ func Merge(now time.Time, report []byte, ledgerOf func(model Name) *Ledger) erro
 
 func (l *Ledger) merge(now time.Time, h *header, blocks []uint32) {
 	t := l.byID[h.Record.ID]
+	isNews := t == nil || t.Phase != h.Record.Phase
 	switch {
 	case t == nil && len(blocks) < 2:
 		return
@@ -108,4 +109,7 @@ func (l *Ledger) merge(now time.Time, h *header, blocks []uint32) {
 	t.since = now.Add(-time.Duration(h.AgeMillis) * time.Millisecond)
 	t.synced = now
 	l.recount(now, t)
+	if isNews {
+		l.meter(t)
+	}
 }

@@ -5,9 +5,13 @@ import "github.com/rhumb-lb/rhumb/regions"
 // Describe sets the fields of a model's status that concern its conversations.
 func (l *Ledger) Describe(status *regions.ModelStatus) {
 	status.HoldsBack = l.overflow == Wait
-	if l.KnowsSize() && status.Pods.Taking() > 0 {
+	if len(l.caches) > 0 && status.Pods.Taking() > 0 {
 		status.CacheTokens = uint64(l.size)
 		status.ContextTokens = uint64(l.here.tokens)
+		for _, c := range l.caches {
+			status.ProvenCache += uint64(c.Proven)
+		}
+		status.CacheUnproven = status.ProvenCache < status.CacheTokens || !l.KnowsSize()
 	}
 	for _, t := range l.turns {
 		if t.own && t.IsHeld() {
@@ -53,4 +57,9 @@ func (l *Ledger) TurnsPerPod(requests int) int {
 		return 0
 	}
 	return int(l.size / int64(len(l.caches)) * conversations / tokens)
+}
+
+// TokensPerPod returns the mean tokens that the active conversations need of one cache.
+func (l *Ledger) TokensPerPod() float64 {
+	return float64(l.here.tokens) / float64(max(1, len(l.caches)))
 }

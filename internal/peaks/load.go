@@ -117,6 +117,7 @@ func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
 			out = append(out, Pool{
 				Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(regions.Slots(pods))),
 				Unproven: !isLimit, NextBatch: isLimit && m.Slots >= 2*slots, CacheTokens: float64(m.CacheTokens / uint64(pods)),
+				ProvenCache: float64(ProvenCache(m) / uint64(pods)), CacheUnproven: m.CacheUnproven,
 			})
 		}
 	}
@@ -160,4 +161,12 @@ func ProvenSlots(m *regions.ModelStatus) (slots regions.MilliSlots, isLimit bool
 	default:
 		return m.Slots, true
 	}
+}
+
+// ProvenCache returns the tokens that a model's caches are known to hold. The figure of an agent up to 0.7.0 is taken as it is.
+func ProvenCache(m *regions.ModelStatus) uint64 {
+	if m.CacheUnproven {
+		return m.ProvenCache
+	}
+	return m.CacheTokens
 }

@@ -57,7 +57,7 @@ type Peak struct {
 	Places  []Place   `json:"places,omitempty"` // the largest only
 	Keys    []KeyLoad `json:"keys,omitempty"`
 	Mix     uses.Mix  `json:"mix,omitempty"`
-	// ContextTokens is the cache that conversations needed, in the regions that know their caches' size.
+	// ContextTokens is the cache that conversations needed.
 	ContextTokens float64 `json:"context_tokens,omitempty"`
 
 	isReduced bool // a key was left out
@@ -107,6 +107,9 @@ type Pool struct {
 	Shared bool `json:"shared,omitempty"`
 	// CacheTokens is the mean size of a pod's cache. It is absent if that is unknown.
 	CacheTokens float64 `json:"cache_tokens,omitempty"`
+	// CacheUnproven means that a pod's cache is known to hold only ProvenCache tokens.
+	CacheUnproven bool    `json:"cache_unproven,omitempty"`
+	ProvenCache   float64 `json:"proven_cache_tokens,omitempty"`
 }
 
 // Fit sets the speed and throughput for requests of the given shape, and lowers Slots to where they are known.

@@ -45,6 +45,8 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 		return p.afterRefusal(now, r, f)
 	case f.Rerun == Never:
 		return Step{Do: Deliver}
+	case r.Cause == Amended:
+		return Step{Do: Queue}
 	case r.Cause == NoRoom && r.At == Peer, r.Cause == Unfit: // the search bounds these
 		return p.goOn(now, r, f)
 	case r.Cause == NoRoom, r.Cause == NotBegun:

@@ -51,6 +51,7 @@ const (
 	Unfit     // a region can never serve it: it lacks the API, the model or the weights
 	NotBegun  // a pod is shutting down or has unloaded the model, or the transport says that nothing began
 	TooLong   // it exceeds a pod's context, and another pod's may be larger
+	Amended   // a pod may have refused a header that the proxy added, and leaves out from now on
 	Full      // a pod refused it with a status
 	QueueFull // Triton's queue refused it
 	Busy      // Triton's queue dropped it, but earlier steps of an ensemble may have run

@@ -55,6 +55,7 @@ func TestChoose(t *testing.T) {
 		"earlier moves have evened out":  {func(s *scene) { s.setRequests(28, 28); s.target.Sent = 22 }, stays},
 		"as many requests for each pod":  {func(s *scene) { s.home.Pods = 24 }, stays},
 		"a light load of short prompts":  {func(s *scene) { s.setRequests(12, 0); s.req.PromptBytes = 2000 }, stays},
+		"a heavy load of short prompts":  {func(s *scene) { s.setRequests(400, 0); s.req.PromptBytes = 20_000 }, stays},
 		"a target that does not help":    {func(s *scene) { s.target.Helps = false }, stays},
 		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
 		"a target with slow pods":        {func(s *scene) { s.target.Service = 20 * time.Second }, stays},

@@ -16,9 +16,12 @@ const (
 	uploadBytesPerSecond = 12_500_000
 
 	// Each halvingBytes of prompts in a batch slow it down by the time that a request takes alone. The figure is that of an 8B model
-	// on an H100. Larger models slow down more, so the gain is rarely overestimated. A batch of short prompts fills its slots
-	// before it is much slower.
+	// on an H100. Larger models slow down more, so the gain is rarely overestimated.
 	halvingBytes = 1_000_000
+
+	// A prompt of under shortBytes does not leave for a faster batch. The hop would be a large part of its time to first token,
+	// and directors move such load by DNS, which adds no hop.
+	shortBytes = 32_000
 
 	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
 	// It must also save extraTrips round trips, because users notice a later first token more than a slower stream.
@@ -129,7 +132,7 @@ func (c *comparison) waitGain(target *Region) float64 {
 // batchGain returns how much sooner the target's pods generate the response, because they run fewer requests.
 func (c *comparison) batchGain(target *Region) float64 {
 	home := c.home
-	if !target.Helps || home.Pods == 0 {
+	if !target.Helps || home.Pods == 0 || c.req.PromptBytes < shortBytes {
 		return 0
 	}
 	here := home.Requests / home.Pods
@@ -138,7 +141,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 		fewer = min(fewer, c.excessDemand(target))
 	}
 	service := home.Service.Seconds()
-	slowing := float64(c.req.PromptBytes)/halvingBytes
+	slowing := float64(c.req.PromptBytes) / halvingBytes
 	gain := min(service*slowing*fewer/(1+slowing*here), service-target.Service.Seconds()/ignoredRatio)
 	if gain <= 0 {
 		return gain

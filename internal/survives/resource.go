@@ -47,7 +47,22 @@ func (c *Case) resources() []resource {
 			shortage: "the pods of %s can run %.0f requests at once; the load needs at least %.0[4]f",
 		},
 	}
+	if caches := c.total(cacheTokensOf); caches.Known == 0 && caches.Unproven {
+		all = all[1:] // no number of such pods would be enough; see judgeCacheProof
+	}
 	return slices.DeleteFunc(all, func(r resource) bool { return r.load <= 0 })
+}
+
+// judgeCacheProof returns whether the caches have proven room for the conversations. A reported size may be eight times too large.
+func (c *Case) judgeCacheProof(parts []Part) Finding {
+	if c.Contexts <= 0 || len(c.Regions) == 0 {
+		return Finding{}
+	}
+	proven := resource{
+		load: c.Contexts, usable: UsableCache, of: func(r *Region) Amount { return Amount{Known: r.ProvenCache, Unproven: true} },
+		shortage: "the caches of %s have proven room for %.0f tokens; conversations of %.0f tokens need %.0f",
+	}
+	return proven.judge(c, parts)
 }
 
 // Strength returns the share of the load that a region has shown room for, or false if no amount of the load is known.

@@ -46,6 +46,8 @@ type Region struct {
 	Name                           string
 	Pods                           int
 	Throughput, Slots, CacheTokens Amount
+	// ProvenCache is the tokens that the caches are known to hold. CacheTokens is the best guess, or unproven if there is none.
+	ProvenCache float64
 }
 
 // Amount is what a region is known to have. Unproven means that it may have more.
@@ -73,6 +75,8 @@ type Verdict struct {
 	Load Finding
 	// IsShort means that the regions have not shown enough of some resource.
 	IsShort bool
+	// LacksCacheProof means that the caches may be too small, although nothing shows that they are.
+	LacksCacheProof bool
 	// CacheFill is the share of the remaining caches that conversations need, or 0 if that is unknown.
 	CacheFill float64
 }
@@ -93,6 +97,10 @@ func Judge(c *Case) Verdict {
 			out.IsShort = true
 			findings = append(findings, f)
 		}
+	}
+	if f := c.judgeCacheProof(parts); f.Outcome != Yes {
+		out.LacksCacheProof = true
+		findings = append(findings, f)
 	}
 	findings = append(findings, c.Evidence...)
 	for _, guess := range c.Guesses {

@@ -12,7 +12,7 @@ import (
 // region has pods that each complete 5 requests a second, and cache 500 tokens.
 func region(name string, pods int) Region {
 	n := float64(pods)
-	return Region{Name: name, Pods: pods, Throughput: Amount{Known: 5 * n}, Slots: Amount{Known: 8 * n}, CacheTokens: Amount{Known: 500 * n}}
+	return Region{Name: name, Pods: pods, Throughput: Amount{Known: 5 * n}, Slots: Amount{Known: 8 * n}, CacheTokens: Amount{Known: 500 * n}, ProvenCache: 500 * n}
 }
 
 func adapter(share float64, regions ...string) []uses.Use {
@@ -24,6 +24,9 @@ func TestJudge(t *testing.T) {
 	unproven.Throughput.Unproven = true
 	unsized := region("eu", 2)
 	unsized.CacheTokens = Amount{Unproven: true}
+	unsized.ProvenCache = 0
+	reported := region("eu", 4)
+	reported.ProvenCache = 500
 	for name, c := range map[string]struct {
 		Case
 		want   Outcome
@@ -36,6 +39,11 @@ func TestJudge(t *testing.T) {
 		"caches at 0.85":           {Case{Rate: 1, Contexts: 2550}, No, 2, "hold 2000 tokens; conversations of 2550"},
 		"caches despite a guess":   {Case{Contexts: 2550, Guesses: []string{"no speed"}}, No, 2, "hold 2000"},
 		"a cache of unknown size":  {Case{Contexts: 1000, Regions: []Region{unsized, region("ap", 2)}}, Unproven, 0, "pods in eu may carry more"},
+		"no cache of known size":   {Case{Contexts: 1000, Regions: []Region{unsized}}, Unproven, 0, "have proven room for 0 tokens"},
+		"and no conversations":     {Case{Rate: 1, Regions: []Region{unsized}}, Yes, 0, "can complete 10.0"},
+		"within the proven room":   {Case{Contexts: 450, Regions: []Region{reported}}, Yes, 0, "have room"},
+		"within a reported size":   {Case{Contexts: 1000, Regions: []Region{reported}}, Unproven, 0, "have proven room for 500 tokens"},
+		"beyond a reported size":   {Case{Contexts: 2000, Regions: []Region{reported}}, No, 1, "hold 2000 tokens"},
 		"unproven pods":            {Case{Rate: 50, Regions: []Region{unproven, region("ap", 2)}}, Unproven, 0, "pods in eu may carry more"},
 		"a guessed speed":          {Case{Rate: 50, Guesses: []string{"no speed"}}, Unproven, 0, "a load of 50.0"},
 		"a rarely used last copy":  {Case{Rate: 1, Uses: adapter(0, "us")}, No, 0, "the adapter legal runs only in us"},

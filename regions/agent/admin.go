@@ -38,6 +38,7 @@ type adminPod struct {
 	Config  string   `json:"config,omitempty"`  // hash of the model's configuration
 	Engine  string   `json:"engine,omitempty"`  // engine that serves the OpenAI port
 	Workers int      `json:"workers,omitempty"` // ready workers behind a router
+	Ranks   int      `json:"ranks,omitempty"`   // data-parallel ranks among which the agent chooses
 }
 
 // adminPods lists the pool's pods with their latest metrics.
@@ -47,7 +48,7 @@ func (a *Agent) adminPods() []adminPod {
 		row := adminPod{
 			ID: string(p.ID), Model: string(p.Model), State: p.State.String(), Why: p.Why, Verdict: p.Verdict.String(), Engine: a.engine(p.ID),
 			InFlight: p.InFlight, Slots: p.Slots, Served: p.Served, Failed: p.Failed, Workers: p.Workers,
-			Proven: p.Proven, Unproven: p.Unproven,
+			Proven: p.Proven, Unproven: p.Unproven, Ranks: p.Ranks,
 		}
 		if r, known := a.signals.Reading(p.ID, p.Model); known {
 			row.add(&r)

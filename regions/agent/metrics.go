@@ -161,8 +161,10 @@ func (r regionMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(podsDesc, float64(m.Pods.Gone), model, "gone")
 		if m.CacheTokens > 0 {
 			gauge(cacheTokensDesc, float64(m.CacheTokens), model)
-			gauge(contextTokensDesc, float64(m.ContextTokens), model)
 			gauge(heldBackDesc, float64(m.HeldBack), model)
+		}
+		if m.CacheTokens > 0 || m.ContextTokens > 0 {
+			gauge(contextTokensDesc, float64(m.ContextTokens), model)
 		}
 	}
 }

@@ -159,6 +159,8 @@ type Model struct {
 	NewestFirst bool
 	// CacheOverflow overrides [Options.CacheOverflow] for this model.
 	CacheOverflow string
+	// CacheTokens is how many tokens the prefix cache of one pod keeps. If it is 0, the agent measures that.
+	CacheTokens int64
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
 	Base regions.ModelName

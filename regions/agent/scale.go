@@ -16,7 +16,9 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 	a.clients.Forget(now)
 	out, adapters := map[regions.ModelName]regions.MilliSlots{}, a.catalog.Load().Adapters
 	var diverted, failover map[regions.ModelName]regions.MilliSlots
+	var failoverContexts func(time.Time, regions.ModelName) uint64
 	if a.spill != nil {
+		failoverContexts = a.spill.FailoverContexts
 		diverted, failover = a.spill.Diverted(now), a.spill.Failover(now)
 		for name, n := range a.spill.Out() {
 			out[cmp.Or(adapters[name].Base, name)] += n
@@ -35,7 +37,8 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 	refused := a.proxy.Refused()
 	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
 		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
-		LowSpilledOut: lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts.Load(),
+		FailoverContexts: failoverContexts,
+		LowSpilledOut:    lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts.Load(),
 	})
 }
 

@@ -82,6 +82,7 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
 	pools.CacheOverflow = a.cacheOverflow
+	pools.CacheTokens = func(m regions.ModelName) int64 { return a.catalog.Load().model(m).CacheTokens }
 	pools.ReuseWithin = http1.SafeIdle
 	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
 	a.gaugeRequests = make(chan regions.PodID, maxGaugeRequests)
@@ -114,6 +115,7 @@ func (a *Agent) assembleProbes() {
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 	a.inventory.OnCacheUse = a.countScrapedHits
+	a.inventory.OnRanks = func(pod regions.PodID, requests []int) { a.pool.SetRanks(o.Now(), pod, requests) }
 	a.inventory.ExtraPaths = func() []string { return *a.extraPaths.Load() }
 
 	scrapes := signals.DefaultOptions()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
@@ -13,8 +14,10 @@ import (
 
 // cache is what an agent knows about a pod's prefix cache.
 type cache struct {
-	tokens    int64 // its size, as last reported
-	isOff     bool  // as last reported
+	reported  int64            // its size in tokens, as last reported
+	isOff     bool             // as last reported
+	owner     *backend         // of the meter: the first of the pod's models that use the cache
+	meter     *cachesize.Meter // nil until the engine reports on its cache
 	retention kvcache.Retention
 	recent    kvcache.RecentText
 	lastSent  time.Time     // when this agent last sent it a prompt

@@ -289,6 +289,9 @@ func (l *Lease) endPrefill() bool {
 	}
 	b.starting = slices.Delete(b.starting, i, i+1)
 	b.prefill -= l.uncached
+	if l.rank != nil {
+		l.rank.prefill -= l.uncached
+	}
 	return true
 }
 

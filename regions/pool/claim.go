@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
@@ -99,7 +100,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	if reuses {
 		i = p.preferConnectedLocked(now, choice, m, i)
 	}
-	l := p.occupyLocked(now, choice.backends[i], req, choice.candidates[i].Cached)
+	l := p.occupyChosenLocked(now, choice.backends[i], req, &choice.candidates[i])
 	if req.Owed {
 		l.backend.passing = passingPlace{l, l.backend.load(now)}
 	}
@@ -130,6 +131,17 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 	p.claims++
 	best.cache.match = kvcache.Match{} // the match was for an earlier request
 	return p.occupyLocked(now, best, &req, 0)
+}
+
+// occupyChosenLocked takes a slot of b, which c describes, and of one of its ranks if it has any.
+func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) *Lease {
+	if !b.pod.ranks.areNamed(now) {
+		return p.occupyLocked(now, b, req, c.Cached)
+	}
+	r, cached := p.chooseRankLocked(now, b, req, c)
+	l := p.occupyLocked(now, b, req, cached)
+	l.occupyRank(now, r, req)
+	return l
 }
 
 // occupyLocked takes a slot of b for a request, of whose prompt b has cached so many bytes.

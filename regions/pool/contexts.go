@@ -23,32 +23,17 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
 		overflow = p.options.CacheOverflow(m.name)
 	}
 	// While no pod is in rotation, the last ones stay. A short outage would otherwise admit all held requests at once.
-	switch pods, areKnown := m.sizedPods(); {
-	case overflow == contexts.Ignore, !areKnown:
-		m.sized = nil
-	case len(pods) > 0:
-		m.sized = pods
+	m.countsContexts = overflow != contexts.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
+	if !m.countsContexts && len(m.backends) > 0 {
+		m.ledgerPods = nil
+	} else if pods := p.ledgerPodsLocked(m); len(pods) > 0 {
+		m.ledgerPods = pods
 	}
-	m.ledger.Update(now, overflow, m.sized)
+	m.ledger.Update(now, overflow, m.ledgerPods)
 	if m.ledger.HasNews() {
 		p.notifyLoaded()
 	}
 	return &m.ledger
-}
-
-// sizedPods returns the pods in rotation, or false if the size of any one's cache is unknown. A new pod has until its first
-// response to report that size.
-func (m *model) sizedPods() (pods []contexts.Pod, areKnown bool) {
-	for _, b := range m.backends {
-		switch {
-		case b.open() == 0, b.fenced():
-		case b.cache.tokens > 0:
-			pods = append(pods, contexts.Pod{Name: b.pod.name(), Tokens: b.cache.tokens})
-		case b.served > 0:
-			return nil, false
-		}
-	}
-	return pods, true
 }
 
 // name returns the pod's name in ledgers, which is its key in Pool.holders.
@@ -56,7 +41,10 @@ func (p *pod) name() contexts.Name { return contexts.Name(p.holder) }
 
 // newTurnLocked adds a request to its model's ledger, or returns nil if the request does not count.
 func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *contexts.Turn {
-	if m == nil || !contexts.Counts(req) || !p.ledgerLocked(now, m).KnowsSize() {
+	if !contexts.Counts(req) {
+		return nil
+	}
+	if ledger := p.ledgerLocked(now, m); !m.countsContexts && !ledger.KnowsSize() {
 		return nil
 	}
 	p.turns++
@@ -83,6 +71,9 @@ func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
+	if m == nil || !p.ledgerLocked(now, m).KnowsSize() {
+		return 0 // the request is counted when it starts
+	}
 	t := p.newTurnLocked(now, m, &req)
 	if t == nil {
 		return 0
@@ -182,7 +173,11 @@ func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	}
 	if l.turn != nil {
 		m.ledger.Start(now, l.turn, l.backend.pod.name())
+		return
 	}
+	const bytesPerToken = 4
+	fresh := req.PromptBytes - l.backend.cache.match.Whole.Bytes
+	l.backend.cacheMeter().SendShort(int64(req.PromptBytes/bytesPerToken), int64(max(0, fresh)/bytesPerToken))
 }
 
 // ContextPods returns this agent's part of the pods whose caches a model's active conversations would fill, and how much

@@ -49,7 +49,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		p.mu.Unlock()
 		return
 	}
-	f = b.workers.ownLoad(f)
+	f = b.withoutUndercount(now, b.workers.ownLoad(f))
 	hasWork := f.Active > 0 || f.Waiting > 0 || f.Generated != b.facts.Generated
 	isResized := f.Slots != b.facts.Slots || f.Batch != b.facts.Batch
 	if countsInSum := hasWork && b.group.leader() == b; countsInSum || isResized {
@@ -58,7 +58,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	changed := b.facts.Fingerprint != f.Fingerprint
 	if changed && b.incarnation.fingerprint != (regions.Fingerprint{}) {
 		b.incarnation = new(incarnation)
-		b.cache.emptied = now
+		b.emptyCache(now)
 		b.forgetLimits()
 	}
 	b.incarnation.fingerprint = f.Fingerprint
@@ -84,8 +84,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		changed = true
 	}
 	if fresh {
-		b.cache.tokens = f.CacheTokens
-		b.cache.isOff = f.CacheOff
+		b.applyCacheFacts(now, &f)
 		b.applyGauges(now, f, &p.options)
 	}
 	b.updateSlots(now, &p.options)

@@ -42,6 +42,8 @@ type Lease struct {
 	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
 	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
 	turn      *contexts.Turn    // nil unless the model's ledger counts the request
+	rank      *rank             // nil unless the request names one of ranks
+	ranks     *ranks
 
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
@@ -298,6 +300,10 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 		}
 		if l.streaming {
 			b.streaming--
+			b.fewestStreams.note(b.streaming)
+		}
+		if l.rank != nil {
+			l.rank.inFlight--
 		}
 		p.notifyLoaded()
 		l.recordOutcome(now, out)

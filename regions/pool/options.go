@@ -28,6 +28,9 @@ type Options struct {
 	// CacheOverflow returns a model's current setting for conversations that outgrow the caches. It runs under the pool's lock,
 	// and may be nil.
 	CacheOverflow func(regions.ModelName) contexts.Overflow
+	// CacheTokens returns the operator's figure for the tokens that the cache of one of a model's pods keeps, or 0. It runs under
+	// the pool's lock, and may be nil.
+	CacheTokens func(regions.ModelName) int64
 	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
 	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.
 	ReuseWithin time.Duration

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/cachesize"
 	"github.com/rhumb-lb/rhumb/internal/contexts"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
@@ -29,6 +30,7 @@ type pod struct {
 	engine       string       // empty until it is known
 	small        bool         // see engine.Engine.Small
 	memory       podMemory
+	ranks        *ranks // nil unless it is a data-parallel server
 
 	engines          map[regions.ModelName]*engineGroup
 	awake            []*engineGroup     // the groups that are not in restingRoom
@@ -84,6 +86,7 @@ type backend struct {
 	refusesIdle    bool      // the pod's latest refusal came while it held no request, and it has served none since
 	fullUntil      time.Time // until when it has no room, having refused a request as full
 	doubt          gaugeDoubt
+	fewestStreams  fewestStreams
 	senderBacklog  senderBacklog
 	overduePassed  time.Time // see [Lease.recordTimelyStart]
 	gauged         time.Time // when the engine last reported its queue
@@ -152,10 +155,12 @@ type model struct {
 	loading     loading
 	fullSince   time.Time // when the pool became full; zero while a slot is free
 
-	hash          contexts.Name // of name
-	ledger        contexts.Ledger
-	sized         []contexts.Pod // as the ledger was last given them
-	ledgerUpdated time.Time
+	hash           contexts.Name // of name
+	ledger         contexts.Ledger
+	ledgerPods     []contexts.Pod // as the ledger was last given them
+	ledgerUpdated  time.Time
+	countsContexts bool // as of that update
+	cacheSizes     []*cachesize.Estimate
 
 	contextsDiffer bool // between the backends
 
@@ -297,7 +302,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 			b.reported = report{}
 			b.peerLoads = nil
 			b.workers = nil
-			b.cache.emptied = now
+			b.emptyCache(now)
 			b.forgetLimits()
 			b.record.Forget()
 		}

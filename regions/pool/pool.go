@@ -33,32 +33,33 @@ type Pool struct {
 
 	lowShare atomic.Int64 // see SetLowShare
 
-	mu          sync.Mutex // guards the fields below, including all pods and models
-	pods        map[regions.PodID]*pod
-	holders     map[kvcache.Holder]*pod // pods by the ID that prefix hints use
-	crowded     []*pod                  // the pods with more than fewModels
-	leaving     []*pod                  // removed pods with requests in flight
-	models      map[regions.ModelName]*model
-	sorted      []*model                     // the models by name; nil after a change. It is never modified
-	awake       []*model                     // the models that the next tick visits
-	removed     map[regions.ModelName]*model // no longer known, but may have requests in flight
-	reserves    map[regions.ModelName]*reserve
-	saved       savedProofs // the proofs of pods and models that have yet to be discovered
-	peers       []*peer
-	claims      uint64
-	turns       uint64  // that the ledgers have been given
-	leases      []Lease // preallocated and unused
-	ticked      time.Time
-	compared    time.Time
-	tickedAll   time.Time // when a tick last visited the resting models
-	rng         *rand.Rand
-	sharedTexts sharedtext.Table
-	seen        seenTables
-	shortlist   []*backend         // scratch space: the pods to examine for a request
-	hints       kvcache.Hints      // scratch space: where to look for its prompt
-	choice      podChoice          // scratch space for Claim
-	paces       []regions.Permille // scratch space for compareLocked
-	residences  []regions.Permille // scratch space for compareLocked
+	mu             sync.Mutex // guards the fields below, including all pods and models
+	pods           map[regions.PodID]*pod
+	holders        map[kvcache.Holder]*pod // pods by the ID that prefix hints use
+	crowded        []*pod                  // the pods with more than fewModels
+	leaving        []*pod                  // removed pods with requests in flight
+	models         map[regions.ModelName]*model
+	sorted         []*model                     // the models by name; nil after a change. It is never modified
+	awake          []*model                     // the models that the next tick visits
+	removed        map[regions.ModelName]*model // no longer known, but may have requests in flight
+	reserves       map[regions.ModelName]*reserve
+	saved          savedProofs // the proofs of pods and models that have yet to be discovered
+	peers          []*peer
+	claims         uint64
+	turns          uint64  // that the ledgers have been given
+	leases         []Lease // preallocated and unused
+	ticked         time.Time
+	compared       time.Time
+	tickedAll      time.Time // when a tick last visited the resting models
+	rng            *rand.Rand
+	sharedTexts    sharedtext.Table
+	seen           seenTables
+	shortlist      []*backend          // scratch space: the pods to examine for a request
+	hints          kvcache.Hints       // scratch space: where to look for its prompt
+	choice         podChoice           // scratch space for Claim
+	rankCandidates []balance.Candidate // scratch space for Claim
+	paces          []regions.Permille  // scratch space for compareLocked
+	residences     []regions.Permille  // scratch space for compareLocked
 }
 
 // New makes a pool without pods.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
 )
@@ -16,7 +17,17 @@ const savedVersion = 1
 type savedProofs struct {
 	Version int          `json:"version"`
 	Proofs  []savedProof `json:"proofs"`
+	Caches  []savedCache `json:"caches,omitempty"`
 }
+
+// savedCache is what the pods of a model that report one size have shown of their caches.
+type savedCache struct {
+	Model regions.ModelName `json:"model"`
+	cachesize.Shown
+}
+
+// maxCacheTokens is far above the size of any pod's cache.
+const maxCacheTokens = 1 << 40
 
 // savedProof is what a pod has shown. Without a pod, it is the size of the model's full pods, which outlives them.
 type savedProof struct {
@@ -30,8 +41,8 @@ type savedProof struct {
 
 // Proofs encodes what the pods have shown of their capacity, for [Pool.RestoreProofs]. It returns nil if they have shown nothing.
 func (p *Pool) Proofs() []byte {
-	saved := savedProofs{savedVersion, p.listProofs()}
-	if len(saved.Proofs) == 0 {
+	saved := savedProofs{savedVersion, p.listProofs(), p.listCaches()}
+	if len(saved.Proofs) == 0 && len(saved.Caches) == 0 {
 		return nil
 	}
 	data, _ := json.Marshal(saved) // strings and numbers always marshal
@@ -54,6 +65,19 @@ func (p *Pool) listProofs() (all []savedProof) {
 	return all
 }
 
+func (p *Pool) listCaches() (all []savedCache) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.sortedModelsLocked() {
+		for _, size := range m.cacheSizes {
+			if size.Proven > 0 || size.Limit > 0 {
+				all = append(all, savedCache{m.name, size.Shown})
+			}
+		}
+	}
+	return all
+}
+
 // RestoreProofs applies an earlier result of [Pool.Proofs] to the pods as they are discovered.
 func (p *Pool) RestoreProofs(data []byte) error {
 	var saved savedProofs
@@ -70,6 +94,11 @@ func (p *Pool) RestoreProofs(data []byte) error {
 			return fmt.Errorf("model %q: running is %d, and must be from 1 to %d", proof.Model, proof.Running, maxPeerLoad)
 		}
 	}
+	for _, c := range saved.Caches {
+		if min(c.Reported, c.Proven, c.Limit) < 0 || max(c.Reported, c.Proven, c.Limit) > maxCacheTokens {
+			return fmt.Errorf("model %q: the sizes of its cache must be from 0 to %d tokens", c.Model, int64(maxCacheTokens))
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.saved = saved
@@ -77,6 +106,13 @@ func (p *Pool) RestoreProofs(data []byte) error {
 }
 
 func (p *Pool) applySavedLocked(now time.Time) {
+	p.saved.Caches = slices.DeleteFunc(p.saved.Caches, func(saved savedCache) (applied bool) {
+		m := p.models[saved.Model]
+		if m != nil {
+			m.cacheSizeFor(saved.Reported).Shown = saved.Shown
+		}
+		return m != nil
+	})
 	p.saved.Proofs = slices.DeleteFunc(p.saved.Proofs, func(saved savedProof) (applied bool) {
 		if m := p.models[saved.Model]; m != nil && saved.Pod == "" {
 			m.shownSize = regions.Slots(saved.Running)

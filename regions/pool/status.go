@@ -150,6 +150,7 @@ type PodInfo struct {
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
 	Workers  int    // ready workers behind a router; 0 for other pods
+	Ranks    int    // data-parallel ranks among which the agent chooses; 0 if the pod has none, or chooses itself
 }
 
 // Lists reports whether the pool knows a model, regardless of pod health.
@@ -204,6 +205,9 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 	proof := b.proof(now, o)
 	info.Proven = proof.Running
 	info.Unproven = !proof.Full
+	if b.pod.ranks.areNamed(now) {
+		info.Ranks = len(b.pod.ranks.all)
+	}
 	if b.workers != nil {
 		info.Workers = b.workers.Count
 	}

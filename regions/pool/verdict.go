@@ -134,7 +134,7 @@ func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 	if restarted {
 		b.incarnation = new(incarnation)
 		b.outages++
-		b.cache.emptied = now
+		b.emptyCache(now)
 		b.step(now, outlier.Down, o)
 	}
 	if c.Pass() {

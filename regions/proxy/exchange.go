@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
@@ -29,9 +30,11 @@ type exchange struct {
 	w      *client.Writer
 	req    regions.Request
 	route  Route
-	body   *client.Body
-	prompt int       // body size in bytes
-	begun  time.Time // when the body had been read
+
+	refusedRank *pool.Lease // of an attempt whose pod may have refused its rank; see rank.go
+	body        *client.Body
+	prompt      int       // body size in bytes
+	begun       time.Time // when the body had been read
 
 	fleet Fleet // nil unless the proxy runs beside the client
 	// offered is the weights that the caller was told, and continued is the offer of the region whose stream is resumed.

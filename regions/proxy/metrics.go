@@ -98,7 +98,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	m.spilledBytes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_spilled_bytes_total",
 		Help: "Bytes of request bodies sent to another region, and of response bodies received from it, without headers. " +
-			"Only the region that spills a request over counts its bytes.",
+			"Only the region that spills a request over counts its bytes, and it counts a response when that ends.",
 	}, []string{"model", "peer", "direction"})
 	m.resumes = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_proxy_resumes_total",

@@ -45,7 +45,7 @@ func (a *attempt) engineFailed() bool {
 // classifyDiscarded classifies a response that is dropped in favor of another attempt.
 func (a *attempt) classifyDiscarded() regions.End {
 	switch {
-	case a.cause == retry.NoState, a.cause == retry.NotBegun, a.cause == retry.TooLong, a.kind == retry.Region:
+	case a.cause == retry.NoState, a.cause == retry.NotBegun, a.cause == retry.TooLong, a.cause == retry.Amended, a.kind == retry.Region:
 		return regions.EndNotStarted
 	case a.fate == retry.Dead:
 		return regions.EndPodLost

@@ -183,7 +183,7 @@ func (s *stream) open(res *http.Response) (*http.Response, error) {
 	case s.calls != nil && len(s.out) == 0 && engine.SaysFull(podErr.Text):
 		s.cut = nil
 		return s.x.current.asRefusedCall(res, podErr), nil
-	case !s.gotEvent && podErr.ByServer():
+	case !s.gotEvent && (podErr.ByServer() || engine.RefusesRank(podErr.Code, podErr.Text)):
 		s.cut = nil
 		s.out = nil
 		return s.x.current.asErrorResponse(res, podErr), nil

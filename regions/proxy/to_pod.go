@@ -20,10 +20,12 @@ import (
 )
 
 // podAttempt is an attempt at a pod of this region. Its other files are keepalive.go, linger.go, podhealth.go,
-// podrefusal.go, podwait.go, serveas.go and suspects.go.
+// podrefusal.go, podwait.go, rank.go, serveas.go and suspects.go.
 type podAttempt struct {
 	attempt
 	router *engine.Router // nil unless the pod is another router's frontend
+
+	namesRank bool // see rank.go
 
 	detached bool          // the pod keeps working after a disconnect; see linger.go
 	finished chan struct{} // closed when such a pod's response has ended
@@ -69,6 +71,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	out.Header = x.outboundHeader(x.isForbiddenControl)
 	opts.Prepare(out)
 	a.renameInPath(out.URL)
+	a.nameRank(out.Header)
 	if opts.Prioritize != nil {
 		opts.Prioritize(pod, x.req.Class, out.Header)
 	}
@@ -141,6 +144,7 @@ func (a *podAttempt) began() {
 	if !a.hasOutput() {
 		return
 	}
+	a.confirmRank()
 	a.recordWait()
 	if a.streamed {
 		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
@@ -151,6 +155,9 @@ func (a *podAttempt) causeOf(res *http.Response) retry.Cause {
 	if a.hasUnloadedModel(res) && a.x.hasAlternative(a.place) {
 		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return retry.NotBegun
+	}
+	if a.refusesRank(res) {
+		return retry.Amended
 	}
 	if a.needsLargerContext(res) {
 		return retry.TooLong

@@ -15,6 +15,8 @@ type Traffic struct {
 	LowSpilledOut        map[regions.ModelName]regions.MilliSlots
 	// Failover lacks the models whose figure is unknown.
 	Failover map[regions.ModelName]regions.MilliSlots
+	// FailoverContexts, if not nil, returns [regions.SpillRow.FailoverContexts].
+	FailoverContexts func(time.Time, regions.ModelName) uint64
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
 	PodSize func(regions.ModelName) (fitting, configured regions.MilliSlots)
 	// ContextPods, if not nil, returns the pods whose caches the agent's active conversations would fill, and the part of
@@ -30,9 +32,13 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 	f := &Facts{At: now, Complete: complete}
 	f.Models = slices.Grow(f.Models, len(models))
 	largest := map[regions.ModelName]regions.MilliSlots{}
+	cacheSizes := map[regions.ModelName]uint64{}
 	if t.Previous != nil {
 		for _, m := range t.Previous.Models {
 			largest[m.Name] = m.largestPod
+			if m.podCache > 0 {
+				cacheSizes[m.Name] = m.podCache
+			}
 		}
 	}
 	for _, m := range models {
@@ -41,6 +47,14 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 		var contextPods, lowContextPods float64
 		if t.ContextPods != nil {
 			contextPods, lowContextPods = t.ContextPods(m.Name)
+		}
+		podCache := cacheSizes[m.Name]
+		if pods := m.Pods.Taking(); pods > 0 {
+			podCache = m.CacheTokens / uint64(pods)
+		}
+		var failoverContexts uint64
+		if t.FailoverContexts != nil && podCache > 0 {
+			failoverContexts = t.FailoverContexts(now, m.Name)
 		}
 		f.Models = append(f.Models, Model{
 			Name: m.Name, InFlight: m.InFlight, Queued: m.Queued + m.HeldBack,
@@ -51,6 +65,7 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			contexts:    regions.MilliSlots(contextPods * float64(fitting)),
 			lowContexts: regions.MilliSlots(lowContextPods * float64(fitting)),
 			backlog:     backlogOf(&m), largestPod: largestPod(&m, fitting, largest[m.Name]),
+			podCache: podCache, failoverContexts: failoverContexts,
 		})
 	}
 	return f

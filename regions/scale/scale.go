@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -69,6 +70,8 @@ type Model struct {
 	contexts, lowContexts regions.MilliSlots
 	// largestPod is the most that a pod has counted for since its size was last known.
 	largestPod regions.MilliSlots
+	// podCache is the tokens in one pod's cache, or 0 if that is unknown. failoverContexts is like Failover, in tokens.
+	podCache, failoverContexts uint64
 }
 
 // Slots is the demand for one model.
@@ -126,14 +129,15 @@ func (m *Model) LowPods() float64 {
 	return m.PodsOrFirst() - m.podsOrFirst(max(others, m.contexts-m.lowContexts))
 }
 
-// FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. It returns false if the
-// figure is unknown.
+// FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. The result is at least the pods whose caches
+// hold the region's conversations after that loss. It returns false if the figure is unknown.
 //
 // Each added pod gets less load, and so proves less. An unproven size therefore does not shrink, or the figure would rise
 // with the pods that follow it.
 func (m *Model) FailoverPods() (float64, bool) {
 	sized := Model{PodSlots: max(m.PodSlots, m.largestPod)}
-	return sized.podsOrFirst(m.Failover), m.HasFailover
+	byCache := float64(m.failoverContexts) / (survives.UsableCache * float64(max(1, m.podCache)))
+	return max(sized.podsOrFirst(m.Failover), byCache), m.HasFailover
 }
 
 func (m *Model) podsOrFirst(load regions.MilliSlots) float64 {

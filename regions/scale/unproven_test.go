@@ -27,3 +27,18 @@ func TestFailoverPodsDoNotRiseWithUnprovenPods(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoverPodsHoldTheConversations(t *testing.T) {
+	var facts *Facts
+	for _, pods := range []uint16{2, 0} { // a region without pods remembers their size
+		status := regions.ModelStatus{Name: "m", Pods: regions.PodCounts{Ready: pods}, CacheTokens: 1_000_000 * uint64(pods)}
+		facts = NewFacts(time.Time{}, true, []regions.ModelStatus{status}, Traffic{
+			Previous: facts, Failover: map[regions.ModelName]regions.MilliSlots{"m": regions.Slots(64)},
+			FailoverContexts: func(time.Time, regions.ModelName) uint64 { return 4_500_000 },
+			PodSize:          func(regions.ModelName) (_, _ regions.MilliSlots) { return regions.Slots(64), 0 },
+		})
+		if got, _ := facts.Models[0].FailoverPods(); got != 5 {
+			t.Errorf("with %d pods: got %g, want the 5 pods that the conversations fill to 90%%", pods, got)
+		}
+	}
+}

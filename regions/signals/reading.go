@@ -10,6 +10,9 @@ import (
 // failed scrapes of an idle pod.
 const staleAfter = 15 * time.Second
 
+// maxBlocks caps the size of a cache that a pod reports in blocks. It is far above any real one.
+const maxBlocks = 1 << 24
+
 // Reading is the latest data on one model on one pod, for metrics and the admin
 // API.
 type Reading struct {
@@ -109,7 +112,10 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	f.Batch, f.Engine, f.Sequences = m.layout.Batch, m.layout.Engine, m.layout.Sequences
 	f.OwnQueue = m.layout.OwnQueue
 	if llm := w.engineLocked(name); llm != "" && f.Engine != "" {
-		f.Batch, f.Engine = 0, llm
+		f.Batch = 0
+		if !hasEngineMetrics(w.page.Models[f.Engine]) { // otherwise the model is another name of that one
+			f.Engine = llm
+		}
 	}
 	if m.kvReported.After(w.at) {
 		f.At = m.kvReported
@@ -123,8 +129,11 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 		f.Slots, f.Source = m.slots.Slots(), regions.SlotsLearned
 	}
 	if kv := w.modelMetricsLocked(name).KV; kv != nil {
-		f.CacheTokens = kv.PrefixTokens
+		perBlock := min(kv.PerBlock, maxReported)
+		f.CacheTokens = kv.PrefixTokens + min(kv.Max, maxBlocks)*perBlock
 		f.CacheOff = kv.PrefixOff
+		f.CacheQueries = kv.Queries
+		f.CacheHits = kv.Hits + uint64(kv.Reused)*uint64(perBlock)
 	}
 	// Facts has a single timestamp, so omit data that is much older than f.At.
 	if full, at := w.kvUsageLocked(name, m); full > 0 && f.At.Sub(at) <= staleAfter {

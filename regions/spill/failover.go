@@ -9,9 +9,18 @@ import (
 // failoverPeak holds the highest [regions.SpillRow.Failover] of the current and the previous period, each as long as
 // a row's lifetime. The latest figure would jump between those of directors that have run for different times.
 type failoverPeak struct {
-	current, previous regions.MilliSlots
+	current, previous failoverNeed
 	periodEnd         time.Time
 	expires           time.Time
+}
+
+type failoverNeed struct {
+	slots  regions.MilliSlots
+	tokens uint64
+}
+
+func (n failoverNeed) atLeast(other failoverNeed) failoverNeed {
+	return failoverNeed{max(n.slots, other.slots), max(n.tokens, other.tokens)}
 }
 
 // with returns the peak after a row has arrived.
@@ -24,7 +33,8 @@ func (p failoverPeak) with(now time.Time, row *regions.SpillRow) failoverPeak {
 	case !now.Before(p.periodEnd):
 		p = failoverPeak{previous: p.current, periodEnd: now.Add(row.Lifetime)}
 	}
-	p.current, p.expires = max(p.current, row.Failover), now.Add(row.Lifetime)
+	p.current = p.current.atLeast(failoverNeed{row.Failover, row.FailoverContexts})
+	p.expires = now.Add(row.Lifetime)
 	return p
 }
 
@@ -36,8 +46,18 @@ func (s *Spiller) Failover(now time.Time) map[regions.ModelName]regions.MilliSlo
 	out := map[regions.ModelName]regions.MilliSlots{}
 	for m, row := range s.rows {
 		if now.Before(row.failover.expires) {
-			out[m] = max(row.failover.current, row.failover.previous)
+			out[m] = row.failover.current.atLeast(row.failover.previous).slots
 		}
 	}
 	return out
+}
+
+// FailoverContexts is like [Spiller.Failover] for one model, in tokens of cache. It returns 0 without a recent figure.
+func (s *Spiller) FailoverContexts(now time.Time, m regions.ModelName) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if peak := s.rows[m].failover; now.Before(peak.expires) {
+		return peak.current.atLeast(peak.previous).tokens
+	}
+	return 0
 }

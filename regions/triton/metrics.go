@@ -58,7 +58,10 @@ type KVCache struct {
 	Used, Max int64
 	PerBlock  int64   // tokens in a block
 	Fraction  float64 // reported utilization from 0 to 1; -1 if not reported
-	// PrefixTokens is how many tokens of earlier prompts the cache can keep, or 0 if that is unknown.
+	Reused    int64   // blocks that have been found in the cache
+	// Queries counts the prompt tokens that were looked up, and Hits those that were found. Both are 0 for an engine that counts blocks.
+	Queries, Hits uint64
+	// PrefixTokens is how many tokens of earlier prompts the engine says that it can keep. It is 0 for an engine that counts blocks.
 	PrefixTokens int64
 	// PrefixOff means that the engine says that it keeps no earlier prompts.
 	PrefixOff bool

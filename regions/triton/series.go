@@ -129,6 +129,8 @@ func (m *ModelMetrics) addCache(kind string, value float64) {
 		m.KV.Used += int64(value)
 	case "max":
 		m.KV.Max += int64(value)
+	case "reused":
+		m.KV.Reused += int64(value)
 	case "tokens_per":
 		m.KV.PerBlock = int64(value)
 	case "fraction":

@@ -218,7 +218,8 @@ func (a *agent) status(now time.Time) *regions.Status {
 	if a.region.spec.Autoscale != nil {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
 			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
-			Failover: a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts,
+			FailoverContexts: a.spill.FailoverContexts,
+			Failover:         a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts,
 		})
 	}
 	if a.region.slotFactor != 1 {

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 	"time"
@@ -124,6 +125,9 @@ func (c *checker) models(a *Agent) {
 		at := index("agent.models", i)
 		between(c, at+".slots", m.Slots, 0, maxSlots)
 		between(c, at+".worker_slots", m.WorkerSlots, 0, maxSlots)
+		if m.CacheTokens != 0 {
+			between(c, at+".cache_tokens", m.CacheTokens, minCacheTokens, math.MaxInt32)
+		}
 		if m.Base != "" {
 			c.adapter(at, &m, list)
 		} else {
@@ -186,6 +190,9 @@ func (c *checker) balance(at string, m *Model, all string) {
 }
 
 var cacheOverflows = []string{"spill", "wait", "ignore"}
+
+// minCacheTokens rejects a cache_tokens that was meant in thousands of tokens, or in gigabytes.
+const minCacheTokens = 8000
 
 // cacheOverflow checks the value of cache_overflow that applies to a model.
 func (c *checker) cacheOverflow(at string, m *Model, a *Agent) {

@@ -132,6 +132,8 @@ type Model struct {
 	// Which of a key's requests a standing queue serves first: oldest (the default) or newest. With newest, most
 	// users of an overloaded model stay fast and the rest starve. It never applies to low priority.
 	QueueOrder string `mapstructure:"queue_order" case:"lower"`
+	// Tokens that the prefix cache of one pod keeps, over all its ranks and with any offload. By default, the agent measures that; see docs/caches.md.
+	CacheTokens int `mapstructure:"cache_tokens"`
 	// Overrides `agent.cache_overflow`.
 	CacheOverflow string `mapstructure:"cache_overflow" case:"lower"`
 }

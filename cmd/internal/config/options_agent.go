@@ -62,7 +62,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
 			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", Slots: m.Slots, WorkerSlots: m.WorkerSlots,
-			NewestFirst: m.QueueOrder == "newest", CacheOverflow: m.CacheOverflow,
+			NewestFirst: m.QueueOrder == "newest", CacheOverflow: m.CacheOverflow, CacheTokens: int64(m.CacheTokens),
 		})
 	}
 	for _, name := range a.ExpectedModels {

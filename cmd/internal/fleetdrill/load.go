@@ -157,7 +157,7 @@ func (l *load) fillGaps() {
 	if measured < 0 {
 		l.guesses = append(l.guesses, "its pods have served too few requests, and have the default speed")
 	}
-	if len(unsized) > 0 && l.Peak.Prompt.Mean >= longPrompt {
+	if len(unsized) > 0 && l.ContextTokens == 0 && l.Peak.Prompt.Mean >= longPrompt { // the agents may not have counted conversations
 		l.guesses = append(l.guesses, fmt.Sprintf("its prompts are long, and the size of its caches in %s is unknown", strings.Join(unsized, ", ")))
 	}
 	if len(shared) > 0 {

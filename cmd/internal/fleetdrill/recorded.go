@@ -2,6 +2,7 @@ package fleetdrill
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -80,7 +81,11 @@ func (w *writer) caches(l *load) {
 	w.line("      cached_prompt: %.0f", l.Peak.Cached)
 	w.line("      caches:")
 	for _, p := range l.Pools {
-		w.line("        - {region: %q, tokens: %.0f}", p.Region, p.CacheTokens)
+		var proof string
+		if p.CacheUnproven {
+			proof = fmt.Sprintf(", unproven: true, proven: %.0f", p.ProvenCache)
+		}
+		w.line("        - {region: %q, tokens: %.0f%s}", p.Region, p.CacheTokens, proof)
 	}
 }
 

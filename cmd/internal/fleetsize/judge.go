@@ -139,7 +139,7 @@ func (s *Sizer) conclude(ctx context.Context, to *answer.Answer, m *model, f fin
 		to.Add(out, verdict.Reasons...)
 	}
 	if verdict.Load.Outcome == survives.Unproven && len(c.Regions) > 0 {
-		to.Advice = append(to.Advice, m.howToProve(f))
+		to.Advice = append(to.Advice, m.howToProve(f, verdict.LacksCacheProof)...)
 	}
 	to.Differences = append(to.Differences, m.differences(f, &verdict)...)
 	return nil

@@ -27,25 +27,30 @@ func (m *model) caseOf(pods []int, lost int) *survives.Case {
 			c.Lost = []string{name}
 			continue
 		}
-		cache := m.cacheTokens(name)
+		cache, provenCache := m.cacheTokens(name)
 		c.Regions = append(c.Regions, survives.Region{
 			Name:        name,
 			Pods:        pods[r],
 			Throughput:  survives.Amount{Known: float64(pods[r]) * m.pace[r], Unproven: slices.Contains(m.peak.Unproven, name)},
 			CacheTokens: survives.Amount{Known: float64(pods[r]) * cache, Unproven: cache == 0},
+			ProvenCache: float64(pods[r]) * provenCache,
 		})
 	}
 	return c
 }
 
-// cacheTokens returns the size of a pod's cache in a region, or 0 if it is unknown.
-func (m *model) cacheTokens(region string) float64 {
+// cacheTokens returns the size of a pod's cache in a region, or 0 if it is unknown, and the tokens that it is known to hold.
+func (m *model) cacheTokens(region string) (size, proven float64) {
 	for _, c := range m.peak.Caches {
-		if c.Region == region {
-			return c.Tokens
+		switch {
+		case c.Region != region:
+		case c.Unproven:
+			return c.Tokens, c.Proven
+		default:
+			return c.Tokens, c.Tokens
 		}
 	}
-	return 0
+	return 0, 0
 }
 
 // shortage says what the other regions lack after a loss, or returns "". A drill of a few minutes can miss a queue that grows

@@ -12,16 +12,22 @@ import (
 // conversationPrompt is the length, in tokens, from which agents count a prompt as a conversation's context.
 const conversationPrompt = 8000
 
-// howToProve returns the step that settles an unproven verdict.
-func (m *model) howToProve(f finding) answer.Advice {
+// howToProve returns the steps that settle an unproven verdict.
+func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []answer.Advice) {
+	add := func(format string) { steps = append(steps, answer.Advice{Text: fmt.Sprintf(format, m.name)}) }
 	switch {
 	case len(m.peak.Unproven) > 0:
-		return m.howToMeasure()
+		steps = append(steps, m.howToMeasure())
 	case f.isClose:
-		return answer.Advice{Text: fmt.Sprintf("The result for %s is too close to call. Add the pods that --size asks for.", m.name)}
-	default:
-		return answer.Advice{Text: fmt.Sprintf("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.", m.name)}
+		add("The result for %s is too close to call. Add the pods that --size asks for.")
+	case !lacksCacheProof:
+		add("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.")
 	}
+	if lacksCacheProof {
+		add("The caches of %s have not proven enough room. Rhumb proves their size from the engines' hits as conversations fill them. " +
+			"If you know how many tokens one pod keeps, set the model's cache_tokens in the agents' files, and export again.")
+	}
+	return steps
 }
 
 // howToMeasure returns a way to load the unproven pods that leaves the users' contexts in their caches.

@@ -14,7 +14,7 @@ func adviceFor(t *testing.T, prompt, peak string) answer.Advice {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return all[0].howToProve(finding{})
+	return all[0].howToProve(finding{}, false)[0]
 }
 
 func TestTheLoadTestIsCachedLikeLongPrompts(t *testing.T) {

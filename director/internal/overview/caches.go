@@ -29,10 +29,12 @@ func Caches(m *regions.ModelStatus) *adminapi.Caches {
 	case m.CacheTokens > 0:
 		return &adminapi.Caches{
 			SizeKnown: true, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, Fill: new(round(cacheFill(m))),
-			HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
+			Unproven: m.CacheUnproven, ProvenTokens: m.ProvenCache, HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
 		}
-	case hasStreamed, m.CacheQueries > 0, m.KV > 0, m.HeldBack > 0:
-		return &adminapi.Caches{HeldBack: m.HeldBack, HoldsBack: m.HoldsBack}
+	case hasStreamed, m.CacheQueries > 0, m.KV > 0, m.HeldBack > 0, m.ContextTokens > 0:
+		return &adminapi.Caches{
+			Unproven: m.CacheUnproven, ProvenTokens: m.ProvenCache, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
+		}
 	default:
 		return nil
 	}

@@ -138,8 +138,13 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 	out.AddIn = verdict.Load.AddIn
 	if verdict.Outcome == survives.Unproven {
 		out.Unproven = survival.HowToProve
-		if verdict.Load.Outcome == survives.Yes {
+		switch {
+		case verdict.Load.Outcome == survives.Yes:
 			out.Unproven = survival.HowToRecord
+		case verdict.LacksCacheProof && verdict.IsShort:
+			out.Unproven += " " + survival.HowToProveCaches
+		case verdict.LacksCacheProof:
+			out.Unproven = survival.HowToProveCaches
 		}
 	}
 	return out

@@ -17,6 +17,10 @@ import (
 // HowToProve is the remedy for a verdict that is unproven.
 const HowToProve = "A load test with a key of low priority shows what the pods can carry. To get its commands, run rhumb drill export, then rhumb drill run --size."
 
+// HowToProveCaches is the remedy for a verdict that is unproven because of the caches.
+const HowToProveCaches = "Rhumb proves a cache's size from the engine's hits as conversations fill it. If you know how many tokens one pod keeps, " +
+	"set the model's cache_tokens in the agents' files."
+
 // HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
 const HowToRecord = "Upgrade all agents. What if then needs 7 days of their records; a drill can be exported sooner, with a shorter --since."
 
@@ -72,6 +76,7 @@ func regionOf(name string, status *regions.ModelStatus, pools []peaks.Pool) surv
 		Slots:       survives.Amount{Known: slots(proven), Unproven: !isLimit},
 		Throughput:  survives.Amount{Unproven: true},
 		CacheTokens: survives.Amount{Known: float64(status.CacheTokens), Unproven: status.CacheTokens == 0},
+		ProvenCache: float64(peaks.ProvenCache(status)),
 	}
 	if at, found := slices.BinarySearchFunc(pools, name, func(p peaks.Pool, id string) int { return cmp.Compare(p.Region, id) }); found {
 		out.Throughput = survives.Amount{Known: pools[at].Throughput, Unproven: pools[at].Unproven}

@@ -15,14 +15,13 @@ const (
 	maxCacheTokens = 1 << 32
 )
 
-// cacheSize derives the size of a pod's prefix cache from its metrics. A wrong size does more harm than none, so any
-// doubt makes it unknown.
+// cacheSize derives the size that a pod reports for its prefix cache. That is the first guess of package cachesize.
 type cacheSize struct {
-	total     float64
-	isUnknown bool
-	offloads  bool // prefixes are also kept outside the GPU
-	isOff     bool // the engine says that it keeps no prefixes on the GPU
-	mayBeOff  bool // the engine does not say whether it keeps prefixes
+	total    float64
+	perUnit  float64 // tokens in a unit of total, if that is not one
+	offloads bool    // prefixes are also kept outside the GPU
+	isOff    bool    // the engine says that it keeps no prefixes on the GPU
+	mayBeOff bool    // the engine does not say whether it keeps prefixes
 }
 
 // add records a sample if it describes the cache, and reports whether it does.
@@ -31,8 +30,10 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 	case m.CacheConfig:
 		c.addVLLM(s.Metric)
 	case m.CacheSize:
-		c.addReplica(float64(s.Value))
+		c.total += float64(s.Value)
 		c.mayBeOff = true
+	case m.BlockTokens:
+		c.perUnit = float64(s.Value)
 	case m.Offload:
 		c.offloads = c.offloads || s.Value > 0
 	default:
@@ -48,28 +49,25 @@ func (c *cacheSize) addVLLM(config model.Metric) {
 		c.offloads = true
 	case strings.EqualFold(string(config["enable_prefix_caching"]), "false"):
 		c.isOff = true
-	case isSet(config["kv_cache_size_tokens"]): // allows for hybrid models and context parallelism
-		c.addReplica(countIn(config["kv_cache_size_tokens"]))
-	case isSet(config["sliding_window"]), isSet(config["mamba_block_size"]), isSet(config["mamba_page_size_padded"]):
-		c.isUnknown = true // a token takes a block in each of an unknown number of groups of layers
+	case isSet(config["kv_cache_size_tokens"]):
+		c.total += countIn(config["kv_cache_size_tokens"])
 	default: // every engine's series has the blocks of all engines
 		c.total = max(c.total, countIn(config["num_gpu_blocks"])*countIn(config["block_size"]))
 	}
 }
 
-func (c *cacheSize) addReplica(tokens float64) {
-	c.total += tokens
-	c.isUnknown = c.isUnknown || tokens == 0
-}
-
-// tokens returns the size, or 0 if it is unknown. lookups covers the engine's whole life.
-func (c *cacheSize) tokens(lookups hitrate.Tokens) int64 {
-	seemsOff := c.mayBeOff && lookups.Cached == 0 && float64(lookups.Prompt) > c.total
-	isPlausible := c.total >= minCacheTokens && c.total <= maxCacheTokens
-	if c.isUnknown || c.offloads || c.isOff || seemsOff || !isPlausible {
+// tokens returns the size, or 0 if the metrics give none. lookups covers the engine's whole life.
+func (c *cacheSize) tokens(m *Metrics, lookups hitrate.Tokens) int64 {
+	total := c.total
+	if m.BlockTokens != "" {
+		total *= c.perUnit
+	}
+	seemsOff := c.mayBeOff && lookups.Cached == 0 && float64(lookups.Prompt) > total
+	isPlausible := total >= minCacheTokens && total <= maxCacheTokens
+	if c.offloads || c.isOff || seemsOff || !isPlausible {
 		return 0
 	}
-	return int64(c.total)
+	return int64(total)
 }
 
 // keepsNothing reports whether the engine says that it keeps no prefixes, and nothing contradicts that.

@@ -155,6 +155,7 @@ var engines = []Engine{
 			Open:         "sglang:http_requests_active",
 			CacheQueries: "sglang:prompt_tokens_total", CacheHits: "sglang:cached_tokens_total",
 			CacheSize: "sglang:max_total_num_tokens", Offload: "sglang:hicache_host_total_tokens",
+			RankLabel: "dp_rank", RanksPath: "/server_info",
 		},
 		AdapterSelector: ":",
 		Chat:            Generation{Continues: Always, Unlimited: true},
@@ -164,12 +165,13 @@ var engines = []Engine{
 		Usage:           UsageContinuous,
 	},
 	{
-		// Its count of KV blocks gives no size: it adds up the pools of all attention windows, whose number is not reported.
 		Name: TRTLLM, Owners: []string{"tensorrt_llm"}, SendsFinishReasons: true,
 		HealthPath: "/health", SendsEveryToken: true,
 		Metrics: Metrics{
 			Path: "/prometheus/metrics", Running: "trtllm_num_requests_running", Waiting: "trtllm_num_requests_waiting", KVCache: "trtllm_kv_cache_utilization",
 			Scheduled: "trtllm_num_scheduled_requests", Parallelism: "trtllm_parallel_config_info", Lagging: true,
+			CacheQueries: "trtllm_prompt_tokens_total", CacheHits: "trtllm_prompt_cached_tokens_total",
+			CacheSize: "trtllm_kv_cache_max_blocks", BlockTokens: "trtllm_kv_cache_tokens_per_block",
 		},
 		Chat:       Generation{Continues: Never},
 		Completion: Generation{Continues: Always},
@@ -254,6 +256,7 @@ var vllm = Engine{
 		Sleep: "vllm:engine_sleep_state", AwakeSeries: Label{"sleep_state", "awake"}, Generated: "vllm:generation_tokens_total",
 		CacheQueries: "vllm:prefix_cache_queries_total", CacheHits: "vllm:prefix_cache_hits_total",
 		CacheConfig: "vllm:cache_config_info", Offload: "vllm:external_prefix_cache_queries_total",
+		OffloadHits: "vllm:external_prefix_cache_hits_total", RankLabel: "engine",
 	},
 	Chat:       Generation{Continues: Always, Unlimited: true},
 	Completion: Generation{Continues: Always},

@@ -19,7 +19,8 @@ type Metrics struct {
 	Running string `json:"running,omitempty"`
 	Waiting string `json:"waiting,omitempty"`
 	KVCache string `json:"kv_cache,omitempty"`
-	// Scheduled counts the requests in the latest step. It is for an engine whose Running includes those that wait for memory.
+	// Scheduled counts the requests in the latest step of each rank. It is for an engine whose Running includes those that wait for
+	// memory, and covers only the first rank.
 	Scheduled string `json:"scheduled,omitempty"`
 	// Parallelism has the label pipeline_parallel_size. With several stages, a step has only some of the running requests.
 	Parallelism string `json:"-"`
@@ -30,10 +31,17 @@ type Metrics struct {
 	// CacheQueries counts the prompt tokens that were looked up in the prefix cache, and CacheHits those that were found.
 	CacheQueries string `json:"-"`
 	CacheHits    string `json:"-"`
+	// OffloadHits counts the other tokens that were found outside the GPU.
+	OffloadHits string `json:"-"`
 	// CacheConfig is vLLM's description of its KV cache, in labels.
 	CacheConfig string `json:"-"`
-	// CacheSize is the number of tokens in a replica's KV cache, whether or not it keeps prefixes.
-	CacheSize string `json:"-"`
+	// CacheSize is the size of a replica's KV cache, whether or not it keeps prefixes. It is in tokens, or in blocks of BlockTokens.
+	CacheSize   string `json:"-"`
+	BlockTokens string `json:"-"`
+	// RankLabel numbers the data-parallel ranks of an engine that obeys [RankHeader].
+	RankLabel string `json:"-"`
+	// RanksPath is the HTTP path that states their count, if the metrics have only the ranks of the first machine.
+	RanksPath string `json:"-"`
 	// Offload is positive if prefixes are also kept outside the GPU.
 	Offload string `json:"-"`
 	// Open counts the HTTP requests in progress, by their label "method". It is for an engine that updates Running only
@@ -87,7 +95,9 @@ type Page struct {
 	Generated int64
 	// Cache is the sum of the prefix cache's counters.
 	Cache hitrate.Tokens
-	// CacheTokens is the size of the prefix caches of all replicas, or 0 if it is unknown.
+	// RankLoads holds the running and waiting requests by [Metrics.RankLabel].
+	RankLoads map[int]int
+	// CacheTokens is the reported size of the prefix caches of those replicas, or 0 if there is none.
 	CacheTokens int64
 	// CacheOff means that the engine says that it keeps no prompts, and has never reported a hit.
 	CacheOff bool
@@ -153,8 +163,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		switch name {
 		case m.Running:
 			g.Running = max(0, g.Running) + value
+			page.addRank(&m, s)
 		case m.Waiting:
 			g.Waiting = max(0, g.Waiting) + value
+			page.addRank(&m, s)
 		case m.Scheduled:
 			scheduled[of] += value
 		case m.KVCache:
@@ -163,10 +175,10 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		}
 		page.Models[of] = g
 	}
-	page.CacheTokens = size.tokens(page.Cache)
+	page.CacheTokens = size.tokens(&m, page.Cache)
 	page.CacheOff = size.keepsNothing(page.Cache)
 	if !isPipelined {
-		page.countUnscheduledAsWaiting(scheduled)
+		page.applyScheduled(scheduled)
 	}
 	return page, nil
 }
@@ -177,11 +189,11 @@ func (m Metrics) AreOn(text []byte) bool {
 	return len(page.Models) > 0
 }
 
-// countUnscheduledAsWaiting applies the values of [Metrics.Scheduled].
-func (p *Page) countUnscheduledAsWaiting(scheduled map[regions.ModelName]float64) {
+// applyScheduled applies the values of [Metrics.Scheduled].
+func (p *Page) applyScheduled(scheduled map[regions.ModelName]float64) {
 	for name, running := range scheduled {
-		if g := p.Models[name]; running > 0 && running < g.Running {
-			p.Models[name] = Gauges{Running: running, Waiting: max(0, g.Waiting) + g.Running - running, KVCache: g.KVCache}
+		if g := p.Models[name]; running > 0 && g.Running >= 0 {
+			p.Models[name] = Gauges{Running: running, Waiting: max(0, g.Waiting) + max(0, g.Running-running), KVCache: g.KVCache}
 		}
 	}
 }
@@ -193,7 +205,7 @@ func (p *Page) addCounter(m *Metrics, name string, value float64) bool {
 		p.Generated += int64(value)
 	case m.CacheQueries:
 		p.Cache.Prompt += uint64(value)
-	case m.CacheHits:
+	case m.CacheHits, m.OffloadHits:
 		p.Cache.Cached += uint64(value)
 	default:
 		return false
@@ -227,7 +239,8 @@ func (m Metrics) samples(text []byte) (model.Vector, error) {
 	var wanted []byte
 	names := [...]string{
 		m.Running, m.Waiting, m.Scheduled, m.Parallelism, m.KVCache, m.Sleep, m.Generated, m.Open,
-		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits, m.CacheConfig, m.CacheSize, m.Offload,
+		m.Slots, m.Workers, m.Held, m.PerWorker, m.CacheQueries, m.CacheHits, m.OffloadHits,
+		m.CacheConfig, m.CacheSize, m.BlockTokens, m.Offload,
 	}
 	for line := range bytes.Lines(text) {
 		if end := bytes.IndexAny(line, "{ \t"); end > 0 {
@@ -249,7 +262,7 @@ func (m Metrics) byReplica(samples model.Vector) map[model.Fingerprint]*model.Sa
 	replicas := map[model.Fingerprint]*model.Sample{}
 	for _, s := range samples {
 		name := string(s.Metric[model.MetricNameLabel])
-		ofCache := name == m.CacheQueries || name == m.CacheHits
+		ofCache := name == m.CacheQueries || name == m.CacheHits || name == m.OffloadHits
 		countsTokens := ofCache || name == m.Generated || name == m.CacheSize || name == m.Offload
 		valid := s.Value >= 0 && (s.Value <= maxGauge || countsTokens && s.Value <= maxCounter) // false for NaN
 		repeatsTotal := !ofCache && s.Metric[model.LabelName(m.Breakdown)] != ""                // the cache's counters have no total

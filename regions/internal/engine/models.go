@@ -41,6 +41,16 @@ type weights struct {
 	} `json:"meta"` // llama.cpp
 }
 
+// FirstName returns the first of the names under which a server lists one model's weights, or "" if the model has only one name.
+func FirstName(models []Model, m Model) regions.ModelName {
+	isSame := func(other Model) bool { return other.Base == "" && other.weights == m.weights }
+	hasTwin := slices.ContainsFunc(models, func(other Model) bool { return other.Name != m.Name && isSame(other) })
+	if m.Base != "" || m.weights.Root == "" || !hasTwin {
+		return ""
+	}
+	return models[slices.IndexFunc(models, isSame)].Name
+}
+
 // List is a server's model list.
 type List struct {
 	// Engine is the one that the owner of the models suggests.

@@ -45,6 +45,8 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 type Inventory struct {
 	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
 	OnCacheUse func(regions.ModelName, hitrate.Tokens)
+	// OnRanks, if set before the first scrape, receives the result of [engine.Metrics.Ranks] for each scrape.
+	OnRanks func(regions.PodID, []int)
 	// ExtraPaths, if set before the first round, returns the further paths that clients may request.
 	ExtraPaths func() []string
 
@@ -88,6 +90,8 @@ type state struct {
 	asleep bool // according to its last metrics
 	kept   *keptConns
 	survey survey
+
+	rankCount rankCount
 
 	cacheCounters *hitrate.Tokens                     // from its last metrics; nil before the first
 	gauges        map[regions.ModelName]engine.Gauges // from its last metrics, if those lag; never modified

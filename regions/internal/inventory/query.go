@@ -60,6 +60,9 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 			models[m.Name] = only
 		}
 	}
+	if ranks := inv.reportRanks(ctx, at, &s, &gauges); len(ranks) > len(gauges.RankLoads) {
+		gauges.CacheTokens = gauges.CacheTokens * int64(len(ranks)) / int64(len(gauges.RankLoads))
+	}
 	out := triton.Metrics{Models: map[regions.ModelName]triton.ModelMetrics{}}
 	for name, g := range models {
 		if e.Router != nil {
@@ -69,6 +72,8 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 		if e.Router == nil {
 			m.KV.PrefixTokens = gauges.CacheTokens
 			m.KV.PrefixOff = gauges.CacheOff
+			m.KV.Queries = gauges.Cache.Prompt
+			m.KV.Hits = gauges.Cache.Cached
 		}
 		if g.Running >= 0 && g.Waiting >= 0 {
 			m.Batch = &triton.Batch{

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
@@ -261,6 +262,9 @@ func (e *Events) hearEvent(h Heard, event []byte) Heard {
 
 // interrupts reports whether another pod may succeed after an error event. Otherwise the error is for the client.
 func (e *Events) interrupts(podErr *resume.PodError) bool {
+	if !e.output && engine.RefusesRank(podErr.Code, podErr.Text) {
+		return true
+	}
 	return podErr.Retryable || podErr.ByServer() && (!e.output || e.PodFailed != nil && e.PodFailed())
 }
 

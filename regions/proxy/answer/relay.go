@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/internal/meter"
@@ -108,7 +109,7 @@ func (r *relay) inspect(h *Heard, event []byte) {
 	r.meterEvent(kind, data)
 	if kind == "error" || kind == "response.failed" || e.Error != nil {
 		h.Told++
-		if podErr := resume.ParsePodError(data); first && podErr != nil && podErr.ByServer() {
+		if podErr := resume.ParsePodError(data); first && podErr != nil && (podErr.ByServer() || engine.RefusesRank(podErr.Code, podErr.Text)) {
 			p.begun, h.Cut = false, podErr
 			return
 		}

@@ -73,6 +73,7 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 		"from another region": {regions.Request{Replayable: true, From: "ap"}, 0, room, "pod a", nil},
 	} {
 		c.req.Model = llama
+		c.req.PromptBytes = 80_000
 		peer := idleEU(c.room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
 		s := &place.Search{Places: places, Request: &c.req, BodyBytes: c.bodyBytes}
@@ -120,7 +121,7 @@ func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
 	for want, room := range map[string][]regions.ID{"pod a": nil, "region eu": {"eu"}} {
 		peers := idleEU(room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Streams: true, Replayable: true}}
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}
 		for _, step := range []string{"probe", "continuation"} {
 			s.Begin(epoch)
 			if got := word(s.Try(epoch, admit.Line{}), s); got != want {

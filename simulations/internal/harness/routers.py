@@ -27,6 +27,7 @@ class Site:
     name: str
     hosts: list[str]
     pods: list[str]
+    ranks: int = 1  # of each pod
 
     @property
     def urls(self) -> list[str]:
@@ -66,19 +67,21 @@ def count_members(host: str) -> float:
 
 
 def start_cache_aware(site: Site, package: str) -> None:
-    """Starts smg or vllm_router, which take the same flags."""
+    """Starts smg or vllm_router, which take nearly the same flags."""
     (host,) = site.hosts
+    rank_flags = {"smg": ["--dp-aware"], "vllm_router": [f"--intra-node-data-parallel-size={site.ranks}"]}
     site.fleet.start(
         site.name,
         *(TOOLS / "routers/bin/python", "-I", "-c", LAUNCHER.format(package=package)),
         *("--policy", "cache_aware", "--log-level", "error"),
         *("--host", host, "--port", str(HTTP_PORT)),
         *("--prometheus-host", host, "--prometheus-port", str(METRICS_PORT)),
+        *(rank_flags[package] if site.ranks > 1 else []),
         *("--worker-urls", *site.pods),
     )
     site.fleet.wait_for(
         http_url(host) + "/workers",
-        lambda page: sum(worker["is_healthy"] for worker in page["workers"]) == len(site.pods),
+        lambda page: sum(worker["is_healthy"] for worker in page["workers"]) == len(site.pods) * site.ranks,
     )
 
 

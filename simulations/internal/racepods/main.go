@@ -1,5 +1,5 @@
 // Command racepods presents workers of NVIDIA Dynamo's mocker as vLLM pods, for make bench-routing.
-// Its argument is a JSON file that lists the pods.
+// Its argument is a JSON file that lists the pods. Pods with the same address are the ranks of one server.
 package main
 
 import (
@@ -38,9 +38,16 @@ func serve(args []string) error {
 		DisableCompression:  true,
 	}}
 	failures := make(chan error, len(configs))
+	servers := map[string]server{}
 	for _, c := range configs {
-		p := &pod{config: c, client: client}
-		go func() { failures <- http.ListenAndServe(c.Listen, p) }()
+		servers[c.Listen] = append(servers[c.Listen], &pod{config: c, client: client, rank: len(servers[c.Listen])})
+	}
+	for address, ranks := range servers {
+		var handler http.Handler = ranks
+		if len(ranks) == 1 {
+			handler = ranks[0]
+		}
+		go func() { failures <- http.ListenAndServe(address, handler) }()
 	}
 	return <-failures
 }

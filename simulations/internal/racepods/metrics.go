@@ -14,13 +14,17 @@ import (
 const gaugeLifetime = 150 * time.Millisecond
 
 const (
-	gaugeFormat = `# TYPE %s gauge
-%[1]s{engine="0",model_name=%q} %s
+	gaugeFormat = `%s{engine="%d",model_name=%q} %s
 `
-	pageFormat = `%s# TYPE vllm:generation_tokens_total counter
-vllm:generation_tokens_total{engine="0",model_name=%q} %d
+	pageFormat = `%svllm:generation_tokens_total{engine="%d",model_name=%q} %d
+vllm:cache_config_info{block_size="%d",engine="%[2]d",kv_cache_size_tokens="%[6]d",num_gpu_blocks="%d"} 1
+`
+	// typeLines precede the series of the first rank.
+	typeLines = `# TYPE vllm:num_requests_running gauge
+# TYPE vllm:num_requests_waiting gauge
+# TYPE vllm:kv_cache_usage_perc gauge
+# TYPE vllm:generation_tokens_total counter
 # TYPE vllm:cache_config_info gauge
-vllm:cache_config_info{block_size="%d",engine="0",num_gpu_blocks="%d"} 1
 `
 )
 
@@ -38,7 +42,10 @@ func (p *pod) serveMetrics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-	fmt.Fprintf(w, pageFormat, gauges, p.Model, p.generated.Load(), p.BlockSize, p.Blocks)
+	if p.rank == 0 {
+		fmt.Fprint(w, typeLines)
+	}
+	fmt.Fprintf(w, pageFormat, gauges, p.rank, p.Model, p.generated.Load(), p.BlockSize, p.Blocks*p.BlockSize, p.Blocks)
 	return nil
 }
 
@@ -55,7 +62,7 @@ func (p *pod) recentGauges(ctx context.Context) ([]byte, error) {
 	}
 	var text []byte
 	for _, name := range gaugeNames {
-		text = fmt.Appendf(text, gaugeFormat, name, p.Model, gaugeValue(page, name))
+		text = fmt.Appendf(text, gaugeFormat, name, p.rank, p.Model, gaugeValue(page, name))
 	}
 	p.gauges.text = text
 	p.gauges.scraped = time.Now()

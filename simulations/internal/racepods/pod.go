@@ -29,6 +29,8 @@ type config struct {
 type pod struct {
 	config
 	client    *http.Client
+	rank      int
+	open      atomic.Int64 // requests, if it is one of several ranks
 	generated atomic.Int64
 	gauges    gaugeCache
 }

@@ -17,6 +17,7 @@ type Crowd struct {
 	Pods, Gateways int
 	CacheTokens    int // of one pod
 	Offloads       bool
+	Claims         float64 // as in [Workload]
 	Event          Event
 	Timeout        time.Duration
 
@@ -56,7 +57,7 @@ type crowdRun struct {
 func (c Crowd) begin(overflow contexts.Overflow) *crowdRun {
 	const slots = 256
 	w := Workload{
-		Seed: c.Seed, Engine: Continuous, Tells: TellsGauges, Hardware: H100s, Offloads: c.Offloads, Overflow: overflow,
+		Seed: c.Seed, Engine: Continuous, Tells: TellsGauges, Hardware: H100s, Offloads: c.Offloads, Claims: c.Claims, Overflow: overflow,
 		Slots: slices.Repeat([]int{slots}, cmp.Or(c.Pods, 2)), KVPerSlot: cmp.Or(c.CacheTokens, 2_237_040) / slots,
 		Distance: time.Millisecond, Models: 1, Event: c.Event, Timeout: c.Timeout, Gateways: cmp.Or(c.Gateways, 1),
 	}

@@ -1,6 +1,7 @@
 package scorecard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -118,7 +119,9 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 			f.Active += s.gauges.running
 			f.Waiting += s.gauges.waiting
 			if r.Cache != NoCache {
-				f.CacheTokens += int64(s.kv)
+				f.CacheTokens += int64(max(0, cmp.Or(r.Claims, 1)) * float64(s.kv))
+				f.CacheQueries += s.queries
+				f.CacheHits += s.hits
 			}
 			f.Generated += s.generated
 			f.KV += regions.Permille(s.gauges.used * int(regions.Whole) / s.kv / len(p.schedulers))

@@ -18,12 +18,13 @@ type scheduler struct {
 	slots, kv        int
 	waiting, running []*job
 
-	stepping  bool
-	loaded    int // the model in memory
-	cache     *prefixCache
-	used      int // tokens of the running jobs
-	generated int64
-	gauges    struct{ running, waiting, used int } // as of the last step, as in vLLM
+	stepping      bool
+	loaded        int // the model in memory
+	cache         *prefixCache
+	used          int // tokens of the running jobs
+	generated     int64
+	queries, hits uint64                               // tokens of prompts
+	gauges        struct{ running, waiting, used int } // as of the last step, as in vLLM
 }
 
 func (s *scheduler) load() int { return len(s.waiting) + len(s.running) }
@@ -155,6 +156,10 @@ func (s *scheduler) schedule() (loading time.Duration) {
 		}
 		s.used += s.needs(j)
 		j.cached = s.cache.start(j)
+		if j.made == 0 { // as in vLLM, a preempted job does not count again
+			s.queries += uint64(j.prompt)
+			s.hits += uint64(j.cached)
+		}
 		s.cache.shrink(s.cacheRoom())
 		j.unread = j.prompt + j.made - j.cached
 		unread += j.unread

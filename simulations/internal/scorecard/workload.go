@@ -111,6 +111,8 @@ type Workload struct {
 	Cache     Cache
 	Offloads  bool // a pod keeps evicted texts in CPU memory, and does not report that
 	KeepsLast bool // a pod caches only its last prompt, as Ollama does
+	// Claims is the size that pods report for their caches, as a multiple of the true one. Zero stands for 1, and less for no report.
+	Claims float64
 	// LargerCaches is how many times as large the cache of every second pod is, or 0.
 	LargerCaches int
 

@@ -66,10 +66,10 @@ def start_router(site: Site, previous: Path) -> None:
         start_cache_aware(site, site.name.replace("-", "_"))
 
 
-def start_workers(fleet: Fleet, name: str, subnet: int, pods: int) -> Mocker:
+def start_workers(fleet: Fleet, name: str, subnet: int, pods: int, ranks: int) -> Mocker:
     hosts = [fleet.host(subnet, 1 + n) for n in range(GATEWAYS.get(name, 1))]
-    pod_urls = [http_url(fleet.host(subnet, 101 + n), POD_PORT) for n in range(pods)]
-    site = Site(fleet, name, hosts, pod_urls)
+    pod_urls = [http_url(fleet.host(subnet, 101 + n), POD_PORT) for n in range(pods // ranks)]
+    site = Site(fleet, name, hosts, pod_urls, ranks)
     if name == "dynamo":  # its router is the workers' own frontend
         mocker = Mocker(site, hosts[0])
         mocker.start("kv")
@@ -89,8 +89,8 @@ def serves_chat(url: str) -> bool:
         return False
 
 
-def start(fleet: Fleet, names: list[str], pods: int, previous: Path) -> list[Site]:
-    mockers = [start_workers(fleet, name, subnet, pods) for subnet, name in enumerate(names, 1)]
+def start(fleet: Fleet, names: list[str], pods: int, ranks: int, previous: Path) -> list[Site]:
+    mockers = [start_workers(fleet, name, subnet, pods, ranks) for subnet, name in enumerate(names, 1)]
     for mocker in mockers:
         mocker.wait_until_ready()
         if mocker.site.name != "dynamo":

@@ -45,12 +45,15 @@ class Load:
     level: float  # a share of the pods' capacity; for agents, of their KV memory
     trace: str = ""  # its name in the folder of traces
     questions: Questions | None = None
+    ranks: int = 1  # the workers behind each address
 
 
+DOCUMENTS = Questions(2000, texts=64, text_tokens=20_000)
 LOADS = {
     "agents": Load("Recorded coding agents", 0.9, trace="agents"),
     "synthetic": Load("Mooncake's synthetic trace", 0.6, trace="synthetic_trace.jsonl"),
-    "documents": Load("Questions on 64 documents", 0.6, questions=Questions(2000, texts=64, text_tokens=20_000)),
+    "documents": Load("Questions on 64 documents", 0.6, questions=DOCUMENTS),
+    "ranks": Load("The documents on servers of four ranks", 0.6, questions=DOCUMENTS, ranks=4),
     "conversation": Load("Mooncake's conversation trace", 0.8, trace="conversation_trace.jsonl"),
     "hot": Load("One hot prefix", 0.6, questions=Questions(6000, texts=1, text_tokens=12_000)),
     "mixed": Load("Coding agents beside chats", 0.2),

@@ -19,6 +19,7 @@ class Mocker:
         self.site = site
         self.fleet = site.fleet
         self.host = host
+        self.worker_urls = [url for url in site.pods for _ in range(site.ranks)]
         self.workers: dict[str, int] = {}  # IDs, by the URL of the worker's metrics
 
     def start(self, router_mode: str) -> None:
@@ -26,7 +27,7 @@ class Mocker:
         self.start_module(
             "mocker",
             ["DYN_SYSTEM_PORT=0", f"DYN_SYSTEM_HOST={self.host}"],
-            *("--num-workers", str(len(self.site.pods)), "--stagger-delay", "0", "--kv-bytes-per-token", "1"),
+            *("--num-workers", str(len(self.worker_urls)), "--stagger-delay", "0", "--kv-bytes-per-token", "1"),
             *("--model-path", f"{folder}/model", "--model-name", engine.MODEL),
             *("--extra-engine-args", f"{folder}/engine.json"),
         )
@@ -60,7 +61,7 @@ class Mocker:
             with contextlib.suppress(OSError), urllib.request.urlopen(url, timeout=10) as response:
                 if label := re.search(rb'worker_id="(\w+)"', response.read()):
                     self.workers[url] = int(label[1], 16)
-        return len(self.workers) == len(self.site.pods)
+        return len(self.workers) == len(self.worker_urls)
 
     def start_pods(self) -> None:
         pods = [
@@ -74,7 +75,7 @@ class Mocker:
                 "block_size": engine.BLOCK_WORDS,
                 "context": engine.CONTEXT_WORDS,
             }
-            for url, (metrics_url, worker_id) in zip(self.site.pods, self.workers.items(), strict=True)
+            for url, (metrics_url, worker_id) in zip(self.worker_urls, self.workers.items(), strict=True)
         ]
         name = f"{self.site.name}-pods"
         (self.fleet.folder / f"{name}.json").write_text(json.dumps(pods))

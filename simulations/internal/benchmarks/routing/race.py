@@ -52,7 +52,10 @@ def sending_seconds(calls: list[Call], seconds: float) -> float:
 def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
     calls = loads.build(load, options.traces, options.pods, options.seconds, options.seed)
     model.write(fleet.folder, options.speed)
-    sites = lanes.start(fleet, options.routers, options.pods, options.previous)
+    ranks = loads.LOADS[load].ranks
+    if options.pods % ranks:
+        raise Failure(f"the load {load} needs --pods to be a multiple of {ranks}")
+    sites = lanes.start(fleet, options.routers, options.pods, ranks, options.previous)
     time.sleep(SETTLE_SECONDS)
     fallbacks_before = count_fallbacks(sites)
     start_replay(fleet, sites, calls, options)

@@ -66,10 +66,15 @@ class Scenario:
         if self.answer["verdict"] != "unproven":
             self.require_verdicts(self.truth)
             return "the verdicts were definite without a load test"
-        commands = [command for advice in self.answer.get("advice", []) for command in advice.get("commands", [])]
-        require(bool(commands), "the verdict is unproven, and the report advises no command")
+        steps = self.answer.get("advice", [])
+        commands = [command for advice in steps for command in advice.get("commands", [])]
+        advises_size = any("cache_tokens" in advice["text"] for advice in steps)
+        require(bool(commands) or advises_size, "the verdict is unproven, and the report advises no step")
         began = self.site.clients.now()
-        self.operator.run("\n".join(commands))
+        if advises_size:
+            self.site.state_cache_size()
+        if commands:
+            self.operator.run("\n".join(commands))
         held, users = self.site.judge(self.objective, began, self.site.clients.now())
         self.ask()
         return require(held, f"{self.require_verdicts(self.truth)}; users meanwhile: {users}")

@@ -2,7 +2,10 @@
 
 import asyncio
 import contextlib
+import json
+import os
 import re
+import signal
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,9 +13,10 @@ from dataclasses import dataclass
 from threading import Event
 from typing import Self
 
-from harness.fleet import Failure, Fleet
+from harness.fleet import ADMIN_PORT, Failure, Fleet, http_url
 from suites.caches import sites
 from suites.caches.clients import WATCH_SECONDS, Clients, Crowd, Load
+from suites.caches.engine import PODS, REGION_TOKENS
 from suites.caches.results import percentile
 
 LONGEST_RUN_SECONDS = 3600
@@ -89,6 +93,20 @@ class Site:
     def sleep_until(self, second: float) -> None:
         time.sleep(max(0, second - self.clients.now()))
         self.fleet.check_running()
+
+    def state_cache_size(self) -> None:
+        """Sets cache_tokens in each agent's file, and waits until the director has heard of it."""
+        for name, process in self.fleet.processes.items():
+            if "-agent-" in name:
+                file = self.fleet.folder / f"{name}.yaml"
+                config = json.loads(file.read_text())
+                config["agent"]["models"][0]["cache_tokens"] = REGION_TOKENS // PODS
+                file.write_text(json.dumps(config))
+                os.kill(process.pid, signal.SIGHUP)
+        self.fleet.wait_for(
+            http_url(self.fleet.directors[0], ADMIN_PORT) + "/api/v1/overview",
+            lambda page: not any(region["models"][0]["caches"].get("unproven") for region in page["regions"]),
+        )
 
     def kill_largest_region(self) -> float:
         """Returns the time of the loss."""

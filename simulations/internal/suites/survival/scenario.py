@@ -62,9 +62,9 @@ class Scenario:
     def exported(self, pattern: str) -> str:
         return str(re.findall(pattern, (self.folder / "q1.yaml").read_text())[0])
 
-    def recorded(self, *args: str, file: str = "q1.yaml") -> tuple[str, Any]:
+    def recorded(self, *args: str) -> tuple[str, Any]:
         """Runs the exported drill, and returns its verdict and its results."""
-        text = self.site.drill("run", file, "--record", "run.json", *self.flags, *args)
+        text = self.site.drill("run", "q1.yaml", "--record", "run.json", *self.flags, *args)
         verdict = next(verdict for start, verdict in HEADLINES.items() if text.startswith(start))
         return verdict, json.loads((self.folder / "run.json").read_text())
 
@@ -130,26 +130,19 @@ class Scenario:
         waits = self.clients.between(lost + MOVED, lost + JUDGED)
         return "survives" if percentile(waits, 99) < self.plan["ttft_p99_bound_seconds"] else "fails", waits, what_if
 
-    def predict_median(self) -> float:
-        """Returns the drill's median wait in the judged period, for the middle one of several seeds.
-
-        An export assumes clients that use DNS, but this suite's clients ask the director for a route. In an overloaded
-        fleet, the two kinds of client divide the backlog differently between the regions.
-        """
+    def predict_median(self, runs: Any) -> float:
+        """Returns the drill's median wait in the judged period, for the middle one of its runs."""
         lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
-        measure_median = f"  - {{from: {lost + MOVED}s, to: {lost + JUDGED}s, ttft_p50: <1h}}\n"
-        drill = (self.folder / "q1.yaml").read_text()
-        drill = drill.replace("sdk: {", "sdk: {by: route, ")
-        drill = drill.replace("\nwant:\n", "\nwant:\n" + measure_median)
-        (self.folder / "median.yaml").write_text(drill)
-        _, runs = self.recorded("--seeds", str(SEEDS), file="median.yaml")
-        medians = [check["value"] for run in runs for check in run["checks"] if "ttft_p50" in check["what"]]
-        return percentile(medians, 50)
+
+        def median_of(seconds: Any) -> float:
+            return percentile([second["p50"] / 1000 for second in seconds for _ in range(second["requests"])], 50)
+
+        return percentile([median_of(run["seconds"][lost + MOVED : lost + JUDGED]) for run in runs], 50)
 
     def loss(self) -> str:
         """The drill predicts the real loss."""
-        verdict, _ = self.recorded("--seeds", str(SEEDS))
-        predicted = self.predict_median()
+        verdict, runs = self.recorded("--seeds", str(SEEDS))
+        predicted = self.predict_median(runs)
         live, waits, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
         median = percentile(waits, 50)
         detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"

@@ -12,10 +12,11 @@ from suites.vllm.benchmarks import BENCHMARKS
 from suites.vllm.differential import OPENAI_CLIENTS, differential
 from suites.vllm.documents import documents
 from suites.vllm.faults import FAULTS
+from suites.vllm.ranks import ranks
 from suites.vllm.region import Region
 
 DIFFERENTIAL = "differential"
-DOCUMENTS = "documents"
+CACHE_STEPS = {"documents": documents, "ranks": ranks}
 PACED_STEPS: dict[str, Callable[[Region], str | None]] = {
     step.__name__.replace("_", "-"): step for step in (*BENCHMARKS, *FAULTS)
 }
@@ -26,7 +27,7 @@ def run_paced(region: Region, name: str) -> str:
 
 
 def main() -> None:
-    names = [DIFFERENTIAL, *PACED_STEPS, DOCUMENTS]
+    names = [DIFFERENTIAL, *PACED_STEPS, *CACHE_STEPS]
     parser = argparse.ArgumentParser(prog="make test-vllm", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")
@@ -45,9 +46,9 @@ def main() -> None:
             region = Region(fleet)
             for name in paced:
                 steps.run(name, partial(run_paced, region, name))
-    if DOCUMENTS in selected:
-        with open_fleet(args.rhumb, "vllm-documents") as fleet:
-            steps.run(DOCUMENTS, partial(documents, fleet))
+    for name in filter(selected.__contains__, CACHE_STEPS):
+        with open_fleet(args.rhumb, f"vllm-{name}") as fleet:
+            steps.run(name, partial(CACHE_STEPS[name], fleet))
     steps.finish()
 
 

@@ -48,14 +48,14 @@ def make_questions() -> list[dict[str, Any]]:
     ]
 
 
-def send_all(site: Site, questions: list[dict[str, Any]]) -> None:
-    with connect(site.urls[0], "none") as client, ThreadPoolExecutor(CLIENTS) as pool:
+def send_all(url: str, questions: list[dict[str, Any]]) -> None:
+    with connect(url, "none") as client, ThreadPoolExecutor(CLIENTS) as pool:
 
         def send(question: dict[str, Any]) -> None:
             try:
                 list(client.chat.completions.create(model=MODEL, stream=True, **question))
             except openai.APIError as error:
-                raise Failure(f"a request through {site.name} failed: {error}") from error
+                raise Failure(f"a request to {url} failed: {error}") from error
 
         list(pool.map(send, questions))
 
@@ -75,19 +75,19 @@ class Counters:
         return (self.total("hits") - self.hits_before) / (self.total("queries") - self.queries_before)
 
 
-def measure(site: Site, pods: list[Pod]) -> float:
+def measure(url: str, pods: list[Pod]) -> float:
     for pod in pods:
         pod.post("/reset_prefix_cache")
     questions = make_questions()
-    send_all(site, questions[:WARM_UP_QUESTIONS])
+    send_all(url, questions[:WARM_UP_QUESTIONS])
     counters = Counters(pods)
-    send_all(site, questions[WARM_UP_QUESTIONS:])
+    send_all(url, questions[WARM_UP_QUESTIONS:])
     return counters.hit_rate()
 
 
 def measure_rival(site: Site, pods: list[Pod]) -> float:
     start_cache_aware(site, "vllm_router")
-    hit_rate = measure(site, pods)
+    hit_rate = measure(site.urls[0], pods)
     if missing := count_missing_tokens(site):
         raise Failure(f"the comparison is unfair: vllm-router routed {missing} requests without their tokens")
     site.fleet.kill(site.name)
@@ -99,7 +99,8 @@ def start_serve(site: Site) -> None:
     addresses = ("--listen", f"{host}:{HTTP_PORT}", "--admin", f"{host}:{ADMIN_PORT}")
     site.fleet.start(site.name, site.fleet.rhumb, "serve", "--backend", ",".join(site.pods), *addresses)
     site.fleet.wait_for(
-        http_url(host, ADMIN_PORT) + "/api/v1/pods", lambda page: [pod["state"] for pod in page] == ["ready"] * PODS
+        http_url(host, ADMIN_PORT) + "/api/v1/pods",
+        lambda page: [pod["state"] for pod in page] == ["ready"] * len(site.pods),
     )
 
 
@@ -124,7 +125,7 @@ def documents(fleet: Fleet) -> str:
     site = Site(fleet, "rhumb", [fleet.host(1, 2)], urls)
     start_serve(site)
     since_start = Counters(pods)
-    own_rate = measure(site, pods)
+    own_rate = measure(site.urls[0], pods)
     summary = f"{own_rate:.1%} cache hits through Rhumb, {rival_rate:.1%} through vllm-router"
     if own_rate < rival_rate - MAX_SHORTFALL:
         raise Failure(f"{summary}: more than {100 * MAX_SHORTFALL:.0f} points behind")

@@ -1,0 +1,139 @@
+package cachesize
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+const (
+	turnTokens = 50_000
+	keptTurns  = 20
+	kept       = keptTurns * turnTokens
+)
+
+// engine keeps the last keptTurns conversations, and gets one turn a second.
+type engine struct {
+	Meter
+	now      time.Time
+	rng      *rand.Rand
+	cached   []uint32 // oldest first
+	counters Counters
+	// loses returns the share of a cached conversation that misses nevertheless.
+	loses     func(sender uint32) float64
+	onlyHits  bool
+	twoTenant bool
+}
+
+func newEngine(reported int64) *engine {
+	return &engine{
+		Meter: Meter{Estimate: &Estimate{Shown: Shown{Reported: reported}}},
+		now:   time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC),
+		rng:   rand.New(rand.NewPCG(1, 2)),
+		loses: func(uint32) float64 { return 0 },
+	}
+}
+
+func (e *engine) run(conversations int, d time.Duration) {
+	for range int(d / time.Second) {
+		id := uint32(e.rng.IntN(conversations))
+		var sender uint32
+		if e.twoTenant && id%4 == 0 {
+			sender = 1
+		}
+		prompt := Prompt{Blocks: []uint32{2 * id, 2*id + 1}, TokensIn: func(n int) int64 { return int64(n) * turnTokens / 2 }}
+		e.Send(sender, prompt)
+		if at := slices.Index(e.cached, id); at >= 0 {
+			e.counters.Hits += uint64(turnTokens * (1 - e.loses(sender)))
+			e.cached = slices.Delete(e.cached, at, at+1)
+		}
+		e.cached = append(e.cached[max(0, len(e.cached)+1-keptTurns):], id)
+		if !e.onlyHits {
+			e.counters.Queries += turnTokens
+		}
+		e.Finish(prompt)
+		e.now = e.now.Add(time.Second)
+		e.Count(e.now, e.counters)
+	}
+}
+
+func (e *engine) size() int64 { return e.Estimate.Tokens(e.Estimate.Reported) }
+
+func TestFullCacheShowsItsSize(t *testing.T) {
+	for _, reported := range []int64{0, kept / 3, kept, 8 * kept} {
+		for _, onlyHits := range []bool{false, true} {
+			e := newEngine(reported)
+			e.onlyHits = onlyHits
+			e.run(keptTurns*3/2, 10*time.Minute)
+			if proven := e.Estimate.Proven; !isWithin(e.size(), kept, 0.2) || proven > kept || proven < kept*3/4 {
+				t.Errorf("reported as %d, only hits %t: size %d, %+v", reported, onlyHits, e.size(), e.Estimate.Shown)
+			}
+		}
+	}
+}
+
+func TestCollapseShowsSoon(t *testing.T) {
+	e := newEngine(8 * kept)
+	e.run(keptTurns/2, time.Hour)
+	if e.size() != 8*kept || e.Estimate.Proven > kept/2 {
+		t.Errorf("while half full: size %d, %+v", e.size(), e.Estimate.Shown)
+	}
+	e.run(3*keptTurns, 90*time.Second)
+	if e.size() > 2*kept {
+		t.Errorf("after the collapse: size %d, %+v", e.size(), e.Estimate.Shown)
+	}
+}
+
+func TestOtherMissesDoNotShrinkACache(t *testing.T) {
+	const conversations = keptTurns * 3 / 4
+	for name, disturb := range map[string]func(*engine){
+		"the larger of two tenants misses": func(e *engine) {
+			e.loses = func(sender uint32) float64 { return float64(1 - sender) }
+		},
+		"the engine restarts": func(e *engine) {
+			e.cached = nil
+			e.counters = Counters{}
+		},
+		"the cache is cleared":             func(e *engine) { e.cached = nil },
+		"the template edits earlier turns": func(e *engine) { e.loses = func(uint32) float64 { return 0.25 } },
+		"the engine does not count its hits": func(e *engine) {
+			e.counters.Hits = 0
+			e.loses = func(uint32) float64 { return 1 }
+		},
+	} {
+		for _, before := range []time.Duration{0, 5 * time.Minute} {
+			e := newEngine(kept)
+			e.twoTenant = true
+			e.run(conversations, before)
+			disturb(e)
+			for range 120 {
+				e.run(conversations, 10*time.Second)
+				if e.size() != kept {
+					t.Fatalf("%s after %v: size %d, %+v", name, before, e.size(), e.Estimate.Shown)
+				}
+			}
+		}
+	}
+}
+
+func TestLastingCollapseRefutesAProof(t *testing.T) {
+	e := newEngine(0)
+	e.Estimate.Proven = 5 * kept
+	e.run(3*keptTurns, 4*time.Minute)
+	if e.Estimate.Proven != 5*kept {
+		t.Errorf("after four minutes: %+v", e.Estimate.Shown)
+	}
+	e.run(3*keptTurns, 4*time.Minute)
+	if e.Estimate.Proven > kept || !isWithin(e.size(), kept, 0.2) {
+		t.Errorf("after eight minutes: %+v", e.Estimate.Shown)
+	}
+}
+
+func TestRecordOfTextIsBounded(t *testing.T) {
+	e := newEngine(0)
+	e.run(1<<30, time.Hour)
+	if len(e.recency.uses) > maxUses || len(e.recency.blocks) > 2*maxUses {
+		t.Errorf("the record has %d uses and %d blocks", len(e.recency.uses), len(e.recency.blocks))
+	}
+}

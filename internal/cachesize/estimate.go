@@ -1,0 +1,151 @@
+package cachesize
+
+import (
+	"cmp"
+	"math"
+	"time"
+)
+
+const (
+	// Pods that report sizes within alikeShare of each other have equal caches.
+	alikeShare = 0.05
+
+	// A reported size stands while the measured one is within trustedShare of it.
+	trustedShare = 0.2
+
+	// A cache that has kept more than it reports, and has never been full, is taken to hold guessFactor times what it has proven.
+	// Its conversations then fill about the share that autoscalers aim at.
+	guessFactor = 1.5
+
+	// No engine is known to keep less than a tenth of what it reports. Misses at a lower depth have another cause.
+	mostOverstated = 10
+
+	// A chat template may change earlier turns, which misses at any depth. So the misses must have begun as the depths grew, unless
+	// less than collapseShare of the reused tokens are hits.
+	collapseShare = 0.6
+
+	// A limit falls only by more than steadyShare, so that the demand does not follow the noise of the windows.
+	steadyShare = 0.1
+
+	// After a restart or an edit, each conversation misses once at a depth that the cache has proven. A collapse at such depths
+	// refutes the proof only if it lasts for refutedAfter.
+	refutedAfter = 5 * time.Minute
+
+	// The evidence is kept in periods that each last periodLasts, or until they have minReturns. The last fewPeriods show a collapse
+	// soon, and all together show its depth.
+	periodLasts = 20 * time.Second
+	fewPeriods  = 2
+	maxPeriods  = 24
+
+	judgeEvery = 2 * time.Second
+)
+
+// Shown is what the hits and misses of some pods have shown about each one's cache, in tokens.
+type Shown struct {
+	// Reported is the pods' own figure, or 0 if they have none.
+	Reported int64 `json:"reported"`
+	// Proven is what the cache is known to keep. Limit is where it was found to end, or 0 if it has never been full.
+	Proven int64 `json:"proven"`
+	Limit  int64 `json:"limit,omitempty"`
+}
+
+// Estimate is the size of the caches of all pods of a model that report about the same size.
+type Estimate struct {
+	Shown
+	periods []*window // oldest first
+	began   time.Time // when the last period did
+	judged  time.Time
+
+	hasHitAll bool      // some window has had no misses
+	collapsed time.Time // since when the misses have contradicted the proof
+}
+
+// Covers reports whether the estimate is for a pod that reports the given size.
+func (e *Estimate) Covers(reported int64) bool {
+	return isWithin(reported, e.Reported, alikeShare)
+}
+
+func isWithin(value, of int64, share float64) bool {
+	return math.Abs(float64(value-of)) <= share*float64(of)
+}
+
+// Tokens returns the best figure for the cache of a pod that reports the given size, or 0 if there is none.
+func (e *Estimate) Tokens(reported int64) int64 {
+	switch measured := max(e.Limit, e.Proven); {
+	case e.Limit > 0 && !isWithin(reported, measured, trustedShare):
+		return measured
+	case e.Limit == 0 && reported > 0 && float64(e.Proven) > (1+steadyShare)*float64(reported):
+		return int64(guessFactor * float64(e.Proven))
+	default:
+		return reported
+	}
+}
+
+// Assured returns the tokens that a pod's cache can be relied on to keep.
+func (e *Estimate) Assured() int64 { return max(e.Proven, e.Reported/mostOverstated) }
+
+// horizon returns the depth beyond which no text is expected to be a hit.
+func (e *Estimate) horizon() int64 {
+	const margin = 4 // also more than any engine is known to understate its size
+	return cmp.Or(margin*e.Tokens(e.Reported), math.MaxInt64)
+}
+
+// current returns the period that gets new evidence.
+func (e *Estimate) current() *window {
+	if len(e.periods) == 0 {
+		e.periods = []*window{{}}
+	}
+	return e.periods[len(e.periods)-1]
+}
+
+// judge applies the evidence if that is due.
+func (e *Estimate) judge(now time.Time) {
+	if now.Sub(e.judged) < judgeEvery || e.current().returns == 0 {
+		return
+	}
+	e.judged = now
+	e.began = cmp.Or(e.began, now)
+	if latest := joined(e.periods[max(0, len(e.periods)-fewPeriods):]); latest.returns >= minReturns {
+		e.apply(now, latest.judge(), joined(e.periods).judge())
+	}
+	if now.Sub(e.began) >= periodLasts && e.current().returns >= minReturns {
+		e.periods = append(e.periods[max(0, len(e.periods)+1-maxPeriods):], new(window))
+		e.began = now
+	}
+}
+
+// apply updates the figures by what the latest periods show, and what all show.
+func (e *Estimate) apply(now time.Time, latest, all finding) {
+	if latest.hitShare >= 1-blurShare {
+		e.hasHitAll = true
+		e.Proven = max(e.Proven, latest.reached)
+	}
+	e.Proven = max(e.Proven, all.reached)
+	e.checkProof(now, all)
+	f := all
+	if all.ends == 0 && e.Limit == 0 && latest.isCollapse() {
+		f = latest
+	}
+	isPlausible := f.ends >= max(e.Reported/mostOverstated, e.Proven-int64(steadyShare*float64(e.Proven)), 1)
+	isLower := e.Limit == 0 || float64(f.ends) < (1-steadyShare)*float64(e.Limit) // only hits show that a cache is larger
+	switch {
+	case isPlausible && isLower && (f.isCollapse() || e.hasHitAll):
+		e.Limit = f.ends
+	case float64(e.Proven) > (1+trustedShare)*float64(e.Limit):
+		e.Limit = 0
+	}
+}
+
+// checkProof drops a proof that the misses have long contradicted, as after an operator has reduced the offload.
+func (e *Estimate) checkProof(now time.Time, f finding) {
+	switch {
+	case !f.isCollapse() || f.ends >= e.Proven:
+		e.collapsed = time.Time{}
+	case e.collapsed.IsZero():
+		e.collapsed = now
+	case now.Sub(e.collapsed) >= refutedAfter:
+		e.Proven = f.reached
+	}
+}
+
+func (f finding) isCollapse() bool { return f.ends > 0 && f.hitShare < collapseShare }

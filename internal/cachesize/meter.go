@@ -1,0 +1,74 @@
+package cachesize
+
+import "time"
+
+// Counters are an engine's totals of prompt tokens. Queries is 0 if the engine counts only its hits.
+type Counters struct{ Queries, Hits uint64 }
+
+// Meter follows one pod's cache. The zero value measures nothing until it is given an estimate. A nil Meter ignores prompts.
+type Meter struct {
+	// Estimate gets the evidence.
+	Estimate *Estimate
+
+	recency  recency
+	counters Counters
+	counting bool // the counters have been read since the engine started
+}
+
+func (m *Meter) isOn() bool { return m != nil && m.Estimate != nil }
+
+// Send records that the pod is sent a long prompt.
+func (m *Meter) Send(sender uint32, p Prompt) {
+	if !m.isOn() {
+		return
+	}
+	if m.counting {
+		m.Estimate.current().add(sender, p.TokensIn(len(p.Blocks)), m.recency.reusesOf(p.Blocks))
+	}
+	m.recency.add(p, true, m.Estimate.horizon())
+}
+
+// SendShort records that the pod is sent another prompt, of which fresh tokens are new to it.
+func (m *Meter) SendShort(tokens, fresh int64) {
+	if m.isOn() && m.counting {
+		m.Estimate.current().short += tokens
+		m.recency.addShort(fresh)
+	}
+}
+
+// Finish records that the pod has answered a long prompt.
+func (m *Meter) Finish(p Prompt) {
+	if m.isOn() {
+		m.recency.add(p, false, m.Estimate.horizon())
+	}
+}
+
+// Drop records that a long prompt has ended without a response.
+func (m *Meter) Drop(p Prompt) {
+	if m.isOn() {
+		m.recency.close(p.Blocks)
+	}
+}
+
+// Count records a reading of the engine's counters.
+func (m *Meter) Count(now time.Time, c Counters) {
+	if c.Queries < m.counters.Queries || c.Hits < m.counters.Hits {
+		m.Empty()
+	}
+	if m.counting {
+		w := m.Estimate.current()
+		w.counted.Queries += c.Queries - m.counters.Queries
+		w.counted.Hits += c.Hits - m.counters.Hits
+		m.Estimate.judge(now)
+	}
+	m.counters = c
+	m.counting = c.Hits > 0 && m.isOn() // an engine that has never had a hit may not count them
+}
+
+// Empty records that the engine has lost its cache.
+func (m *Meter) Empty() {
+	if m.counting {
+		m.Estimate.periods = nil // its misses since the restart are among them
+	}
+	*m = Meter{Estimate: m.Estimate}
+}

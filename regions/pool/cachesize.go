@@ -1,0 +1,113 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/cachesize"
+	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// This file gives each model's ledger the sizes of its pods' caches, which package cachesize measures.
+
+// maxCacheSizes bounds a model's estimates. It has one for each kind of GPU or configuration.
+const maxCacheSizes = 16
+
+// cacheSizeFor returns the estimate for the model's pods that report a size.
+func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
+	if i := slices.IndexFunc(m.cacheSizes, func(e *cachesize.Estimate) bool { return e.Covers(reported) }); i >= 0 {
+		return m.cacheSizes[i]
+	}
+	made := &cachesize.Estimate{Shown: cachesize.Shown{Reported: reported}}
+	m.cacheSizes = append(m.cacheSizes[max(0, len(m.cacheSizes)+1-maxCacheSizes):], made)
+	return made
+}
+
+// applyCacheFacts records a new report of the pod's cache.
+func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
+	c := &b.cache
+	c.reported = f.CacheTokens
+	c.isOff = f.CacheOff
+	c.owner = b
+	if isLLM := f.CacheTokens > 0 || f.CacheHits > 0; isLLM && f.Engine != "" {
+		c.owner = b.pod.backends[slices.IndexFunc(b.pod.backends, b.sharesCacheWith)]
+	}
+	if c.owner != b || c.meter == nil && f.CacheTokens == 0 && f.CacheQueries == 0 && f.CacheHits == 0 {
+		return
+	}
+	if c.meter == nil {
+		c.meter = new(cachesize.Meter)
+	}
+	if estimate := b.model.cacheSizeFor(f.CacheTokens); estimate != c.meter.Estimate {
+		c.meter.Empty()
+		c.meter.Estimate = estimate
+	}
+	c.meter.Count(now, cachesize.Counters{Queries: f.CacheQueries, Hits: f.CacheHits})
+}
+
+// sharesCacheWith reports whether another model of the pod runs on the same engine. A backend shares its cache with itself.
+func (b *backend) sharesCacheWith(other *backend) bool {
+	return other == b || other.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
+}
+
+// cacheMeter returns the meter of the backend's engine, or nil.
+func (b *backend) cacheMeter() *cachesize.Meter {
+	if b.cache.owner == nil {
+		return nil
+	}
+	return b.cache.owner.cache.meter
+}
+
+// emptyCache records that the engine has started, or has loaded another version.
+func (b *backend) emptyCache(now time.Time) {
+	b.cache.emptied = now
+	if b.cache.meter != nil {
+		b.cache.meter.Empty()
+	}
+}
+
+// ledgerPod describes the backend's cache. stated is the operator's size, or 0.
+func (b *backend) ledgerPod(stated int64) contexts.Pod {
+	pod := contexts.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
+	switch {
+	case stated > 0:
+		pod.Tokens = stated
+		pod.Proven = stated
+	case pod.Meter != nil:
+		pod.Tokens = pod.Meter.Estimate.Tokens(b.cache.reported)
+		pod.Proven = pod.Meter.Estimate.Assured()
+	}
+	if b.facts.Engine == "" || pod.Tokens == 0 && pod.Proven == 0 {
+		return pod
+	}
+	var others float64
+	for _, other := range b.pod.backends {
+		if other != b && b.sharesCacheWith(other) {
+			others += other.model.ledger.TokensPerPod()
+		}
+	}
+	return pod.Sharing(b.model.ledger.TokensPerPod(), others)
+}
+
+// ledgerPodsLocked returns the model's pods in rotation. A new pod is left out until it reports the size of its cache, or serves a
+// request without one.
+func (p *Pool) ledgerPodsLocked(m *model) (pods []contexts.Pod) {
+	var stated int64
+	if p.options.CacheTokens != nil {
+		stated = p.options.CacheTokens(m.name)
+	}
+	isMetered := func(b *backend) bool { return b.cacheMeter() != nil }
+	if stated == 0 && m.ledger.IsEmpty() && len(m.ledgerPods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {
+		return nil // as for any model that is no LLM
+	}
+	for _, b := range m.backends {
+		if b.open() == 0 || b.fenced() {
+			continue
+		}
+		if pod := b.ledgerPod(stated); pod.Tokens > 0 || b.served > 0 {
+			pods = append(pods, pod)
+		}
+	}
+	return pods
+}

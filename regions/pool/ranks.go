@@ -1,0 +1,177 @@
+package pool
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/prefix"
+)
+
+// A data-parallel server has several ranks behind one address, each with its own batch and cache. The pool first chooses the
+// server as it does any pod, and then one of its ranks in the same way. Health, slots and counts of pods concern only the server.
+
+// rankRefusalLasts is how long a server that has refused a rank chooses its ranks itself.
+const rankRefusalLasts = 5 * time.Minute
+
+// ranks holds the ranks of one server.
+type ranks struct {
+	all        []*rank
+	reportedAt time.Time
+	accepted   bool // the server has served a request that named a rank
+	refusedAt  time.Time
+}
+
+type rank struct {
+	number    int
+	holder    string // its name in the prefix index
+	inFlight  int
+	prefill   int // uncached prompt bytes of the starting streams
+	others    int // requests of other senders, as of the server's last report
+	lastClaim uint64
+	recent    kvcache.RecentText
+	match     kvcache.Match // scratch space for Claim
+}
+
+// SetRanks records the requests that each data-parallel rank of a pod reports, or -1 for a rank that reports none. With fewer than two
+// ranks, requests name none.
+func (p *Pool) SetRanks(now time.Time, id regions.PodID, requests []int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	server := p.pods[id]
+	if server == nil {
+		return
+	}
+	if len(requests) < 2 {
+		server.ranks = nil
+		return
+	}
+	if server.ranks == nil || len(server.ranks.all) != len(requests) {
+		server.ranks = newRanks(id, len(requests))
+	}
+	server.ranks.reportedAt = now
+	// A report lags. Counting this agent's ended requests as another sender's would make ranks seem busy at random.
+	var own int
+	for _, r := range server.ranks.all {
+		own += r.inFlight
+	}
+	isOnlySender := len(p.peers) == 0 && sumOf(requests) <= own+max(len(requests), own/2)
+	for i, r := range server.ranks.all {
+		r.others = max(0, requests[i]-r.inFlight)
+		if isOnlySender {
+			r.others = 0
+		}
+	}
+}
+
+func sumOf(counts []int) (sum int) {
+	for _, n := range counts {
+		sum += max(0, n)
+	}
+	return sum
+}
+
+func newRanks(id regions.PodID, count int) *ranks {
+	made := &ranks{all: make([]*rank, count)}
+	for i := range made.all {
+		made.all[i] = &rank{number: i, holder: string(id) + " rank " + strconv.Itoa(i)}
+	}
+	return made
+}
+
+// areNamed reports whether requests name a rank. A nil rs has none.
+func (rs *ranks) areNamed(now time.Time) bool {
+	return rs != nil && now.Sub(rs.refusedAt) >= rankRefusalLasts
+}
+
+// chooseRankLocked returns the rank for a request that b was chosen for, and how many bytes of the prompt that rank has cached.
+// server describes b.
+func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request, server *balance.Candidate) (chosen *rank, cached int) {
+	rs := b.pod.ranks
+	candidates := p.rankCandidates[:0]
+	longest := 0
+	for _, r := range rs.all {
+		r.match = kvcache.Match{}
+		if b.cache.match.Whole.Bytes > 0 && len(req.Prefix) > 0 {
+			r.match = kvcache.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, req))
+		}
+		longest = max(longest, r.match.Whole.Bytes)
+	}
+	for _, r := range rs.all {
+		c := rs.candidate(now, r, server)
+		var own kvcache.Match
+		if r.match.Whole.Bytes == longest {
+			own = r.match
+		}
+		c.RecentBytes = r.recent.Besides(now, own)
+		c.Cached = b.cache.retention.Expect(now, r.match)
+		c.Continues = r.match.Continues
+		candidates = append(candidates, c)
+	}
+	p.rankCandidates = candidates
+	var selector balance.Selector = balance.CacheAware{}
+	if byKey, ok := b.model.selector.(balance.Hash); ok {
+		selector = byKey
+	}
+	i := selector.Select(now, *req, candidates)
+	return rs.all[i], candidates[i].Cached
+}
+
+// candidate describes a rank's load, as an equal part of its server.
+func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) balance.Candidate {
+	load := r.inFlight
+	if now.Sub(rs.reportedAt) <= freshFor {
+		load += r.others
+	}
+	slots := max(1, server.ModelSlots/regions.MilliSlots(len(rs.all)))
+	return balance.Candidate{
+		Pod: regions.PodID(r.holder), LastClaim: r.lastClaim, Draw: server.Draw * uint32(r.number+1),
+		InFlight: load, ModelInFlight: load, Slots: slots, ModelSlots: slots, Prefill: r.prefill,
+		SharedBytes: server.SharedBytes, SharedUses: server.SharedUses,
+		ServiceBytes: server.ServiceBytes, Parallel: (server.Parallel + len(rs.all) - 1) / len(rs.all),
+	}
+}
+
+// occupyRank counts the lease's request on a rank of its pod.
+func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
+	l.ranks = l.backend.pod.ranks
+	l.rank = r
+	r.inFlight++
+	r.prefill += l.uncached
+	r.lastClaim = l.pool.claims
+	if l.forecast != nil {
+		l.forecast.Match = r.match
+		l.pool.options.Prefixes.Add(now, r.holder, req)
+		r.recent.Add(now, r.match, prefix.Bytes(len(req.Prefix)))
+	}
+}
+
+// Rank returns the data-parallel rank that the request should name, or false if its pod chooses.
+func (l *Lease) Rank() (number int, isChosen bool) {
+	if l.rank == nil {
+		return 0, false
+	}
+	return l.rank.number, true
+}
+
+// RanksWork reports whether the lease's pod has served any request that named a rank.
+func (l *Lease) RanksWork() bool {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	return l.rank != nil && l.ranks.accepted
+}
+
+// JudgeRank records whether the pod has accepted the lease's rank. After a refusal, the pod chooses its ranks itself for five minutes.
+func (l *Lease) JudgeRank(now time.Time, isAccepted bool) {
+	if l.rank == nil {
+		return
+	}
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	l.ranks.accepted = isAccepted
+	if !isAccepted {
+		l.ranks.refusedAt = now
+	}
+}

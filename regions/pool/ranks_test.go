@@ -1,0 +1,99 @@
+package pool_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+type seat struct {
+	pod  regions.PodID
+	rank int
+}
+
+func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req regions.Request) (*pool.Lease, seat) {
+	t.Helper()
+	l, refusal := p.Claim(now, req)
+	if refusal != pool.Claimed {
+		t.Fatalf("claim: %v", refusal)
+	}
+	l.Began(now, time.Second, req.PromptBytes)
+	rank, isChosen := l.Rank()
+	if !isChosen {
+		rank = -1
+	}
+	return l, seat{l.Pod().ID, rank}
+}
+
+func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
+	p := caching("a=llama:64 b=llama:64")
+	p.SetRanks(epoch, "a", make([]int, 4))
+	p.SetRanks(epoch, "b", make([]int, 4))
+	homes, loads := map[uint64]seat{}, map[seat]int{}
+	for round := range 3 {
+		now := at(time.Duration(round) * 5 * time.Second)
+		var leases []*pool.Lease
+		for i := range uint64(16) {
+			id := i * uint64(2*round+1) % 16
+			l, got := startOnRank(t, p, now, conversation(id, 72+round))
+			leases = append(leases, l)
+			if round == 0 {
+				homes[id] = got
+				loads[got]++
+			}
+			if got != homes[id] || loads[got] > 2 {
+				t.Errorf("conversation %d began on %v, and is on %v with %d others", id, homes[id], got, loads[got]-1)
+			}
+		}
+		for _, l := range leases {
+			l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
+		}
+	}
+	if info, _ := p.Pod("a", "llama"); info.Ranks != 4 || p.Models(epoch, nil)[0].Pods.Ready != 2 {
+		t.Errorf("want two pods of four ranks, got %+v", info)
+	}
+}
+
+func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
+	p := caching("a=llama:64")
+	p.SetRanks(epoch, "a", []int{9, 0, 9})
+	for range 8 {
+		if _, got := startOnRank(t, p, epoch, regions.Request{Model: "llama"}); got.rank != 1 {
+			t.Fatalf("a request went to rank %d", got.rank)
+		}
+	}
+}
+
+func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
+	p, req := caching("a=llama:64"), regions.Request{Model: "llama"}
+	p.SetRanks(epoch, "a", []int{0, 0})
+	refused, _ := startOnRank(t, p, epoch, req)
+	refused.JudgeRank(epoch, false)
+	refused.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
+	_, soon := startOnRank(t, p, at(time.Minute), req)
+	_, later := startOnRank(t, p, at(5*time.Minute), req)
+	if soon.rank >= 0 || later.rank < 0 {
+		t.Errorf("got rank %d after a minute, and %d after five", soon.rank, later.rank)
+	}
+}
+
+func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
+	for counted, wantsRoom := range map[int]bool{12: true, 90: false} {
+		p := inferring("a=llama")
+		runStreams(t, p, 96)
+		for second := range 6 {
+			now := at(time.Duration(second) * time.Second)
+			facts := regions.Facts{At: now, Active: 96, KV: 600, Generated: int64(1 + second)}
+			if second >= 2 {
+				facts.Active = counted
+				facts.Waiting = 10
+			}
+			p.Learn(now, "a", "llama", facts)
+		}
+		if info, _ := p.Pod("a", "llama"); info.Slots > 96 != wantsRoom {
+			t.Errorf("the gauge counts %d of 96 streams: %d slots", counted, info.Slots)
+		}
+	}
+}

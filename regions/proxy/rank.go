@@ -1,0 +1,48 @@
+package proxy
+
+import (
+	"net/http"
+	"strconv"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+)
+
+// This file names the rank that the pool has chosen in a data-parallel server. If the server may have refused the request because
+// of that, the request is repeated without a rank. Only its success shows that the rank was the cause, because any client can cause
+// an error, and an error may quote the client's text.
+
+func (a *podAttempt) nameRank(h http.Header) {
+	if rank, isChosen := a.place.Pod.Rank(); isChosen && a.x.refusedRank == nil && h[engine.RankHeader] == nil {
+		h[engine.RankHeader] = []string{strconv.Itoa(rank)}
+		a.namesRank = true
+	}
+}
+
+// refusesRank reports whether the request should be repeated without a rank after a response.
+func (a *podAttempt) refusesRank(res *http.Response) bool {
+	status := res.StatusCode
+	if !a.namesRank || status < http.StatusBadRequest || engine.MeansFull(status) {
+		return false
+	}
+	text, _ := peekError(res) // a part is enough
+	mayRejectHeader := status < http.StatusInternalServerError && !a.place.Pod.RanksWork()
+	if !mayRejectHeader && !engine.RefusesRank(status, string(text)) {
+		return false
+	}
+	a.x.refusedRank = a.place.Pod
+	return true
+}
+
+// confirmRank records that the attempt's pod has accepted the request.
+func (a *podAttempt) confirmRank() {
+	x := a.x
+	switch {
+	case a.namesRank:
+		a.place.Pod.JudgeRank(a.begun, true)
+	case x.refusedRank != nil:
+		x.refusedRank.JudgeRank(a.begun, false)
+		x.proxy.log.Warn("the pod refuses "+engine.RankHeader+", so it chooses its own ranks and fewer prompts may be cached",
+			"model", x.req.Model, "pod", x.refusedRank.Pod().ID)
+		x.refusedRank = nil
+	}
+}
