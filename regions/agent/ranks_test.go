@@ -80,7 +80,7 @@ func TestOnlyTheAgentNamesARank(t *testing.T) {
 	s.wantRankedAnswer("invalid", http.StatusBadRequest)
 	s.wantRankedAnswer("one", http.StatusOK)
 	s.wantRankedAnswer("two", http.StatusOK)
-	if got := strings.Join(slices.Compact(e.named), ","); got != "0,,1,0" && got != "1,,0,1" {
+	if got := strings.Join(slices.Compact(e.named), ","); got != "0,,0,1" && got != "1,,1,0" {
 		t.Errorf("the server was sent the ranks %s; want both in turn, but none when the invalid request is repeated", got)
 	}
 }

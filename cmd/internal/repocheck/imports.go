@@ -14,7 +14,7 @@ var pure = []string{
 	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
 	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",
 	"gossip/trust", "gossip/view", "gossip/wire",
-	"internal/budget", "internal/contexts", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry", "internal/roster",
+	"internal/budget", "internal/cachesize", "internal/contexts", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry", "internal/roster",
 	"internal/listing", "internal/names", "internal/remotequeue", "internal/soonest",
 	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/sharedtext", "regions/internal/verdict",
 	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/variants", "regions/internal/sender",
