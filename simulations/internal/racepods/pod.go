@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,7 +10,7 @@ import (
 )
 
 const (
-	modelList = `{"object":"list","data":[{"id":%q,"object":"model","owned_by":"vllm","root":%[1]q,"max_model_len":%d}]}`
+	modelList = `{"object":"list","data":[{"id":%q,"object":"model","owned_by":%[3]q,"root":%[1]q,"max_model_len":%[2]d}]}`
 	// workerHeader selects the worker of a frontend that runs with --router-mode direct.
 	workerHeader = "X-Dynamo-Worker-Instance-Id"
 )
@@ -23,6 +24,7 @@ type config struct {
 	Blocks      int    `json:"blocks"`
 	BlockSize   int    `json:"block_size"`
 	Context     int    `json:"context"`
+	Owner       string `json:"owner"` // the engine that the list of models names
 }
 
 // A pod gives one worker an address and vLLM's routes. It schedules and caches nothing itself.
@@ -43,7 +45,7 @@ func (p *pod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/version":
 		fmt.Fprint(w, `{"version":"0.35.0"}`)
 	case "/v1/models":
-		fmt.Fprintf(w, modelList, p.Model, p.Context)
+		fmt.Fprintf(w, modelList, p.Model, p.Context, cmp.Or(p.Owner, "vllm"))
 	case "/metrics":
 		err = p.serveMetrics(w, r)
 	case "/tokenize":

@@ -64,6 +64,7 @@ class Mocker:
         return len(self.workers) == len(self.worker_urls)
 
     def start_pods(self) -> None:
+        poses_as_sglang = self.site.name == "smg" and self.site.ranks > 1  # SMG asks no other engine for its ranks
         pods = [
             {
                 "listen": url.removeprefix("http://"),
@@ -74,6 +75,7 @@ class Mocker:
                 "blocks": engine.BLOCKS,
                 "block_size": engine.BLOCK_WORDS,
                 "context": engine.CONTEXT_WORDS,
+                "owner": "sglang" if poses_as_sglang else "vllm",
             }
             for url, (metrics_url, worker_id) in zip(self.worker_urls, self.workers.items(), strict=True)
         ]
