@@ -37,7 +37,8 @@ const (
 	fewPeriods  = 2
 	maxPeriods  = 24
 
-	judgeEvery = 2 * time.Second
+	judgeEvery   = 2 * time.Second
+	settlesAfter = periodLasts
 )
 
 // Shown is what the hits and misses of some pods have shown about each one's cache, in tokens.
@@ -58,6 +59,9 @@ type Estimate struct {
 
 	hasHitAll bool      // some window has had no misses
 	collapsed time.Time // since when the misses have contradicted the proof
+
+	unsettled   int64 // a depth that a run of hits seemed to reach at unsettledAt
+	unsettledAt time.Time
 }
 
 // Covers reports whether the estimate is for a pod that reports the given size.
@@ -71,8 +75,9 @@ func isWithin(value, of int64, share float64) bool {
 
 // Tokens returns the best figure for the cache of a pod that reports the given size, or 0 if there is none.
 func (e *Estimate) Tokens(reported int64) int64 {
+	// Misses show only that the cache is no larger than Limit. It takes hits to show that it is larger than it says.
 	switch measured := max(e.Limit, e.Proven); {
-	case e.Limit > 0 && !isWithin(reported, measured, trustedShare):
+	case e.Limit > 0 && !isWithin(reported, measured, trustedShare) && (measured < reported || e.Proven >= reported):
 		return measured
 	case e.Limit == 0 && reported > 0 && float64(e.Proven) > (1+steadyShare)*float64(reported):
 		return int64(guessFactor * float64(e.Proven))
@@ -116,10 +121,7 @@ func (e *Estimate) judge(now time.Time) {
 
 // apply updates the figures by what the latest periods show, and what all show.
 func (e *Estimate) apply(now time.Time, latest, all finding) {
-	if latest.hitShare >= 1-blurShare {
-		e.hasHitAll = true
-		e.Proven = max(e.Proven, latest.reached)
-	}
+	e.followRun(now, latest)
 	e.Proven = max(e.Proven, all.reached)
 	e.checkProof(now, all)
 	f := all
@@ -133,6 +135,20 @@ func (e *Estimate) apply(now time.Time, latest, all finding) {
 		e.Limit = f.ends
 	case float64(e.Proven) > (1+trustedShare)*float64(e.Limit):
 		e.Limit = 0
+	}
+}
+
+// followRun proves the depths of a run of hits once it has lasted a little longer. The deepest prompts may still wait inside the
+// pod, and their misses would then end the run.
+func (e *Estimate) followRun(now time.Time, latest finding) {
+	if latest.hitShare < 1-blurShare {
+		e.unsettled = 0
+		return
+	}
+	e.hasHitAll = true
+	if e.unsettled == 0 || now.Sub(e.unsettledAt) >= settlesAfter {
+		e.Proven = max(e.Proven, e.unsettled)
+		e.unsettled, e.unsettledAt = latest.reached, now
 	}
 }
 

@@ -96,3 +96,11 @@ func TestScorecardKeepsATrueSizeThatIsNeverFilled(t *testing.T) {
 		}
 	}
 }
+
+// Conversations that wait for room return far too late for any cache, and their misses say nothing about the size.
+func TestScorecardKeepsATrueSizeWhileConversationsWait(t *testing.T) {
+	racetest.SkipSlow(t, "it simulates long loads")
+	if h := (Crowd{Seed: *crowdSeed, Fill: 1.5, LongestPause: 10 * time.Second}).watchSize(contexts.Wait); h.least != 1 || h.most != 1 {
+		t.Errorf("%+v", h)
+	}
+}
