@@ -60,6 +60,8 @@ type Verdict struct {
 	Gone, Left time.Time
 	// Told is set if the region stays in service although Gone is set, because other members report that it is alive.
 	Told bool
+	// Expired is that of the region's [Probe]. Such a region gets clients only if no other can serve them.
+	Expired bool `json:",omitempty"`
 }
 
 const (
@@ -127,6 +129,7 @@ func Judge(in Inputs, now time.Time) []Verdict {
 	in.limitRemovals(out, merged, now)
 	for i := range out {
 		v := &out[i]
+		v.Expired = probes[v.Region].Expired
 		has, _ := in.countPeerViews(v.Region, time.Time{})
 		v.applyHoldDown(in.Control.verdict(v.Region), now, in.Hold, has > 0)
 		if o := overrides.Drained(v.Region); o != nil {

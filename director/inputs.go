@@ -130,4 +130,6 @@ type Probe struct {
 	Answered int  // consecutive successes
 	Ever     bool // at least one probe has succeeded
 	Refused  bool // the latest probe's connection was refused
+	// Expired means that the region's certificate has expired, so that it gets no changes to keys.
+	Expired bool `json:",omitempty"`
 }

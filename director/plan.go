@@ -187,7 +187,7 @@ func tier(v Verdict, pods bool) Tier {
 		return Silent
 	case !pods:
 		return Empty
-	case v.State == Leaving || v.Confidence == 0:
+	case v.State == Leaving || v.Confidence == 0 || v.Expired:
 		return Shaky
 	default:
 		return Fit

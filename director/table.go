@@ -72,7 +72,7 @@ type Tier uint8
 // The tiers, best first.
 const (
 	Fit    Tier = iota // ready, with pods for the model
-	Shaky              // has pods for the model, but is leaving, unreachable or failing
+	Shaky              // has pods for the model, but is leaving, unreachable or failing, or its certificate has expired
 	Empty              // up, but has no pod for the model
 	Silent             // lost
 	Closed             // drained by an operator; ranks before Silent while it is up and has pods

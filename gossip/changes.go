@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -57,7 +59,7 @@ type changeStore struct {
 	unsaved atomic.Bool // the last save failed, or there is no file
 }
 
-// SignChanges signs changes for [Node.SubmitChanges]. Only an operator can.
+// SignChanges signs changes for [Node.SubmitChanges]. Only an operator can, or a job with [fleet.RoleAccessEditor].
 func SignChanges(by *fleet.Identity, changes ...Change) (ChangeBatch, error) {
 	return changeset.Sign(by, changes)
 }
@@ -141,13 +143,31 @@ func (n *Node) takeChanges(b *ChangeBatch, add func(*changeset.Set, []*changeset
 	return nil
 }
 
+// maxLoggedNames is the number of records that one line of the log names.
+const maxLoggedNames = 100
+
+// logChanges says who has changed which records. Many changes share their lines.
 func (n *Node) logChanges(entries []*changeset.Entry) {
-	if len(entries) > maxPushed {
-		n.log.Info("received operators' changes", "count", len(entries))
+	if len(entries) <= maxPushed {
+		for _, e := range entries {
+			n.log.Info("received operator's change", "kind", e.Kind, "name", e.Name, "removed", e.Remove, "owner", e.By)
+		}
 		return
 	}
+	type group struct {
+		kind, owner string
+		removed     bool
+	}
+	names := map[group][]string{}
 	for _, e := range entries {
-		n.log.Info("received operator's change", "kind", e.Kind, "name", e.Name, "removed", e.Remove, "owner", e.By)
+		if g := (group{e.Kind, e.By, e.Remove}); e.Kind != fleetchange.TokenKind {
+			names[g] = append(names[g], e.Name)
+		}
+	}
+	for g, all := range names {
+		for some := range slices.Chunk(all, maxLoggedNames) {
+			n.log.Info("received operators' changes", "count", len(some), "kind", g.kind, "names", some, "removed", g.removed, "owner", g.owner)
+		}
 	}
 }
 

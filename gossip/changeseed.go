@@ -32,7 +32,7 @@ func ReadChanges(files ...string) (changes []Change, err error) {
 		set = set.Add(entries)
 	}
 	for current := range set.Since(new(changeset.Set)) {
-		changes = append(changes, current[0].Change)
+		changes = append(changes, set.InForce(current[0].Kind, current[0].Name))
 	}
 	return changes, nil
 }

@@ -34,6 +34,26 @@ func (n *Node) Serve(role fleet.Role) net.Listener {
 // ServeOperators returns the listener for operators' mutual TLS connections to this member's gossip port.
 func (n *Node) ServeOperators() net.Listener { return n.requireRole(n.operators, fleet.RoleOperator) }
 
+// ServeJobs returns the listener for the mutual TLS connections of jobs to this member's gossip port. The caller must check
+// each request with [Node.VerifyJob], so that a job learns why it is refused, and a connection does not outlast a revocation.
+func (n *Node) ServeJobs() net.Listener {
+	config := fleet.Mutual(n.Identity, n.opts.Roots, n.now, nil)
+	config.VerifyConnection = nil
+	return tls.NewListener(n.jobs.Open(), config)
+}
+
+// VerifyJob returns the certificate of the job at the other end of a connection, if that is valid now.
+func (n *Node) VerifyJob(connection *tls.ConnectionState) (*fleet.Cert, error) {
+	if connection == nil || len(connection.PeerCertificates) == 0 {
+		return nil, fmt.Errorf("%w: no certificate", fleet.ErrRefused)
+	}
+	cert, err := n.opts.Roots.WithJobs().Verify(connection.PeerCertificates[0].Raw, n.now())
+	if err == nil && !cert.Role.IsJob() {
+		return nil, fmt.Errorf("%w: %s %q is not a job", fleet.ErrRefused, cert.Role, cert.Name)
+	}
+	return cert, err
+}
+
 func (n *Node) requireRole(l net.Listener, role fleet.Role) net.Listener {
 	return tls.NewListener(l, fleet.Mutual(n.Identity, n.opts.Roots, n.now, func(c *fleet.Cert) error {
 		if c.Role != role {
@@ -48,9 +68,9 @@ func (n *Node) requireRole(l net.Listener, role fleet.Role) net.Listener {
 // it cannot dial, and other directors' queries. Operators connect to both.
 func (n *Node) tlsHandler() func(net.Conn) {
 	if n.opts.role() == RoleAgent {
-		return operatorport.Split(n.operators.Take, n.listener.Take)
+		return operatorport.Split(n.operators.Take, n.jobs.Take, n.listener.Take)
 	}
-	return operatorport.Split(n.operators.Take, n.links.Accept)
+	return operatorport.Split(n.operators.Take, n.jobs.Take, n.links.Accept)
 }
 
 // queryTimeout bounds the lifetime of a connection opened by Dial.

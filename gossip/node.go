@@ -70,6 +70,7 @@ type Node struct {
 	rtts       rttCache
 	listener   *sockets.Door
 	operators  *sockets.Door
+	jobs       *sockets.Door // opened by ServeJobs
 	own        publisher
 	sendQueues *sendQueues
 	links      *uplink.Hub
@@ -120,6 +121,7 @@ func New(o Options) (*Node, error) {
 	n.store.observeAge, n.listener = n.observeAge, sockets.NewDoor()
 	n.operators = sockets.NewDoor()
 	n.operators.Open()
+	n.jobs = sockets.NewDoor()
 	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
 	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
 	n.links = n.newLinks()

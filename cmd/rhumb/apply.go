@@ -2,16 +2,19 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -19,7 +22,7 @@ import (
 // applier is one run of rhumb apply.
 type applier struct {
 	changeFlags
-	dryRun, prune, showTokens bool
+	dryRun, prune, showTokens, skipRevoked bool
 
 	name string
 	file *accessfile.File
@@ -34,7 +37,8 @@ rhumb export writes such a file; see docs/apply.md. The command works on the sam
 gateway or fleet as rhumb teams.
 
 It checks the whole file and prints the differences before it changes anything.
-It is safe to repeat, and never revives a revoked key.`,
+It succeeds only if the installation then matches the file. It is safe to repeat,
+and never revives a revoked key.`,
 		Example: "  rhumb apply access.yaml --dry-run\n  rhumb apply access.yaml --prune",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.read(args[0], cmd.InOrStdin()); err != nil { // before the command takes the rights of a gateway's owner
@@ -43,13 +47,14 @@ It is safe to repeat, and never revives a revoked key.`,
 			return a.withRecords(a.apply)(cmd, args)
 		},
 	}
-	a.daemon = addAdminFlags(cmd)
+	a.addTargetFlags(cmd)
 	a.addSigning(cmd)
 	a.wait = time.Minute // agents verify every change
 	cmd.Flag("wait").DefValue = a.wait.String()
 	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only check the file and print the differences")
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove what the file's lists lack; such keys are revoked for good")
 	cmd.Flags().BoolVar(&a.showTokens, "show-tokens", false, "print the tokens of new keys; otherwise get them with rhumb keys rotate")
+	cmd.Flags().BoolVar(&a.skipRevoked, "skip-revoked", false, "only warn of listed keys and tokens that were revoked, and succeed")
 	cmd.Flags().BoolVar(&a.force, "force", false, "apply even if no region has pods for a route's target")
 	return cmd
 }
@@ -99,6 +104,13 @@ func (a *applier) apply(ctx context.Context, s store, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if a.skipRevoked {
+		for _, d := range plan.Obstacles {
+			warnings = append(warnings, d.Ref.String()+": "+d.Error)
+		}
+		plan.Obstacles = nil
+	}
+	noteLastUse(ctx, s, plan.Differences)
 	out := a.newReport(plan, tokens)
 	if !wantsJSON(s.cmd) { // tokens are shown before they are saved, so that an interruption loses none
 		if _, err := io.WriteString(s.cmd.OutOrStdout(), out.preface()); err != nil {
@@ -107,16 +119,58 @@ func (a *applier) apply(ctx context.Context, s store, _ []string) error {
 	}
 	s.cmd.PrintErr(terminalWarnings(append(warnings, plan.Warnings...)))
 	if a.dryRun {
-		return show(s.cmd, out)
+		return errors.Join(show(s.cmd, out), a.mismatch(plan))
 	}
 	// Without edits, this still confirms those of an interrupted run.
 	receipt, err := commit(ctx)
+	if err == nil && len(plan.Edits) > 0 {
+		err = a.verify(ctx, s, plan, now.State)
+	}
 	if err != nil {
-		return errors.Join(show(s.cmd, out), fmt.Errorf("%w; run the command again to apply the rest", err))
+		return errors.Join(show(s.cmd, out), fmt.Errorf("%w; run the command again to apply the rest%s", err, out.tokenDoubt()))
 	}
 	out.Saved, out.Delivery, out.Applied = true, receipt.Delivery, receipt.Applied
 	out.where = s.keyNotes(&access.KeyResult{Receipt: receipt})
-	return errors.Join(show(s.cmd, out), receipt.Unconfirmed)
+	return errors.Join(show(s.cmd, out), receipt.Unconfirmed, a.mismatch(plan))
+}
+
+// verify reads the store again, because another member may have taken another run's changes at the same time.
+func (a *applier) verify(ctx context.Context, s store, plan *accessfile.Plan, before access.State) error {
+	after, err := s.Snapshot(ctx)
+	if err != nil {
+		return fmt.Errorf("the changes were saved, but could not be checked: %w", err)
+	}
+	if refs := a.file.Overtaken(plan, before, after.State, a.prune); len(refs) > 0 {
+		return fmt.Errorf("this run has lost to another, which changed %s at the same time", access.SomeOf(mapSlice(refs, access.Ref.String)))
+	}
+	return nil
+}
+
+// mismatch returns an error if the store differs from the file even after all edits.
+func (a *applier) mismatch(plan *accessfile.Plan) error {
+	var err error
+	if len(plan.Obstacles) > 0 {
+		names := mapSlice(plan.Obstacles, func(d accessfile.Difference) string { return d.Ref.String() })
+		err = fmt.Errorf("%s cannot be applied for %s: %s", a.name, access.SomeOf(names), plan.Obstacles[0].Error)
+	}
+	if plan.Unpruned != nil {
+		err = errors.Join(err, fmt.Errorf("keys that %s lacks may remain, because %w", a.name, plan.Unpruned))
+	}
+	return err
+}
+
+// noteLastUse says when each key that is to be pruned was last used.
+func noteLastUse(ctx context.Context, s store, differences []accessfile.Difference) {
+	isPrunedKey := func(d accessfile.Difference) bool { return d.Action == accessfile.Remove && d.Kind == gossip.KeyChange }
+	if !slices.ContainsFunc(differences, isPrunedKey) {
+		return
+	}
+	lastUse := access.LastUse(ctx, s)
+	for i, d := range differences {
+		if isPrunedKey(d) {
+			differences[i].LastUsed = cmp.Or(lastUse[d.Name], access.UnknownUse)
+		}
+	}
 }
 
 // check makes the checks of rhumb keys, teams, prices and routes.

@@ -26,7 +26,7 @@ type applyReport struct {
 
 func (a *applier) newReport(plan *accessfile.Plan, tokens []accessfile.Token) *applyReport {
 	r := &applyReport{
-		Changes: append([]accessfile.Difference{}, plan.Differences...), Unlisted: plan.Unlisted, Revoked: plan.Revoked,
+		Changes: append(append([]accessfile.Difference{}, plan.Differences...), plan.Obstacles...), Unlisted: plan.Unlisted, Revoked: plan.Revoked,
 		DryRun: a.dryRun, pruned: a.prune,
 	}
 	for _, t := range tokens {
@@ -60,11 +60,21 @@ func (r *applyReport) preface() string {
 	return b.String()
 }
 
+// tokenDoubt returns what a failed run must say about the tokens that it has shown.
+func (r *applyReport) tokenDoubt() string {
+	if len(r.NewTokens) == len(r.unrevealed) {
+		return ""
+	}
+	return ". The tokens that this run has printed may not work; replace them with rhumb keys rotate"
+}
+
 // String describes the outcome and where it applies.
 func (r *applyReport) String() string {
 	count := map[accessfile.Action]int{}
 	for _, d := range r.Changes {
-		count[d.Action]++
+		if d.Error == "" {
+			count[d.Action]++
+		}
 	}
 	added, changed, removed := count[accessfile.Add], count[accessfile.Change], count[accessfile.Remove]
 	var text string

@@ -71,8 +71,10 @@ func TestApplyRevivesNoKey(t *testing.T) {
 		s.applies("keys: [{id: c, sha256: sk-next}]", "", exitOK, "~ key c: sha256")
 		staysSo := func() {
 			s.t.Helper()
-			s.applies(file, "", exitOK, "no changes; skipped as revoked: a, own", "b keeps its present token", "c keeps its present token")
-			s.applies("keys: [{id: x, sha256: sk-a}, {id: y, sha256: sk-b}, {id: c, sha256: sk-a}]", "", exitOK, "no changes; skipped as revoked: x, y")
+			s.applies(file, "", exitFailed, "skipped as revoked: a, own", "! key b: line 1: it keeps its present token", "rhumb keys create own")
+			s.applies(file, "--dry-run -o json", exitFailed, `{"changes":[{"action":"add","kind":"key","name":"a","error":`)
+			s.applies(file, "--skip-revoked", exitOK, "no changes; skipped as revoked: a, own", "key c: line 1: it keeps its present token")
+			s.applies("keys: [{id: x, sha256: sk-a}, {id: y, sha256: sk-b}, {id: c, sha256: sk-a}]", "", exitFailed, "skipped as revoked: x, y")
 			s.gets(http.StatusUnauthorized, "sk-a", "sk-b", "sk-c")
 			s.gets(http.StatusOK, rotated, "sk-next")
 		}
@@ -110,9 +112,48 @@ func TestApplyYieldsToAChangeMadeMeanwhile(t *testing.T) {
 			if code := run(s.t.Context(), s.enter(s.first(), "apply access.yaml"), meanwhile, io.Discard); code != exitFailed {
 				s.t.Errorf("during keys %s: exit %d", command, code)
 			}
-			s.expect("apply access.yaml", exitOK)
+			s.expect("apply access.yaml --skip-revoked", exitOK)
 			s.gets(http.StatusUnauthorized, token)
 		}
+	})
+}
+
+func TestLoserOfTwoRunsFails(t *testing.T) {
+	onBothStores(t, func(s storeSuite) {
+		s.expect("keys create first", exitOK)
+		for _, race := range []struct{ loser, winner string }{
+			{"keys: [{id: first}, {id: a}]", "keys: [{id: first}, {id: a}]"},
+			{"teams: [{name: lab}]\nkeys: [{id: first}, {id: a}]", "keys: [{id: first}, {id: a}, {id: b}]"},
+		} {
+			var won string
+			s.writeAccess(race.loser)
+			meanwhile := onOutput(sync.OnceFunc(func() { won = s.applies(race.winner, "--show-tokens", exitOK) }))
+			var stderr strings.Builder
+			code := run(s.t.Context(), s.enter(s.first(), "apply access.yaml --prune --show-tokens"), meanwhile, &stderr)
+			if code != exitFailed || !strings.Contains(stderr.String(), "run the command again") {
+				s.t.Errorf("%s: exit %d: %s", race.loser, code, &stderr)
+			}
+			s.gets(http.StatusOK, regexp.MustCompile(`rhumb_\S+`).FindString(won))
+		}
+	})
+}
+
+func TestKeyIsSuspendedAndRestored(t *testing.T) {
+	onBothStores(t, func(s storeSuite) {
+		token := s.expect("keys create alice --rate 50", exitOK)
+		s.expect("keys disable alice", exitOK, "disabled alice")
+		s.expect("keys limit alice --rate 60", exitOK, "alice disabled")
+		s.gets(http.StatusUnauthorized, token)
+		s.applies(s.expect("export", exitOK, "disabled: true"), "", exitOK, "no changes")
+		s.backUp()
+		s.restoreFromNothing()
+		s.gets(http.StatusUnauthorized, token)
+		s.expect("keys enable alice", exitOK)
+		s.gets(http.StatusOK, token)
+		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK, "disabled (not set) -> true")
+		s.gets(http.StatusUnauthorized, token)
+		s.applies("keys: [{id: alice}]", "", exitOK, "this enables the disabled key alice")
+		s.gets(http.StatusOK, token)
 	})
 }
 

@@ -26,6 +26,9 @@ var errNoChanges = errors.New("the daemon at the admin address takes no changes 
 type changeFlags struct {
 	issuer
 	wait time.Duration
+	// allowsJobs and zone are set by addTargetFlags.
+	allowsJobs bool
+	zone       string
 }
 
 // addSigning adds the flags of a command that submits changes.
@@ -36,32 +39,63 @@ func (f *changeFlags) addSigning(cmd *cobra.Command) {
 
 // inFleet adapts a function that needs the fleet's changes to cobra's RunE.
 func (f *changeFlags) inFleet(do func(c *changer, args []string) error) func(*cobra.Command, []string) error {
-	return withClient(f.daemon, func(cmd *cobra.Command, client *adminclient.Client, args []string) error {
-		c := &changer{changeFlags: f, cmd: cmd, Store: &fleetstore.Store{Client: client, Wait: f.wait}}
-		c.Keep = c.keepOrWarn
-		if f.as != "" {
-			c.KeysFile = scaffold.KeysOf(f.as).APIKeys()
+	asOperator := withClient(f.daemon, func(cmd *cobra.Command, client *adminclient.Client, args []string) error {
+		c, err := f.connectAsOperator(cmd, client)
+		if err != nil {
+			return badInput{err}
 		}
-		if member := home.FindMember(); member != "" && home.IsAbsent(c.KeysFile) && !namesAdmin(cmd) {
-			if keys := scaffold.Keys(member); home.SameFile(keys.Path(scaffold.AdminTokenFile), f.daemon.TokenFile) {
-				c.KeysFile = keys.APIKeys() // the daemon is this joined machine's own
-			}
-		}
-		if signs := cmd.Flag("wait") != nil; signs {
-			if err := c.loadSigner(); err != nil {
-				return badInput{err}
-			}
-		}
-		sayTarget(cmd, "the fleet, through "+f.daemon.Address)
-		err := do(c, args)
-		if adminclient.HasStatus(err, http.StatusNotFound) {
-			return errNoChanges
-		}
-		if errors.As(err, new(access.InputError)) {
-			return fmt.Errorf("%s: %w", cmd.CommandPath(), err)
-		}
-		return err
+		return c.run(do, args)
 	})
+	return func(cmd *cobra.Command, args []string) error {
+		if _, err := f.requiresFleet(cmd); err != nil {
+			return badInput{err}
+		}
+		if !f.usesCredential(cmd) {
+			return asOperator(cmd, args)
+		}
+		c, err := f.connectAsJob(cmd)
+		if err != nil {
+			return err
+		}
+		return c.run(do, args)
+	}
+}
+
+func (f *changeFlags) connectAsOperator(cmd *cobra.Command, client *adminclient.Client) (*changer, error) {
+	c := &changer{changeFlags: f, cmd: cmd, Store: &fleetstore.Store{Client: client, Wait: f.wait}}
+	c.Keep = c.keepOrWarn
+	if f.as != "" {
+		c.KeysFile = scaffold.KeysOf(f.as).APIKeys()
+	}
+	if member := home.FindMember(); member != "" && home.IsAbsent(c.KeysFile) && !namesAdmin(cmd) {
+		if keys := scaffold.Keys(member); home.SameFile(keys.Path(scaffold.AdminTokenFile), f.daemon.TokenFile) {
+			c.KeysFile = keys.APIKeys() // the daemon is this joined machine's own
+		}
+	}
+	if makesChanges(cmd) {
+		if err := c.loadSigner(); err != nil {
+			return nil, err
+		}
+	}
+	sayTarget(cmd, "the fleet, through "+f.daemon.Address)
+	return c, nil
+}
+
+// run calls do once the fleet is known to be the required one.
+func (c *changer) run(do func(c *changer, args []string) error, args []string) (err error) {
+	if c.zone != "" {
+		err = access.CheckZone(c.cmd.Context(), c, c.zone)
+	}
+	if err == nil {
+		err = do(c, args)
+	}
+	if adminclient.HasStatus(err, http.StatusNotFound) {
+		return errNoChanges
+	}
+	if errors.As(err, new(access.InputError)) {
+		return fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)
+	}
+	return err
 }
 
 // changer reads and changes the fleet's keys and routes through one member's admin API.
@@ -101,7 +135,7 @@ func newChanges() *cobra.Command {
 have changed. Agents with equal hashes have the same keys or routes in effect.`,
 		Example: "  rhumb changes",
 	}
-	f.daemon = addAdminFlags(cmd)
+	f.addTargetFlags(cmd)
 	cmd.RunE = f.inFleet(func(c *changer, _ []string) error {
 		now, err := c.Coverage(cmd.Context())
 		if err != nil {

@@ -23,7 +23,7 @@ It holds no token, so it does not replace rhumb backup. Revoked keys and the
 routes in agent.routes are left out.`,
 		Example: "  rhumb export > access.yaml",
 	}
-	f.daemon = addAdminFlags(cmd)
+	f.addTargetFlags(cmd)
 	f.addIdentityFlags(cmd)
 	cmd.RunE = f.withRecords(func(ctx context.Context, s store, _ []string) error {
 		now, err := s.takeSnapshot(ctx)

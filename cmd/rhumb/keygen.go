@@ -27,7 +27,7 @@ import (
 func newKeygen() *cobra.Command {
 	return newGroup("keygen", "Generate fleet certificates, gossip keys, DNSSEC keys and API keys",
 		keygenFleet(), keygenMember(fleet.RoleRegion), keygenMember(fleet.RoleDirector), keygenMember(fleet.RoleOperator),
-		keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC(), keygenCluster())
+		keygenCredential(), keygenRevoke(), keygenGossip(), keygenPepper(), keygenKey(), keygenDNSSEC(), keygenCluster())
 }
 
 // memberRequest builds a certificate request from the flags.

@@ -55,8 +55,8 @@ func keygenRevoke() *cobra.Command {
 		Use:   "revoke CERTIFICATE|NAME...",
 		Short: "Add certificates to the fleet's signed revocation list",
 		Long: `Add certificates to the revocation list, creating it if needed. Give .pem files,
-or a member's name to revoke all its certificates that are kept beside --fleet.
-Distribute the list with rhumb gossip revoke, or set fleet.revoked_file on any
+or the name of a member or credential to revoke all its certificates that are kept
+beside --fleet. Distribute the list with rhumb gossip revoke, or set fleet.revoked_file on any
 one member.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,11 +25,12 @@ const expirySyntax = "a duration like 90d or 12h, a date like 2030-01-31, a time
 
 func newKeys() *cobra.Command {
 	var t keyTarget
-	group := newGroup("keys", "Create, list, limit, rotate, revoke and expire API keys")
+	group := newGroup("keys", "Create, list, limit, rotate, disable and revoke API keys")
 	group.Long = "Manage API keys.\n\n" + targetHelp
 	group.PersistentFlags().StringVar(&t.file, "keys", home.KeysName, "keys `file` to work on; the default applies only if there is no other target")
-	t.daemon = addAdminFlags(group)
+	t.addTargetFlags(group)
 	group.AddCommand(newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRotate(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
+	group.AddCommand(newKeysDisable(&t), newKeysEnable(&t))
 	for _, sub := range group.Commands() {
 		if sub.Name() == "list" {
 			t.addIdentityFlags(sub) // they locate the deployed keys file
@@ -59,9 +60,10 @@ those in the keys.yaml beside the operator's certificate, if there is one.`,
 func newKeysRevoke(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API key", Args: cobra.ExactArgs(1),
-		Long: `Make agents refuse an API key. Responses that are already running finish. In a
-fleet, this also applies to a key that the agents' keys file lists. If this
-machine's member is down, the command tries the others through their gossip ports.
+		Long: `Make agents refuse an API key. Responses that are already running finish, and
+queued requests get 401. In a fleet, this also applies to a key that the agents'
+keys file lists. If this machine's member is down, the command tries the others
+through their gossip ports.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {

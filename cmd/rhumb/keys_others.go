@@ -15,7 +15,7 @@ import (
 // addresses are in the directory of rhumb init.
 func (c *changer) RemoveKey(ctx context.Context, id string) (access.Receipt, error) {
 	receipt, err := c.Store.RemoveKey(ctx, id)
-	if !fleetstore.IsUnavailable(err) || namesAdmin(c.cmd) || ctx.Err() != nil {
+	if !fleetstore.IsUnavailable(err) || namesAdmin(c.cmd) || c.usesCredential(c.cmd) || ctx.Err() != nil {
 		return receipt, err
 	}
 	spec, specErr := scaffold.Load(string(scaffold.DirOf(c.as)))

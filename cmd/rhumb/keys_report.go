@@ -7,11 +7,12 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 )
 
-// keyChange is the output of rhumb keys revoke, expire and limit.
+// keyChange is the output of rhumb keys revoke, disable, enable, expire and limit.
 type keyChange struct {
 	ID       string           `json:"id"`
 	File     string           `json:"keys_file,omitempty"` // set unless Delivery is
 	Revoked  bool             `json:"revoked"`
+	Disabled bool             `json:"disabled,omitempty"`
 	Expires  time.Time        `json:"expires,omitzero"`
 	Delivery *access.Delivery `json:"fleet,omitempty"`
 	Applied  bool             `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
@@ -26,6 +27,7 @@ func (c keyChange) String() string { return c.result }
 func (s store) reportKey(out keyChange, r *access.KeyResult) error {
 	s.cmd.PrintErr(terminalWarnings(r.Warnings))
 	out.ID, out.Expires = r.Key.ID, r.Key.Expires
+	out.Disabled = r.Key.Disabled
 	out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
 	out.result = withNotes(out.result, r.Notes) + s.keyNotes(r)
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)

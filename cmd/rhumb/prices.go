@@ -17,7 +17,7 @@ func newPrices() *cobra.Command {
 	var f changeFlags
 	group := newGroup("prices", "Set, list and remove the prices of models")
 	group.Long = "Manage the prices from which costs and budgets are counted.\n\n" + targetHelp
-	f.daemon = addAdminFlags(group)
+	f.addTargetFlags(group)
 	group.AddCommand(newPricesSet(&f), newPricesRemove(&f), &cobra.Command{
 		Use: "list", Short: "List the prices per million tokens", Args: cobra.NoArgs,
 		RunE: f.withRecords(func(ctx context.Context, s store, _ []string) error {

@@ -26,6 +26,9 @@ type correctionFlags struct {
 
 // correct shows what a price changes from a past day on, and applies it.
 func (f *correctionFlags) correct(ctx context.Context, s store, item budget.Item, price budget.Price) error {
+	if c, isFleet := s.Store.(*changer); isFleet && c.usesCredential(s.cmd) {
+		return badInput{errors.New("--since rewrites past bills, which needs an operator's certificate, not a credential")}
+	}
 	now := time.Now()
 	since, err := parseSince(f.since, now)
 	if err != nil {

@@ -30,7 +30,7 @@ func newRoutes() *cobra.Command {
 	var f changeFlags
 	group := newGroup("routes", "Set, list and remove model aliases and splits")
 	group.Long = "Manage model aliases and splits.\n\n" + targetHelp
-	f.daemon = addAdminFlags(group)
+	f.addTargetFlags(group)
 	remove := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a route", Args: cobra.ExactArgs(1),
 		Long:    "Remove a route that rhumb routes set has made. A route of the same name in\nagent.routes then applies again.",

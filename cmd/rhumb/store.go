@@ -38,9 +38,25 @@ func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args 
 	return t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
 }
 
+var theFleet = target{Installation: &home.Installation{Kind: home.Fleet}}
+
+// unlessFleetIsRequired returns a RunE that calls do with the fleet if the command requires that, and is otherwise search.
+func (f *changeFlags) unlessFleetIsRequired(do storeCommand, search func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		switch isRequired, err := f.requiresFleet(cmd); {
+		case err != nil:
+			return badInput{err}
+		case isRequired:
+			return f.runOn(theFleet, do, cmd, args)
+		default:
+			return search(cmd, args)
+		}
+	}
+}
+
 // withKeys adapts a command of rhumb keys to cobra's RunE.
 func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
+	return t.unlessFleetIsRequired(do, func(cmd *cobra.Command, args []string) error {
 		found, err := t.find(cmd)
 		if err != nil {
 			return badInput{err}
@@ -53,23 +69,23 @@ func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) err
 			return badInput{fmt.Errorf("%s: no such file; create a key first, or choose another target with sudo, --keys or --admin", found.Keys)}
 		}
 		return err
-	}
+	})
 }
 
 // withRecords adapts a command that works on records other than keys to cobra's RunE.
 func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
+	return f.unlessFleetIsRequired(do, func(cmd *cobra.Command, args []string) error {
 		t := findTarget(cmd, home.Selection{Purpose: home.ForRoutes})
 		// A member that was set up by hand has no context.
 		if t.Kind == home.Fleet || t.Kind == home.Stopped && isListening(cmd.Context(), defaultAdminAddr) {
-			return f.runOn(target{Installation: &home.Installation{Kind: home.Fleet}}, do, cmd, args)
+			return f.runOn(theFleet, do, cmd, args)
 		}
 		if t.Routes == "" {
 			return badInput{fmt.Errorf("there is no state directory for %s; set $%s", cmd.Parent().Name(), home.Variable)}
 		}
 		t.warnOfOthers(cmd)
 		return f.runOn(t, do, cmd, args)
-	}
+	})
 }
 
 // report prints the result of a change to a record, and where it is in effect.

@@ -15,7 +15,7 @@ import (
 // targetHelp describes [home.Find].
 const targetHelp = `The command works on the first of these, and names it:
 
-  1. what --keys, --admin or --as selects
+  1. what --keys, --admin, --as or $RHUMB_CREDENTIAL selects
   2. a running rhumb serve, or a running agent outside any fleet
   3. the fleet of rhumb init or join
   4. the files of rhumb serve, where it was started last

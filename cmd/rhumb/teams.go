@@ -16,7 +16,7 @@ func newTeams() *cobra.Command {
 	var f changeFlags
 	group := newGroup("teams", "Set, list and remove teams and their budgets")
 	group.Long = "Manage teams. A team is a name with limits that its keys share.\n\n" + targetHelp
-	f.daemon = addAdminFlags(group)
+	f.addTargetFlags(group)
 	group.AddCommand(newTeamsSet(&f), newTeamsList(&f), newTeamsRemove(&f))
 	return group
 }

@@ -232,6 +232,7 @@ func replanKey(in director.Inputs, orders []override.Override) string {
 	}
 	for i, r := range in.Snapshot.Regions() {
 		b.WriteString(string(r.ID) + " " + strconv.Itoa(int(in.Verdicts[i].State)) + " " + strconv.Itoa(int(in.Verdicts[i].Confidence)) + " ")
+		b.WriteString(strconv.FormatBool(in.Verdicts[i].Expired))
 		for _, e := range r.Endpoints {
 			b.WriteString(e.URL())
 			for _, a := range e.Addrs {

@@ -29,9 +29,12 @@ func (n *Node) adminMux() *admin.Mux {
 	m.HandleProfiles()
 	operator.Mount(m, n.gossip)
 	n.mountDashboard(m)
-	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil })
+	for path, read := range n.accessReads() {
+		if path != overviewPath { // which the dashboard has mounted
+			m.Handle("GET "+path, read)
+		}
+	}
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) { return n.adminPlan().Services, nil })
-	m.Handle("GET /api/v1/names", func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil })
 	m.Handle("GET /api/v1/plan", func(*http.Request) (any, error) { return n.adminPlan(), nil })
 	m.Handle("GET /api/v1/explain", n.adminExplain)
 	m.Handle("GET /api/v1/decisions/{id}", n.adminReplay)
@@ -47,10 +50,7 @@ func (n *Node) adminMux() *admin.Mux {
 	m.Handle("GET /api/v1/usage/preview", n.adminPreview)
 	m.Handle("GET /api/v1/requests", askAgents(n, n.usage.Requests))
 	m.Handle("GET /api/v1/activity", askAgents(n, n.usage.Activity))
-	m.Handle("GET /api/v1/limits", askAgents(n, n.usage.Limits))
-	m.Handle("GET /api/v1/keys", askAgents(n, n.usage.Keys))
 	m.Handle("GET /api/v1/verdicts", askAgents(n, n.usage.Verdicts))
-	m.Handle("GET /api/v1/backends", askAgents(n, n.usage.Backends))
 	m.Handle("POST /api/v1/backends/probe", n.adminProbe)
 	m.Handle("GET /api/v1/clients", func(*http.Request) (any, error) { return n.adminClients(), nil })
 	m.Handle("GET /api/v1/members", func(*http.Request) (any, error) {
@@ -64,6 +64,20 @@ func (n *Node) adminMux() *admin.Mux {
 		return out, nil
 	})
 	return m
+}
+
+const overviewPath = "/api/v1/overview"
+
+// accessReads returns the paths against which commands check keys, teams, prices and routes. Jobs may read them too.
+func (n *Node) accessReads() map[string]admin.Handler {
+	return map[string]admin.Handler{
+		overviewPath:       func(*http.Request) (any, error) { return n.dashboard.feed.JSON() },
+		"/api/v1/regions":  func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil },
+		"/api/v1/names":    func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil },
+		"/api/v1/limits":   askAgents(n, n.usage.Limits),
+		"/api/v1/keys":     askAgents(n, n.usage.Keys),
+		"/api/v1/backends": askAgents(n, n.usage.Backends),
+	}
 }
 
 // Ready returns nil once the director can serve, having synced with the fleet or restored its state file.

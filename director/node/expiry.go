@@ -49,6 +49,12 @@ func (p *prober) expired(id regions.ID) expiredCert {
 	return e
 }
 
+// hasExpiredAlone reports whether a region's certificate has expired while this director's is valid. A director whose own has
+// expired hears of no renewal, so it cannot tell the regions apart.
+func (p *prober) hasExpiredAlone(id regions.ID) bool {
+	return !p.expired(id).at.IsZero() && p.member.Identity().Cert.Valid(p.now()) == nil
+}
+
 // probeUnsigned reports whether a region whose signed probe failed because of an expired certificate says that it is
 // ready. The response proves nothing and carries no status. It only decides whether the addresses in the last verified
 // status are served. Without it every region would count as lost, and directors would answer with dead ones too.

@@ -66,6 +66,9 @@ func TestProbesWithExpiredCertificates(t *testing.T) {
 		if as.kept.Load() != c.kept {
 			t.Errorf("%s: kept = %v", c.name, !c.kept)
 		}
+		if got, want := p.all()[0].Expired, c.silenced && c.expiry < 0; got != want {
+			t.Errorf("%s: expired = %v", c.name, got)
+		}
 		if got := p.all()[0]; (got.Answered == 1) != c.passes || as.heard.Load() != 0 {
 			t.Errorf("%s: probe %+v and %d statuses, want passes = %v and no status", c.name, got, as.heard.Load(), c.passes)
 		}

@@ -235,6 +235,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g, parts := errgroup.WithContext(ctx)
 	g.Go(func() error { return n.gossip.Run(parts) })
 	g.Go(func() error { return operator.ServeRevocations(parts, n.gossip, n.log) })
+	g.Go(func() error { return operator.ServeJobs(parts, n.gossip, n.accessReads(), n.log) })
 	g.Go(func() error {
 		return n.prober.run(parts, n.Regions)
 	})

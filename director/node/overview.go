@@ -56,7 +56,7 @@ type dashboardState struct {
 func (d *dashboardState) mount(m *admin.Mux, build func() *adminapi.Overview, warnings func() []adminapi.Finding) {
 	d.feed = dashboard.NewFeed(func() any { return build() })
 	dashboard.Mount(m)
-	m.Handle("GET /api/v1/overview", func(*http.Request) (any, error) { return d.feed.JSON() })
+	m.Handle("GET "+overviewPath, func(*http.Request) (any, error) { return d.feed.JSON() })
 	m.HandleHTTP("GET /api/v1/stream", d.feed.Stream(m.Allows))
 	m.Handle("GET /api/v1/events", func(r *http.Request) (any, error) { return d.events.Events(r.FormValue("region")), nil })
 	m.Handle("GET /api/v1/warnings", func(*http.Request) (any, error) {

@@ -79,6 +79,7 @@ func (p *prober) all() []director.Probe {
 	defer p.mu.Unlock()
 	all := p.findings.Probes()
 	for i := range all {
+		all[i].Expired = p.last[all[i].Region].expired
 		if all[i].Failed > 1 { // one failure may be a lost packet
 			all[i].Failed += p.addresses.Summary(all[i].Region).Failures
 		}
@@ -125,6 +126,7 @@ func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	if p.needsStatus(r, began) {
 		got.reply, err = p.fetchStatus(ctx, r)
 		got.unsigned = p.probeUnsigned(ctx, r, got.reply, err)
+		got.expired = got.reply != mind.Account && p.hasExpiredAlone(r.ID)
 	} else {
 		got, err = p.checkLiveness(ctx, r)
 	}
@@ -213,6 +215,7 @@ type outcome struct {
 	untrusted bool
 	refused   bool
 	unsigned  bool // the region passed an unsigned probe; see probeUnsigned
+	expired   bool // see hasExpiredAlone
 	live      bool // the region passed a probe that asked for no status; see checkLiveness
 }
 

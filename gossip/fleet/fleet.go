@@ -9,6 +9,7 @@
 package fleet
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -26,8 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Role is the kind of holder that a certificate names: a region, a director or
-// an operator.
+// Role is the kind of holder that a certificate names: a region, a director, an operator or a job.
 type Role string
 
 // Certificate roles. All agents of a region share the region's certificate.
@@ -36,6 +36,15 @@ const (
 	RoleDirector Role = "director"
 	RoleOperator Role = "operator"
 )
+
+// The roles of jobs, such as those of a CI system. Only [Roots.WithJobs] accepts them, and releases up to 0.7.0 never do.
+const (
+	RoleAccessEditor Role = "access-editor" // may change keys, teams, prices and routes
+	RoleAccessReader Role = "access-reader" // may only read them
+)
+
+// IsJob reports whether r is one of the roles of jobs.
+func (r Role) IsJob() bool { return r == RoleAccessEditor || r == RoleAccessReader }
 
 // ErrRefused is wrapped by all certificate and signature verification errors.
 var ErrRefused = errors.New("refused")
@@ -101,6 +110,8 @@ func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 // Valid returns an error wrapping ErrRefused if now is outside the validity period.
 func (c *Cert) Valid(now time.Time) error {
 	switch {
+	case now.After(c.NotAfter) && c.Role.IsJob():
+		return fmt.Errorf("%w: the credential %q %w at %s; make another with rhumb keygen credential", ErrRefused, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
 	case now.After(c.NotAfter):
 		return fmt.Errorf("%w: the certificate of %s %q %w at %s; renew it with rhumb invite and rhumb join if its machine joined, or else with rhumb renew", ErrRefused, c.Role, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
 	case now.Before(c.NotBefore):
@@ -149,7 +160,16 @@ type Roots struct {
 	ids   []string
 
 	revoked atomic.Pointer[revocations]
+	// withoutJobs is set in a result of WithJobs, and holds its revocation lists.
+	withoutJobs *Roots
 }
+
+// WithJobs returns a view of r that also accepts the certificates of jobs. It shares r's revocation lists.
+func (r *Roots) WithJobs() *Roots {
+	return &Roots{pool: r.pool, certs: r.certs, ids: r.ids, withoutJobs: cmp.Or(r.withoutJobs, r)}
+}
+
+func (r *Roots) lists() *atomic.Pointer[revocations] { return &cmp.Or(r.withoutJobs, r).revoked }
 
 // NewRoots returns Roots that trust the given CAs.
 func NewRoots(authorities ...*Authority) *Roots {
@@ -203,6 +223,9 @@ func (r *Roots) VerifyIssued(der []byte, now time.Time) (*Cert, error) {
 	c, err := certFromX509(x)
 	if err != nil {
 		return nil, err
+	}
+	if c.Role.IsJob() && r.withoutJobs == nil {
+		return nil, fmt.Errorf("%w: the credential %q is only for keys, teams, prices and routes", ErrRefused, c.Name)
 	}
 	// Check the validity period first, for a clearer error than x509 gives.
 	if err := c.Valid(now); err != nil {
@@ -260,7 +283,7 @@ func parseSubject(u *url.URL) (Role, string, error) {
 // checkSubject validates a role and name. All names follow the rules for region IDs, so none
 // ever needs quoting.
 func checkSubject(role Role, name string) error {
-	if role != RoleRegion && role != RoleDirector && role != RoleOperator {
+	if role != RoleRegion && role != RoleDirector && role != RoleOperator && !role.IsJob() {
 		return fmt.Errorf("invalid role %q, want region, director or operator", role)
 	}
 	if err := regions.ID(name).Validate(); err != nil {

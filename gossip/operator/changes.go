@@ -52,6 +52,8 @@ type AgentCoverage struct {
 	Region string `json:"region"`
 	// Live is true if the report is at most 5 s old.
 	Live bool `json:"live"`
+	// Expired is true if the agent's certificate has expired, so that it may serve but cannot receive changes.
+	Expired bool `json:"expired,omitempty"`
 	// Changes is the hash of the applied changes. It is absent if the agent's release takes none.
 	Changes string `json:"changes,omitempty"`
 	// Keys and Routes are hashes of what is in effect, from files and changes together.
@@ -144,6 +146,7 @@ func coverageOf(n *gossip.Node, now time.Time) Coverage {
 		}
 		out.Agents = append(out.Agents, AgentCoverage{
 			Agent: string(s.Agent), Region: string(s.Region), Live: isLive,
+			Expired: !isLive && n.SilencedByExpiry(s.Region),
 			Changes: formatHash(s.Access.Changes), Keys: formatHash(s.Access.Keys), Routes: formatHash(s.Access.Routes),
 			Open: s.Access.Open, Unusable: int(s.Access.Unusable), Unsaved: s.Access.Unsaved,
 		})

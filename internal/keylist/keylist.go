@@ -3,6 +3,7 @@ package keylist
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -11,10 +12,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // maxListed keeps a [List] within a few megabytes.
 const maxListed = 20_000
+
+const disabled = "disabled"
 
 // List is the response to GET /api/v1/keys.
 type List struct {
@@ -28,7 +32,7 @@ type List struct {
 // Key holds the settings of an API key, without its hashes.
 type Key struct {
 	ID          string              `json:"id"`
-	State       string              `json:"state"` // active or expired; in a fleet also revoked or unreadable
+	State       string              `json:"state"` // active, disabled or expired; in a fleet also revoked or unreadable
 	Team        string              `json:"team,omitempty"`
 	Expires     time.Time           `json:"expires,omitzero"`
 	Models      []regions.ModelName `json:"models,omitempty"`
@@ -46,7 +50,10 @@ type Key struct {
 // Describe returns what operators may see of k.
 func Describe(k *keyring.Key, now time.Time) Key {
 	info := Key{ID: k.ID, Team: k.Team, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
-	if k.Expired(now) {
+	switch {
+	case k.Disabled:
+		info.State = disabled
+	case k.Expired(now):
 		info.State = "expired"
 	}
 	info.Limits = map[string]float64{
@@ -61,6 +68,28 @@ func Describe(k *keyring.Key, now time.Time) Key {
 		info.UserLimits = DescribeLimits(k.UserLimits)
 	}
 	return info
+}
+
+// Settings is the inverse of [Describe]. The key has no hash.
+func (info *Key) Settings() keyring.Key {
+	class, _ := regions.ParseClass(info.Priority) // Describe has written it
+	return keyring.Key{
+		ID: info.ID, Team: info.Team, Disabled: info.State == disabled, Expires: info.Expires, Class: class,
+		Models: info.Models, Regions: info.Regions, Geographies: info.Geographies, Providers: info.Providers,
+		Rate: info.Limits["rate"], Burst: int(info.Limits["burst"]), Limits: limitsOf(info.Limits),
+		UserFrom: info.UserFrom, UserLimits: limitsOf(info.UserLimits),
+	}
+}
+
+func limitsOf(described map[string]float64) quota.Limits {
+	return quota.Limits{
+		RequestsPerMinute: int64(described["requests_per_minute"]),
+		ConcurrentStreams: int64(described["concurrent_streams"]),
+		TokensPerMinute:   int64(described["tokens_per_minute"]),
+		TokensPerDay:      int64(described["tokens_per_day"]),
+		TokensPerMonth:    int64(described["tokens_per_month"]),
+		Budget:            usage.Money(math.Round(described["budget"] * float64(budget.Unit))),
+	}
 }
 
 // DescribeLimits returns the limits that are set, as in [Key].

@@ -53,7 +53,7 @@ func runBehindNAT(t *testing.T, member *fleet.Identity) {
 	}
 	go func() {
 		if c, err := l.Accept(); err == nil {
-			Split(serve, nil)(c)
+			Split(serve, nil, nil)(c)
 		}
 	}()
 	hostnet.Dialer = func(d *net.Dialer) hostnet.DialFunc {

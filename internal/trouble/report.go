@@ -32,6 +32,8 @@ type Report struct {
 	CorrectsPrices bool `json:"corrects_prices,omitempty"`
 	// NamesUsers is absent for release 0.6.0 and earlier.
 	NamesUsers bool `json:"names_users,omitempty"`
+	// TrustsJobs is absent for release 0.7.0 and earlier, which reject the changes that a credential has signed.
+	TrustsJobs bool `json:"trusts_jobs,omitempty"`
 }
 
 // Member is a daemon with its latest report.
@@ -60,7 +62,7 @@ func Decode(data []byte) (*Report, error) {
 
 // bounded applies the limits, and marks what it leaves out.
 func (r Report) bounded() Report {
-	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices, NamesUsers: r.NamesUsers}
+	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices, NamesUsers: r.NamesUsers, TrustsJobs: r.TrustsJobs}
 	for i, p := range r.Problems {
 		if i == maxProblems-1 && len(r.Problems) > maxProblems {
 			rest := fmt.Sprintf("%d more problems", len(r.Problems)-i)

@@ -1,7 +1,8 @@
 // Package admit queues requests while no slot is free. Each model has one queue, bounded in
 // length, memory and waiting time. Higher priority classes are served first. Within a class, a free slot goes to
-// the API key that holds the fewest, and within that key to the user that does (see [Lines.Count]). Each user's requests are
-// served in order of arrival (see [Options.NewestFirst]).
+// the team that holds the fewest, within that team to the API key that does, and within that key to the user (see
+// [Lines.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival (see
+// [Options.NewestFirst]).
 // A rejected request gets a retry delay based on how fast the queue drains.
 //
 // The caller supplies a function that tries to claim a slot, and signals when one may be free.

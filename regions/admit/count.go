@@ -31,7 +31,7 @@ func (a *Admission) Count(now time.Time, req *regions.Request, by int) {
 func (ls *Lines) classesOf(model regions.ModelName) *classes {
 	cs := ls.shares[model]
 	if cs == nil {
-		cs = new(classes)
+		cs = &classes{byKey: ls.opts.ShareByKey}
 		ls.shares[model] = cs
 	}
 	return cs
@@ -50,11 +50,9 @@ func (a *Admission) EachKey(visit func(model regions.ModelName, key string, runn
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for model, cs := range a.lines.shares {
-		for _, c := range *cs {
-			for name, key := range c.members {
-				if !key.isIdle() {
-					visit(model, name, key.held(), key.queued)
-				}
+		for name, key := range cs.holders {
+			if !name.isTeam && !key.isIdle() {
+				visit(model, name.name, key.held(), key.queued)
 			}
 		}
 	}

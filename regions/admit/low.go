@@ -6,7 +6,7 @@ import "github.com/rhumb-lb/rhumb/regions"
 func (ls *Lines) WaitingLow() map[regions.ModelName]int {
 	out := map[regions.ModelName]int{}
 	for m, l := range ls.byModel {
-		for _, c := range *l.classes {
+		for _, c := range l.classes.all {
 			if c.priority < regions.ClassNormal && c.queued > 0 {
 				out[m] += c.queued
 			}

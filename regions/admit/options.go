@@ -26,6 +26,8 @@ type Options struct {
 	// NewestFirst reports whether a model serves a key's newest request first, once that key has had requests queued for
 	// a second. It never applies to low priority, and may be nil.
 	NewestFirst func(regions.ModelName) bool
+	// ShareByKey gives each key of a team a share of its own, in place of a part of the team's.
+	ShareByKey bool
 	// A queue starts to overflow (its requests should spill over) when its expected wait exceeds
 	// OverflowAbove, and stops when the wait drops below OverflowBelow. It also overflows while more
 	// than half full, or longer than 512. Requests of low priority count only for their own class.

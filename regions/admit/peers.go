@@ -12,7 +12,7 @@ import (
 )
 
 // The gateways of a region use the same pods, and each gives the places that its requests free to its own queue. So that
-// keys share the region rather than a gateway, the gateways tell each other how many places their keys hold.
+// teams and keys share the region rather than a gateway, the gateways tell each other how many places those hold.
 
 const (
 	// maxReported bounds the holdings in a report, which then fits in a packet beside the pods' loads.
@@ -31,12 +31,27 @@ const (
 
 func lowBits(n uint64, bits int) uint64 { return n & (1<<bits - 1) }
 
-// holder identifies a key within a class of one model.
+// holder identifies a team or a key within a class of one model.
 type holder uint64
 
 func holderOf(class regions.Class, key string) holder {
 	return holder(lowBits(uint64(class-regions.ClassLow), classBits)<<keyBits | lowBits(xxhash.Sum64String(key), keyBits))
 }
+
+// inTeam stands in the place of the class for a key in a team, whose other bits then hash the team and the key. Earlier
+// releases take it for a class above all others, and so ignore it.
+const inTeam = 1<<classBits - 1
+
+// keyInTeam returns the holder for a key of the team h.
+func (h holder) keyInTeam(key string) holder {
+	const half = keyBits / 2
+	team := lowBits(uint64(h)+uint64(h>>keyBits), half)
+	return holder(inTeam<<keyBits | team<<half | lowBits(xxhash.Sum64String(key), half))
+}
+
+func (h holder) isInTeam() bool { return h>>keyBits == inTeam }
+
+func (h holder) isTeammateOf(key holder) bool { return h>>(keyBits/2) == key>>(keyBits/2) }
 
 func (h holder) class() regions.Class { return regions.ClassLow + regions.Class(h>>keyBits) }
 
@@ -54,12 +69,12 @@ func (h holding) model() uint64  { return uint64(h) >> (classBits + keyBits + pl
 func (h holding) holder() holder { return holder(lowBits(uint64(h)>>placesBits, classBits+keyBits)) }
 func (h holding) places() int    { return int(lowBits(uint64(h), placesBits)) }
 
-// Holdings returns the largest holdings of keys, for [Lines.SetPeer] in the region's other gateways. It leaves out
+// Holdings returns the largest holdings of teams and keys, for [Lines.SetPeer] in the region's other gateways. It leaves out
 // models that have never had a queue.
 func (ls *Lines) Holdings() []uint64 {
 	var all []uint64
 	for model, l := range ls.byModel {
-		for key := range l.classes.keys {
+		for _, key := range l.classes.holders {
 			if key.placesHere() > 0 {
 				all = append(all, uint64(newHolding(model, key.holder, key.placesHere())))
 			}
@@ -92,7 +107,7 @@ func (ls *Lines) expirePeers(now time.Time) {
 	}
 }
 
-// elsewhere is what the keys hold of one model at the region's other gateways.
+// elsewhere is what the teams and keys hold of one model at the region's other gateways.
 type elsewhere struct {
 	places      map[holder]int
 	gateways    int
@@ -115,7 +130,7 @@ func (ls *Lines) sumPeers(now time.Time, model regions.ModelName, l *queue) {
 			}
 		}
 	}
-	for key := range l.classes.keys {
+	for _, key := range l.classes.holders {
 		if away := e.places[key.holder]; away != key.away {
 			key.away = away
 			key.apply(now, change{})
@@ -136,7 +151,7 @@ func (l *queue) isOwed(t *Ticket) bool {
 			there += places
 		}
 	}
-	for key := range l.classes.keys {
+	for _, key := range l.classes.holders {
 		if key.placesHere() == 0 || !l.yieldsTo(t, key.holder, key.places()) {
 			continue
 		}
@@ -151,14 +166,18 @@ func (l *queue) isOwed(t *Ticket) bool {
 // yieldsTo reports whether a holder with so many places should pass one to a queued request.
 func (l *queue) yieldsTo(t *Ticket, h holder, places int) bool {
 	key := t.user.parent
-	switch own := key.places(); {
-	case h.class() != t.class:
-		return h.class() < t.class
+	own := key.party()
+	switch {
 	case h == key.holder:
 		return t.namesUser && t.user.held() == 0
-	default:
-		return own == 0 || places > own+1
+	case h.isInTeam() && h.isTeammateOf(key.holder):
+		own = key
+	case h.isInTeam(), h == own.holder: // a team counts either as a whole or by its keys
+		return false
+	case h.class() != t.class:
+		return h.class() < t.class
 	}
+	return own.places() == 0 || places > own.places()+1
 }
 
 // Holdings is like [Lines.Holdings].

@@ -40,8 +40,9 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 		t.inUrgent = l.urgent.add(now, t)
 	}
 	t.user.lane.insert(t)
-	key := t.user.parent
-	key.away = l.elsewhere.places[key.holder]
+	for s := t.user.parent; s.parent != nil; s = s.parent {
+		s.away = l.elsewhere.places[s.holder]
+	}
 	t.user.apply(now, change{queued: 1, memory: t.memory})
 	l.length++
 	l.kinds[t.needs]++
@@ -125,7 +126,7 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		s.timeouts = &l.timeouts
 	}
 	for more := true; more; {
-		t := s.next(*l.classes)
+		t := s.next(l.classes.all)
 		if t == nil {
 			break
 		}

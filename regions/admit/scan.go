@@ -49,7 +49,7 @@ func (s *scan) skips(n needs) bool {
 }
 
 // next returns the next ticket to try, or nil.
-func (s *scan) next(cs classes) *Ticket {
+func (s *scan) next(cs []*class) *Ticket {
 	for ; s.class < len(cs); s.class++ {
 		c := cs[s.class]
 		c.settle(s.now)

@@ -10,17 +10,23 @@ import (
 // maxIdleMembers is how many members without requests a share keeps, beyond one for each active member.
 const maxIdleMembers = 64
 
-// share is one party's use of a model. Shares form a tree: the members of a priority class are API keys, and the members
-// of a key are its users. A key that names no users has one, without a name.
+// label names a member of a share. A team and a key may have the same name.
+type label struct {
+	name   string
+	isTeam bool
+}
+
+// share is one party's use of a model. Shares form a tree: the members of a priority class are teams and the API keys without
+// a team, those of a team are its keys, and those of a key are its users. A key that names no users has one, without a name.
 //
 // The next free place goes to the member that holds the fewest. Places cannot be divided, so members that hold equally
 // many are ordered by their debt, and then take turns.
 type share struct {
 	parent   *share // nil for a class
-	members  map[string]*share
+	members  map[label]*share
 	rotation []*share // the members that have queued requests
 	active   int      // the number of members that have any requests
-	holder   holder   // set only for a key
+	holder   holder   // set only for a team or a key
 	lane     lane     // empty except for a user
 
 	open   int   // requests that wait or run; see [Lines.Count]
@@ -29,7 +35,7 @@ type share struct {
 
 	running     ratio // the time for which its requests ran
 	work        int   // see currentWork
-	away        int   // the places that a key holds at other gateways
+	away        int   // the places that a team or key holds at other gateways
 	membersWork int
 
 	// debt is for how long the share has held a place beyond an even part of its parent's places, since its latest
@@ -40,6 +46,17 @@ type share struct {
 	even       time.Duration
 	parentEven time.Duration // parent.even as of settled
 	settled    time.Time
+}
+
+// isParty reports whether s is a member of a class: a team, or a key without one.
+func (s *share) isParty() bool { return s.parent.parent == nil }
+
+// party returns the member of a class that s is or belongs to.
+func (s *share) party() *share {
+	for !s.isParty() {
+		s = s.parent
+	}
+	return s
 }
 
 func (s *share) held() int { return max(0, s.open-s.queued) }
@@ -63,15 +80,15 @@ func (s *share) precedes(other *share) bool {
 }
 
 // member returns the member with a name, which it creates if necessary. Creating a member may remove idle ones.
-func (s *share) member(name string) *share {
+func (s *share) member(name label) *share {
 	if m := s.members[name]; m != nil {
 		return m
 	}
 	if s.members == nil {
-		s.members = map[string]*share{}
+		s.members = map[label]*share{}
 	}
 	if idle := len(s.members) - s.active; idle >= s.active+maxIdleMembers {
-		maps.DeleteFunc(s.members, func(_ string, m *share) bool { return m.isIdle() })
+		maps.DeleteFunc(s.members, func(_ label, m *share) bool { return m.isIdle() })
 	}
 	m := &share{parent: s, parentEven: s.even}
 	s.members[name] = m

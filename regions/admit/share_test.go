@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/admit"
 )
 
-// sharedModel is one gateway's queue, whose requests are counted. A party is KEY or KEY/USER, and an upper-case key has
+// sharedModel is one gateway's queue, whose requests are counted. A party is [TEAM:]KEY[/USER], and an upper-case key has
 // high priority.
 type sharedModel struct {
 	*admit.Lines
@@ -34,7 +34,11 @@ func newSharedModel(bound int, running string) *sharedModel {
 
 func requestOf(party string) *regions.Request {
 	key, user, _ := strings.Cut(party, "/")
-	req := &regions.Request{Model: llama, Key: strings.ToLower(key), User: user}
+	team, key, hasTeam := strings.Cut(key, ":")
+	if !hasTeam {
+		team, key = "", team
+	}
+	req := &regions.Request{Model: llama, Team: team, Key: strings.ToLower(key), User: user}
 	if req.Key != key {
 		req.Class = regions.ClassHigh
 	}
@@ -77,6 +81,9 @@ func TestFreePlaceGoesToWhoHoldsLeast(t *testing.T) {
 		"priority":            {"A A A", "b A", "A b"},
 		"users":               {"a/x a/x", "a/x a/x a/y a/z", "a/y a/z a/x a/x"},
 		"invented users":      {"a/1 a/2", "a/3 a/4 b b b", "b b a/3 b a/4"},
+		"teams":               {"t:a t:b t:c", "t:d t:e u:f u:f u:f", "u:f u:f u:f t:d t:e"},
+		"keys of a team":      {"t:a t:a", "t:a t:b t:b", "t:b t:b t:a"},
+		"a key is no team":    {"t:a t:a", "t:b t t", "t t t:b"},
 		"no place stays idle": {"a a a a", "a a", "a a"},
 	} {
 		m := newSharedModel(9, c.running)
@@ -92,6 +99,24 @@ func TestFullQueueEvictsTheFloodingUser(t *testing.T) {
 	m.ask("a/x a/x a/x b a/y a/z a/new")
 	if got := strings.Join(m.refused, " "); got != "a/x a/x a/new" {
 		t.Errorf("refused %q", got)
+	}
+}
+
+func TestFullQueueEvictsTheFloodingTeam(t *testing.T) {
+	m := newSharedModel(4, "")
+	m.ask("t:a t:b t:c t:d e e")
+	if got := strings.Join(m.refused, " "); got != "t:d t:c" {
+		t.Errorf("refused %q", got)
+	}
+}
+
+func TestSharingByKeyIgnoresTeams(t *testing.T) {
+	o := admit.DefaultOptions()
+	o.ShareByKey = true
+	m := &sharedModel{Lines: admit.NewLines(o), now: noon}
+	m.ask("t:a t:b t:c d d")
+	if got := m.open(5); got != "t:a t:b t:c d d" {
+		t.Errorf("served %q", got)
 	}
 }
 
@@ -160,6 +185,10 @@ func TestPlacesAtAnotherGateway(t *testing.T) {
 		"shares are even":      {there: "a a a a", here: "b b b", waiting: "b", next: "b"},
 		"the same key":         {there: "a a a a", waiting: "a", next: "a"},
 		"another user of it":   {there: "a/x a/x", waiting: "a/y", owed: true, next: "a/y"},
+		"a team of many keys":  {there: "t:a t:b t:c t:d", waiting: "t:e b", owed: true, next: "b"},
+		"a flood in its team":  {there: "t:a t:a t:a", waiting: "t:a t:b", owed: true, next: "t:b"},
+		"its key in a team":    {there: "t:a t:a t:a", waiting: "t:a", next: "t:a"},
+		"teams are even":       {there: "t:a t:b t:c", here: "u:d u:d u:d", waiting: "u:d", next: "u:d"},
 		"a higher priority":    {there: "A A A A", waiting: "b", next: "b"},
 		"a lower priority":     {there: "a", here: "B B", waiting: "B", owed: true, next: "B"},
 		"the peer has stalled": {there: "a a a a", waiting: "a b", silence: 4 * time.Second, next: "a"},

@@ -50,7 +50,7 @@ func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcom
 	user := l.classes.userOf(req)
 	ran := out.Took
 	if tokens > 0 && tokens <= maxTokens {
-		l.generated.add(tokens, out.Took, recentTime*time.Duration(1+user.parent.parent.held()))
+		l.generated.add(tokens, out.Took, recentTime*time.Duration(1+user.party().parent.held()))
 		perToken := min(time.Minute, l.generated.took/time.Duration(l.generated.amount))
 		prompt := min(max(0, int64(out.PromptTokens)), maxTokens)
 		ran = min(ran, perToken*time.Duration(tokens+prompt/promptPerOutput))

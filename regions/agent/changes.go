@@ -46,7 +46,7 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 	var graced []string
 	f.book = f.book.Clone()
 	for current := range set.Since(f.applied) {
-		c := &current[0].Change
+		c := new(set.InForce(current[0].Kind, current[0].Name))
 		var err error
 		switch c.Kind {
 		case gossip.KeyChange:

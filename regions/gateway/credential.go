@@ -19,6 +19,8 @@ func (policy *accessPolicy) check(ctx context.Context, token string, now time.Ti
 		switch {
 		case !ok:
 			return nil, errInvalidKey
+		case key.Disabled:
+			return key, unauthenticated("the API key " + key.ID + " is disabled; an operator can enable it again")
 		case key.Expired(now) && !policy.keys.Named(key.ID).Expired(now):
 			return key, unauthenticated("this token expired when the API key " + key.ID + " was rotated; use its new token")
 		case key.Expired(now):

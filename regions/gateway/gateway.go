@@ -365,6 +365,9 @@ func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Re
 	if path == termsPath && r.Method == http.MethodGet {
 		return g.serveTerms(policy, inbound, r)
 	}
+	if path == ownKeyPath && r.Method == http.MethodGet {
+		return g.serveOwnKey(policy, inbound, r)
+	}
 	if model, ok := regionHealthModel(r.Method, path); ok {
 		return g.serveRegionHealth(inbound, r, model)
 	}
@@ -400,6 +403,7 @@ func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Re
 	if err := g.reserve(r.Context(), inbound); err != nil {
 		return err
 	}
+	g.grantPermit(policy, inbound)
 	inbound.forwards = true
 	return nil
 }

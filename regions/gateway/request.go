@@ -26,9 +26,10 @@ type requestState struct {
 	deadlines deadlines.Setter
 	begun     time.Time
 	client    netip.Addr
-	direct    bool          // the client has not come through a proxy
-	forwards  bool          // the request has passed all checks, and is for the Forwarder
-	key       *keyring.Key  // nil if unauthenticated
+	direct    bool         // the client has not come through a proxy
+	forwards  bool         // the request has passed all checks, and is for the Forwarder
+	key       *keyring.Key // nil if unauthenticated
+	permit    permit
 	user      string        // empty unless that key names its users
 	tokens    [2]string     // the credentials that gave that key; empty for a spilled request and the default key
 	spilled   regions.Guest // From is set if another region spilled the request over

@@ -21,6 +21,7 @@ const (
 	routeHealth         = "health"
 	routeStatus         = "status"
 	routeTerms          = "terms"
+	routeOwnKey         = "key"
 	routeServer         = "server"
 	routeList           = "list"
 	routeMetadata       = "metadata"

@@ -40,6 +40,10 @@ func TestWhereARequestNamesItsUser(t *testing.T) {
 		{from: "body", path: chat, members: `"user":"ann","safety_identifier":null`, want: "ann"},
 		{from: "body", path: chat, members: `"user":{"id":"ann"},"extra_body":{"user":"ann"},"metadata":"ann"`},
 		{from: "body", path: "/v1/responses", members: `"safety_identifier":"cy","user":"ann"`, want: "cy"},
+		{from: "body", path: "/v1/messages", members: `"metadata": {"user_id":"{\"device_id\":\"d1\",\"session_id\":\"s\"}"}`, want: "d1"},
+		{from: "body", path: "/v1/messages", members: `"metadata": {"user_id":"{\"device_id\":\"d1\"}"}`, want: `{"device_id":"d1"}`},
+		{from: "body", path: "/v1/messages", members: `"user":"user_` + strings.Repeat("a", 64) + `_account__session_s"`, want: strings.Repeat("a", 64)},
+		{from: "body", path: "/v1/messages", members: `"user":"user_7_account_a_session_s"`, want: "user_7_account_a_session_s"},
 		{from: "body", path: "/v1/messages", members: `"metadata": {"a":{"user_id":"x"},"user_id":"di"}`, want: "di"},
 		{from: "body", path: chat, members: `"user":"ann"`, spilled: true, want: "guest"},
 	} {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"net/http"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -57,6 +58,8 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
+	case isRefusal && x.isWithdrawn(x.proxy.opts.Now()): // a fallback or provider must not get it either
+		return place.Place{}, x.withdrawnError()
 	case isRefusal && x.isSpilledIn() && !x.forwardedWait.granted:
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
@@ -80,7 +83,7 @@ func (x *exchange) queued(now time.Time) regions.Request {
 // try attempts to claim a destination for a queued request. It implements
 // [admit.Try].
 func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
-	if x.returnsToOrigin() {
+	if x.returnsToOrigin() || x.isWithdrawn(now) {
 		return admit.Done
 	}
 	adapterpods.Refresh(x.ctx, &x.req)
@@ -96,8 +99,29 @@ func (x *exchange) returnsToOrigin() bool {
 	return x.forwardedWait.granted && x.proxy.dismissed.Err() != nil && !x.duplex() && !x.produced
 }
 
+// isWithdrawn reports whether the request must not start, because its key has been withdrawn while it waited. A response
+// that has begun may finish.
+func (x *exchange) isWithdrawn(now time.Time) bool {
+	if permit := x.account.Permit; permit != nil && !x.produced && permit.IsWithdrawn(now) {
+		x.withdrawn = true
+	}
+	return x.withdrawn
+}
+
+// withdrawnError leaves the decision on a spilled request to its own region, which knows the client's token.
+func (x *exchange) withdrawnError() errorResponse {
+	if x.isSpilledIn() {
+		return refusedError(pool.NoPod, x.req.Model)
+	}
+	const text = "the API key was revoked, rotated or disabled, or it expired, while the request waited"
+	return errorResponse{status: http.StatusUnauthorized, reason: "key-withdrawn", text: text, client: true, notStarted: true}
+}
+
 // found returns the search's destination, or an error if it has none.
 func (x *exchange) found() (place.Place, error) {
+	if x.withdrawn {
+		return place.Place{}, x.withdrawnError()
+	}
 	to, refusal := x.search.Found()
 	switch {
 	case refusal == pool.NoPort:

@@ -173,6 +173,9 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 	if x.forwardedWait.over {
 		h.Set(NotStartedHeader, refusedByQueue)
 	}
+	if f.status == http.StatusUnauthorized {
+		h.Set("WWW-Authenticate", "Bearer")
+	}
 	if f.status == http.StatusNotImplemented {
 		h.Set(shouldRetryHeader, "false")
 	}

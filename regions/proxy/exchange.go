@@ -63,14 +63,15 @@ type exchange struct {
 	final  bool // no more 1xx responses may be relayed
 
 	// These fields are for the request's record; see usage.go.
-	account  *meter.Account
-	echo     tensors.Echo
-	counting *countingBody // what pods get in place of body, or nil
-	adopted  *stream       // a stream that the request did not ask for, or nil
-	written  bool          // an attempt may have sent part of the request
-	probed   bool          // a pod has read the prompt for a caller's handover
-	produced bool          // a pod has sent output
-	failure  errorResponse // the error that the proxy sent instead of a response, if any
+	account   *meter.Account
+	echo      tensors.Echo
+	counting  *countingBody // what pods get in place of body, or nil
+	adopted   *stream       // a stream that the request did not ask for, or nil
+	written   bool          // an attempt may have sent part of the request
+	probed    bool          // a pod has read the prompt for a caller's handover
+	withdrawn bool          // see isWithdrawn
+	produced  bool          // a pod has sent output
+	failure   errorResponse // the error that the proxy sent instead of a response, if any
 }
 
 func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {

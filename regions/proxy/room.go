@@ -27,7 +27,7 @@ func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
 
 // tryRoom implements [admit.Try].
 func (x *exchange) tryRoom(now time.Time, line admit.Line) admit.Verdict {
-	if x.returnsToOrigin() {
+	if x.returnsToOrigin() || x.isWithdrawn(now) {
 		return admit.Done
 	}
 	return x.search.TryRoom(now, line)

@@ -19,6 +19,7 @@ const (
 	Applied     DeliveryState = "applied"
 	Pending     DeliveryState = "pending"
 	Unreachable DeliveryState = "unreachable"
+	Expired     DeliveryState = "expired"     // its certificate
 	NotCovered  DeliveryState = "not covered" // an older release
 )
 
@@ -73,6 +74,8 @@ func (d *Delivery) update(latest operator.Coverage) {
 		switch {
 		case d.including[a.Changes] || slices.Contains(applied, a.Agent):
 			state = Applied
+		case a.Expired:
+			state = Expired
 		case a.Changes == "":
 			state = NotCovered
 		case !a.Live:
@@ -132,6 +135,7 @@ func (d *Delivery) String() string {
 		{"applied in %s", isIn(Applied)},
 		{"pending in %s", isIn(Pending)},
 		{"warning: unreachable, and will apply it on returning: %s", isIn(Unreachable)},
+		{"warning: not applied in %s, where a certificate has expired", isIn(Expired)},
 		{"warning: not covered: %s; an older release runs there, so edit its files or upgrade it", isIn(NotCovered)},
 		{"warning: some settings are too new for %s, where such keys are refused and such routes ignored", func(a AgentDelivery) bool { return a.Unusable > 0 }},
 	} {
@@ -162,8 +166,11 @@ func (d *Delivery) KeyNotes() string {
 // Receipt returns the receipt for the change.
 func (d *Delivery) Receipt() Receipt { return Receipt{Delivery: d, Unconfirmed: d.Err()} }
 
-// Err returns an error if a reachable agent has not applied the change in time.
+// Err returns an error if an agent that may serve clients has not applied the change in time.
 func (d *Delivery) Err() error {
+	if expired := d.where(isIn(Expired)); expired != "" {
+		return fmt.Errorf("the change stands, but %s keeps its earlier keys and routes until its certificate is renewed; see rhumb status", expired)
+	}
 	if !d.overdue {
 		return nil
 	}

@@ -24,3 +24,13 @@ func TestDelivery(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiredRegionFailsTheCommand(t *testing.T) {
+	d := NewDelivery(operator.Coverage{Changes: "new", Agents: []operator.AgentCoverage{
+		{Agent: "us/1", Region: "us", Live: true, Changes: "new"},
+		{Agent: "eu/1", Region: "eu", Expired: true, Changes: "old"},
+	}})
+	if err := d.Err(); err == nil || !strings.Contains(err.Error(), "eu keeps its earlier keys") || !strings.Contains(d.String(), "not applied in eu") {
+		t.Errorf("%v; %v", d, err)
+	}
+}

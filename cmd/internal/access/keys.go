@@ -1,12 +1,14 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -102,6 +104,9 @@ func RotateKey(ctx context.Context, s Store, id string, until time.Time) (KeyRes
 		return r, err
 	}
 	r.Token = token
+	if r.Key.Disabled {
+		r.Warnings = append(r.Warnings, "the key is disabled, so the new token works only after rhumb keys enable "+id)
+	}
 	return r, nil
 }
 
@@ -128,4 +133,25 @@ func updateKey(ctx context.Context, s Store, id string, update func(*keyring.Key
 		return KeyResult{}, err
 	}
 	return KeyResult{Key: updated, Receipt: receipt}, nil
+}
+
+// UnknownUse stands for the last use of a key about which no gateway can tell.
+const UnknownUse = "unknown"
+
+// LastUse returns, by key, the last day with recorded usage, or "never". It omits the keys about which it cannot tell.
+func LastUse(ctx context.Context, s Store) map[string]string {
+	var inEffect keylist.List
+	if s.Fetch(ctx, KeysPath, &inEffect) != nil {
+		return nil
+	}
+	days := map[string]string{}
+	for _, k := range inEffect.Keys {
+		switch isComplete := len(inEffect.Warnings) == 0; {
+		case isComplete:
+			days[k.ID] = cmp.Or(k.LastUsed, "never")
+		case k.LastUsed != "":
+			days[k.ID] = k.LastUsed + " or later"
+		}
+	}
+	return days
 }

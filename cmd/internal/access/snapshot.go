@@ -38,9 +38,12 @@ func (e Edit) Change() (gossip.Change, error) {
 
 // Snapshot is all that a store held at one time.
 type Snapshot struct {
+	// State has no hash for a key that is only in the agents' keys file.
 	State State
 	// Unreadable has the reason for each record that exists, but is not in State.
 	Unreadable map[Ref]error
+	// Partial is set if gateways may have keys that are in neither map.
+	Partial error
 	// Used marks the IDs of revoked keys, and the tokens that have ever been imported.
 	Used     keysfile.Marks
 	Warnings []string

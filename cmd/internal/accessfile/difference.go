@@ -26,6 +26,10 @@ type Difference struct {
 	Action Action `json:"action"`
 	access.Ref
 	Settings []Setting `json:"settings,omitempty"`
+	// Error, if set, says why the difference cannot be applied, and the remedy.
+	Error string `json:"error,omitempty"`
+	// LastUsed is set for a key that is removed: a day in UTC, "never" as far as totals are kept, or "unknown".
+	LastUsed string `json:"last_used,omitempty"`
 }
 
 // Setting is a value that differs. It is empty where it is not set.
@@ -37,7 +41,13 @@ type Setting struct {
 
 // String returns one line.
 func (d Difference) String() string {
+	if d.Error != "" {
+		return fmt.Sprintf("! %s: %s", d.Ref, d.Error)
+	}
 	var settings []string
+	if d.LastUsed != "" {
+		settings = append(settings, "last used "+d.LastUsed)
+	}
 	for _, s := range d.Settings {
 		if d.Action == Add {
 			settings = append(settings, s.Name+" "+s.To)

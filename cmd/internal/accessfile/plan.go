@@ -23,7 +23,11 @@ type Plan struct {
 	// Unlisted are the records that the file lacks and that stay.
 	Unlisted []access.Ref
 	// Revoked are the IDs of the file's keys that are skipped.
-	Revoked  []string
+	Revoked []string
+	// Obstacles are the differences that no edit can remove.
+	Obstacles []Difference
+	// Unpruned is set if keys that the file lacks may stay, although they should be pruned.
+	Unpruned error
 	Warnings []string
 }
 
@@ -65,12 +69,30 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 		p.Differences = append(p.Differences, describe(e, store.State[e.Ref]))
 	}
 	p.Warnings = append(p.Warnings, Omissions(store)...)
+	if prune {
+		p.checkPruned()
+	}
 	return &p.Plan, nil
+}
+
+// checkPruned notes the records that pruning has missed, because they are unknown or unreadable.
+func (p *planner) checkPruned() {
+	if p.file.manages(gossip.KeyChange) {
+		p.Unpruned = p.store.Partial
+	}
+	for _, ref := range sortedRefs(p.store.Unreadable) {
+		if p.file.manages(ref.Kind) {
+			p.Obstacles = append(p.Obstacles, Difference{Action: Remove, Ref: ref, Error: p.store.Unreadable[ref].Error()})
+		}
+	}
 }
 
 // Omissions returns a warning for each part of a store that a file cannot describe.
 func Omissions(store *access.Snapshot) []string {
 	warnings := slices.Clone(store.Warnings)
+	if store.Partial != nil {
+		warnings = append(warnings, "some keys may be left out: "+store.Partial.Error())
+	}
 	for _, ref := range sortedRefs(store.Unreadable) {
 		warnings = append(warnings, fmt.Sprintf("the %s is left out: %v", ref, store.Unreadable[ref]))
 	}
@@ -92,8 +114,9 @@ func stageOf(e access.Edit) int {
 
 func (p *planner) at(ref access.Ref) place { return place{p.file.doc, p.file.paths[ref]} }
 
-func (p *planner) warn(ref access.Ref, text string) {
-	p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: the %s %s", p.file.Line(ref), ref, text))
+// obstruct records that a listed key cannot get the token that the file gives it.
+func (p *planner) obstruct(action Action, ref access.Ref, text string) {
+	p.Obstacles = append(p.Obstacles, Difference{Action: action, Ref: ref, Error: fmt.Sprintf("line %d: %s", p.file.Line(ref), text)})
 }
 
 // set plans one record of the file.
@@ -114,6 +137,19 @@ func (p *planner) set(ref access.Ref) {
 		p.Edits = append(p.Edits, access.Edit{Ref: ref, Record: record})
 		p.after[ref] = record
 		p.checkModels(ref, record)
+		if k, isKey := record.(keyring.Key); isKey {
+			p.checkChangedKey(ref, &k)
+		}
+	}
+}
+
+func (p *planner) checkChangedKey(ref access.Ref, k *keyring.Key) {
+	if k.Hash == [keyring.HashSize]byte{} {
+		p.at(ref).fail("", fmt.Sprintf("the %s can be kept or pruned from here, but not changed, because it is only in the agents' keys file", ref),
+			"run rhumb keys import fleet/keys/keys.yaml once, where rhumb init ran")
+	}
+	if old, _ := p.store.State[ref].(keyring.Key); old.Disabled && !k.Disabled {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: this enables the disabled %s; to prevent that, add disabled: true", p.file.Line(ref), ref))
 	}
 }
 
@@ -138,7 +174,7 @@ func (p *planner) chooseToken(k *keyring.Key) bool {
 	holder := p.holders[k.Hash]
 	switch {
 	case !exists && p.store.Used[keysfile.MarkOfID(k.ID)]:
-		p.warn(ref, "stays revoked; remove it from the file, or issue a new token with rhumb keys create "+k.ID)
+		p.obstruct(Add, ref, "it was revoked; remove it from the file, or issue a new token with rhumb keys create "+k.ID)
 		return false
 	case !k.Imported, holder == k.ID:
 	case holder != "":
@@ -147,9 +183,9 @@ func (p *planner) chooseToken(k *keyring.Key) bool {
 		p.holders[k.Hash] = k.ID
 		return true
 	case exists:
-		p.warn(ref, "keeps its present token, because the one in the file was revoked or replaced; remove its sha256")
+		p.obstruct(Change, ref, "it keeps its present token, because the one in the file was revoked or replaced; remove its sha256")
 	default:
-		p.warn(ref, "is not created, because its token was revoked or replaced; remove the key or its sha256")
+		p.obstruct(Add, ref, "it is not created, because its token was revoked or replaced; remove the key or its sha256")
 		return false
 	}
 	if exists {

@@ -87,7 +87,7 @@ func RefreshCopy(dir scaffold.Dir, current []gossip.Change) error {
 	return atomicfile.Write(dir.Keys().Changes(), text)
 }
 
-// Latest returns one change for each record: the last of those with the highest generation, which each removal raises.
+// Latest returns one change for each record: the last of those with the highest generation, which each withdrawal raises.
 func Latest(all []gossip.Change) (latest []gossip.Change) {
 	index := map[[2]string]int{}
 	for _, c := range all {

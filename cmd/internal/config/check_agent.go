@@ -268,6 +268,7 @@ func (c *checker) limits(l Limits) {
 	if l.QueueWait != 0 {
 		between(c, "agent.limits.queue_wait", l.QueueWait, time.Millisecond, time.Hour)
 	}
+	c.oneOf("agent.limits.share_by", l.ShareBy, "team", "key")
 	between(c, "agent.limits.low_share", l.LowShare, 0.01, 1)
 	between(c, "agent.limits.total_timeout", l.TotalTimeout, 0, 24*time.Hour)
 	between(c, "agent.limits.read_timeout", l.ReadTimeout, time.Second, 24*time.Hour)

@@ -232,6 +232,8 @@ type Limits struct {
 	// Time to wait for a slot, unless the request sets Rhumb-Max-Wait. 0s means 10 min while the model's pods are
 	// working, and 30 s while they are not.
 	QueueWait time.Duration `mapstructure:"queue_wait" default:"0s" reload:"live"`
+	// Who gets equal shares of a full model: team, where a key without a team counts as one, or key.
+	ShareBy string `mapstructure:"share_by" default:"team" case:"lower"`
 	// How full a pod may be for a request of low priority to start on it, if the model has had others in the last 15 min.
 	// 1 keeps no reserve, and counts low requests in the plan.
 	LowShare float64 `mapstructure:"low_share" default:"0.75" reload:"live"`

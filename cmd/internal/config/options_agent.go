@@ -150,6 +150,7 @@ func (l Limits) apply(o *agent.Options) {
 	o.Limits.Body = int64(l.Body)
 	o.Limits.Dial, o.Limits.FirstByte, o.Limits.Token = l.ConnectTimeout, l.FirstByteTimeout, l.ReadTimeout
 	o.Admit.Bound, o.Admit.MaxWait = l.Queue, l.QueueWait
+	o.Admit.ShareByKey = l.ShareBy == "key"
 	o.Admit.LongestWait = max(o.Admit.LongestWait, l.QueueWait)
 	o.Limits.Total, o.Limits.ClientStall, o.Limits.Idle = l.TotalTimeout, l.WriteTimeout, l.StreamIdleTimeout
 	o.Limits.Rest, o.Limits.KeepAlive, o.Limits.PodGrace = l.ResumeWait, l.StreamKeepAlive, l.PodGrace

@@ -36,11 +36,11 @@ const (
 // Store is a fleet as one member knows it.
 type Store struct {
 	Client *adminclient.Client
-	// Signer is the operator. Reading needs none.
+	// Signer is the operator or job. Reading needs none.
 	Signer *fleet.Identity
 	// Wait is how long a change waits for the agents.
 	Wait time.Duration
-	// KeysFile is where this machine may have a copy of the agents' keys file. Agents do not publish the keys in theirs.
+	// KeysFile is where this machine may have a copy of the agents' keys file. Agents do not publish the hashes in theirs.
 	KeysFile string
 	// Keep, if set, gets the changes that the fleet has accepted, except restored ones.
 	Keep func([]gossip.Change)
@@ -77,7 +77,7 @@ func (s *Store) Records(ctx context.Context, kind string) (access.Records, error
 	return records, err
 }
 
-// list returns the current changes of each record of a kind, the prevailing one first, and
+// list returns the current changes of each record of a kind, the one in force first, and
 // the name of the member that holds them.
 func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.Change, member string, err error) {
 	all = map[string][]gossip.Change{}
@@ -90,11 +90,17 @@ func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.
 			all[change.Name] = append(all[change.Name], change)
 		}
 		if list.Next <= page {
+			for _, current := range all {
+				merge(current)
+			}
 			return all, list.Member, nil
 		}
 		page = list.Next
 	}
 }
+
+// merge puts the change in force in the place of the prevailing one.
+func merge(current []gossip.Change) { current[0] = current[0].Merged(current[1:]) }
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
@@ -112,6 +118,11 @@ func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, 
 
 // Change replaces one record and waits for the agents.
 func (s *Store) Change(ctx context.Context, kind, name string, decide access.Decision) (access.Receipt, error) {
+	return s.changeWithWeight(ctx, kind, name, decide, func() int64 { return 0 })
+}
+
+// changeWithWeight calls weigh after each call of decide; see package withdrawal.
+func (s *Store) changeWithWeight(ctx context.Context, kind, name string, decide access.Decision, weigh func() int64) (access.Receipt, error) {
 	var accepted operator.Coverage
 	err := adminclient.RetryConflicts(ctx, conflictWait, func() error {
 		list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
@@ -120,13 +131,14 @@ func (s *Store) Change(ctx context.Context, kind, name string, decide access.Dec
 		}
 		var current *gossip.Change
 		if len(list.Changes) > 0 {
+			merge(list.Changes)
 			current = &list.Changes[0]
 		}
 		next, err := decide.Next(kind, name, current)
 		if err != nil {
 			return err
 		}
-		next.Follow(list.Changes, list.Member, time.Now())
+		next.Replace(list.Changes, list.Member, time.Now(), weigh())
 		accepted, err = s.submit(ctx, changesPath, next)
 		return err
 	})
@@ -145,7 +157,7 @@ func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
 	changes := make([]gossip.Change, len(all))
 	for i, current := range all {
 		changes[i] = current[0]
-		changes[i].Follow(current, member, time.Now())
+		changes[i].Replace(current, member, time.Now(), 0)
 	}
 	d, err := s.submitAll(ctx, changes)
 	return len(changes), d, err
@@ -196,7 +208,7 @@ func (s *Store) submitAll(ctx context.Context, changes []gossip.Change) (*access
 }
 
 func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip.Change) (operator.Coverage, error) {
-	parts, err := s.signInParts(changes)
+	parts, err := signInParts(s.Signer, changes)
 	if err != nil {
 		return operator.Coverage{}, err
 	}
@@ -204,10 +216,10 @@ func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip
 }
 
 // signInParts finds any invalid change before the first is sent.
-func (s *Store) signInParts(changes []gossip.Change) (parts []part, err error) {
+func signInParts(signer *fleet.Identity, changes []gossip.Change) (parts []part, err error) {
 	for len(changes) > 0 {
 		p := part{changes: changes[:fitting(changes)]}
-		if p.signed, err = gossip.SignChanges(s.Signer, p.changes...); err != nil {
+		if p.signed, err = gossip.SignChanges(signer, p.changes...); err != nil {
 			return nil, access.Invalid(err)
 		}
 		parts = append(parts, p)

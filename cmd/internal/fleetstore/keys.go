@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/withdrawal"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
@@ -94,7 +95,7 @@ var errNeedsGrace = errors.New("the previous secret must be sent first")
 // gets a new token.
 func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
 	var old, next keyring.Key
-	receipt, err := s.Change(ctx, gossip.KeyChange, id, func(current *gossip.Change) (record any, err error) {
+	decide := func(current *gossip.Change) (record any, err error) {
 		old, err = s.currentKey(id, current)
 		if err != nil {
 			return nil, err
@@ -107,7 +108,8 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 			return nil, errNeedsGrace
 		}
 		return next, nil
-	})
+	}
+	receipt, err := s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return withdrawal.Weight(&old, &next) })
 	if errors.Is(err, errNeedsGrace) {
 		return s.replaceWithGrace(ctx, id, &old, next)
 	}
@@ -121,13 +123,15 @@ func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Ke
 	if _, err := s.Change(ctx, gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
 		return access.Receipt{}, fmt.Errorf("the key is unchanged: %w", err)
 	}
+	weight := withdrawal.Weight(old, &next)
 	next.Previous = keyring.Secret{}
-	return s.Change(ctx, gossip.KeyChange, id, func(latest *gossip.Change) (any, error) {
+	decide := func(latest *gossip.Change) (any, error) {
 		if k, err := s.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
 			return nil, errors.Join(err, errors.New("another operator has just changed the key; try again"))
 		}
 		return next, nil
-	})
+	}
+	return s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return weight })
 }
 
 func (s *Store) currentKey(id string, current *gossip.Change) (keyring.Key, error) {
@@ -220,7 +224,7 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 		if err := change.SetRecord(k); err != nil {
 			return 0, nil, err
 		}
-		change.Follow(current, member, time.Now())
+		change.Replace(current, member, time.Now(), 0)
 		changes = append(changes, change)
 		count++
 		if k.Imported && !isMarked {

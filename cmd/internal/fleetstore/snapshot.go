@@ -4,23 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/withdrawal"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
-
-var errOnlyAtAgents = errors.New("it is only in the agents' keys file, which this machine lacks; run rhumb keys import FILE first")
 
 // versions holds the changes that later ones must follow.
 type versions struct {
 	current map[access.Ref][]gossip.Change
 	member  string
-	// read is when the reading began. Versions count time, so a change of this date conflicts with all that it missed.
+	// read is when the reading began. Versions count time, so even a member of release 0.7.0, which ignores a change's basis,
+	// refuses a change of this date if a later command has overtaken it.
 	read time.Time
 }
 
@@ -60,7 +62,7 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 		}
 	}
 	s.addAgentsKeys(ctx, snapshot, &held)
-	snapshot.Prepare = func(edits []access.Edit) (access.Commit, error) { return s.prepare(&held, edits) }
+	snapshot.Prepare = func(edits []access.Edit) (access.Commit, error) { return s.prepare(&held, snapshot.State, edits) }
 	return snapshot, nil
 }
 
@@ -71,7 +73,7 @@ func (v *versions) prevailing(ref access.Ref) *gossip.Change {
 	return nil
 }
 
-// addAgentsKeys notes the keys that only agents have. A new key with such an ID would end its clients' token.
+// addAgentsKeys adds the keys that only agents have.
 func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, held *versions) {
 	var inEffect keylist.List
 	if err := s.Fetch(ctx, access.KeysPath, &inEffect); err != nil {
@@ -82,19 +84,59 @@ func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, he
 	}
 	for _, k := range inEffect.Keys {
 		if ref := access.KeyRef(k.ID); snapshot.State[ref] == nil && held.current[ref] == nil {
-			snapshot.Unreadable[ref] = errOnlyAtAgents
+			snapshot.State[ref] = k.Settings()
 		}
+	}
+	known := 0
+	for ref := range snapshot.State {
+		if ref.Kind == gossip.KeyChange {
+			known++
+		}
+	}
+	switch isCut := inEffect.Total > len(inEffect.Keys); {
+	case inEffect.Total == 0 && len(inEffect.Warnings) > 0 && s.lacksKeysFile():
+		snapshot.Partial = errors.New("no agent has listed its keys; run this again when one responds")
+	case isCut && inEffect.Total > known:
+		snapshot.Partial = fmt.Errorf("the agents have %d keys, of which only %d are known here; run rhumb keys import FILE with their keys file", inEffect.Total, known)
 	}
 }
 
-func (s *Store) prepare(held *versions, edits []access.Edit) (access.Commit, error) {
+func (s *Store) lacksKeysFile() bool {
+	_, err := os.Stat(s.KeysFile)
+	return err != nil
+}
+
+// weightOf returns the weight of an edit against concurrent changes.
+func weightOf(e access.Edit, state access.State) int64 {
+	before, existed := state[e.Ref].(keyring.Key)
+	after, stays := e.Record.(keyring.Key)
+	if !existed || !stays {
+		return 0
+	}
+	return withdrawal.Weight(&before, &after)
+}
+
+// signerOrStandIn gives a dry run a signer that no fleet trusts, so that it makes the same checks.
+func (s *Store) signerOrStandIn() (*fleet.Identity, error) {
+	if s.Signer != nil {
+		return s.Signer, nil
+	}
+	now := time.Now()
+	authority, err := fleet.NewAuthority("dry run", now, time.Hour)
+	if err != nil {
+		return nil, err
+	}
+	return authority.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "dry-run"}, now)
+}
+
+func (s *Store) prepare(held *versions, state access.State, edits []access.Edit) (access.Commit, error) {
 	var changes []gossip.Change
 	for _, e := range edits {
 		change, err := e.Change()
 		if err != nil {
 			return nil, err
 		}
-		change.Follow(held.current[e.Ref], held.member, held.read)
+		change.Replace(held.current[e.Ref], held.member, held.read, weightOf(e, state))
 		changes = append(changes, change)
 		if k, isKey := e.Record.(keyring.Key); isKey && k.Imported {
 			if mark := markToken(&k, held.member, held.read); held.current[access.Ref{Kind: mark.Kind, Name: mark.Name}] == nil {
@@ -105,7 +147,11 @@ func (s *Store) prepare(held *versions, edits []access.Edit) (access.Commit, err
 	if err := held.checkRoom(changes); err != nil {
 		return nil, access.Invalid(err)
 	}
-	parts, err := s.signInParts(changes)
+	signer, err := s.signerOrStandIn()
+	if err != nil {
+		return nil, err
+	}
+	parts, err := signInParts(signer, changes)
 	return func(ctx context.Context) (access.Receipt, error) {
 		accepted, err := s.submitParts(ctx, changesPath, parts)
 		if err != nil {

@@ -279,13 +279,16 @@ func (i *Inviter) certifyListener(m Machine, a *application) (string, error) {
 	return string(cert), err
 }
 
-// CertificatesOf returns the files in a keys directory with the current and earlier certificates of a member.
+// JobsDir is where a keys directory keeps the certificates of credentials, by name, so that they can be revoked.
+const JobsDir = "credentials"
+
+// CertificatesOf returns the files in a keys directory with the current and earlier certificates of a member or a job.
 func CertificatesOf(keys, name string) (files []string) {
 	if !labelPattern.MatchString(name) {
 		return nil
 	}
 	keyID := strings.Repeat("[0-9a-f]", 2*len(fleet.KeyID{}))
-	for _, pattern := range []string{name + ".pem", "replaced/" + name + "-" + keyID + ".pem", joinedDir + "/" + name + "/*.pem"} {
+	for _, pattern := range []string{name + ".pem", "replaced/" + name + "-" + keyID + ".pem", joinedDir + "/" + name + "/*.pem", JobsDir + "/" + name + "/*.pem"} {
 		found, _ := fs.Glob(os.DirFS(keys), pattern) // the patterns are valid
 		files = append(files, mapped(found, func(file string) string { return filepath.Join(keys, file) })...)
 	}

@@ -48,6 +48,9 @@ func (k *keyStore) template(name string, lifetime time.Duration) *x509.Certifica
 
 // ensureTLS creates the TLS certificates that the kind of deployment needs.
 func (k *keyStore) ensureTLS(s *Spec) (err error) {
+	if err := k.widenCA(s); err != nil {
+		return err
+	}
 	switch {
 	case s.Deploy != DeployJoin && s.ACME != "":
 		return k.ensureAdminCert(s)
@@ -76,7 +79,10 @@ func (k *keyStore) createAdminCert(names ...string) error {
 
 // hosts returns the names under which clients and other regions reach the gateways and the redirector.
 func (s *Spec) hosts() []string {
-	names := []string{s.Zone, "*." + s.Zone, "*.region." + s.Zone, "*.route." + s.Zone}
+	return append([]string{s.Zone, "*." + s.Zone, "*.region." + s.Zone, "*.route." + s.Zone}, s.hostsOutsideZone()...)
+}
+
+func (s *Spec) hostsOutsideZone() (names []string) {
 	for _, r := range s.Regions {
 		if r.Host != "" {
 			names = append(names, r.Host)
@@ -151,6 +157,7 @@ func (k *keyStore) ensureCA(s *Spec) (*signer, error) {
 		t := k.template("Rhumb private CA", CALifetime)
 		t.Subject.OrganizationalUnit = []string{s.Zone}
 		t.IsCA, t.MaxPathLenZero, t.KeyUsage = true, true, x509.KeyUsageCertSign
+		confine(t, s)
 		if err := k.createSelfSigned(tlsCA, t); err != nil {
 			return nil, err
 		}

@@ -225,7 +225,8 @@ func (s *Service) answer(c cacheKey, first, second uint16, ranked []uint16) *dns
 		in[1], c.places[1], n = second, s.table.places[second].number, 2
 	}
 	for _, next := range ranked[:min(maxRegions, len(ranked))] {
-		if next != first && next != second && n < maxRegions && s.split.Supply[next].Tier <= worst {
+		isOutdated := s.plan.Regions[next].Verdict.Expired && !s.plan.Regions[first].Verdict.Expired
+		if next != first && next != second && n < maxRegions && s.split.Supply[next].Tier <= worst && !isOutdated {
 			in[n], c.places[n] = next, s.table.places[next].number
 			n++
 		}

@@ -12,6 +12,7 @@ import (
 	"unique"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/budget"
 	"github.com/rhumb-lb/rhumb/internal/fleetchange"
 )
 
@@ -45,10 +46,10 @@ type Entry struct {
 	cert      unique.Handle[string] // DER; most entries share one of a few
 }
 
-// Sign signs changes in the name of an operator.
+// Sign signs changes in the name of an operator or a job.
 func Sign(by *fleet.Identity, changes []Change) (Batch, error) {
-	if by.Cert.Role != fleet.RoleOperator {
-		return Batch{}, notOperator(by.Cert)
+	if err := checkSigner(by.Cert); err != nil {
+		return Batch{}, err
 	}
 	b := Batch{Certs: [][]byte{by.Cert.DER}}
 	for _, c := range changes {
@@ -65,8 +66,27 @@ func Sign(by *fleet.Identity, changes []Change) (Batch, error) {
 	return b, nil
 }
 
-func notOperator(c *fleet.Cert) error {
-	return fmt.Errorf("%w: the certificate belongs to %s %q; changes need an operator's (rhumb keygen operator NAME)", fleet.ErrRefused, c.Role, c.Name)
+// checkSigner returns an error unless a certificate may sign some kind of change.
+func checkSigner(c *fleet.Cert) error {
+	switch c.Role {
+	case fleet.RoleOperator, fleet.RoleAccessEditor:
+		return nil
+	case fleet.RoleAccessReader:
+		return fmt.Errorf("%w: the credential %q is read-only", fleet.ErrRefused, c.Name)
+	default:
+		return fmt.Errorf("%w: the certificate belongs to %s %q; changes need an operator's (rhumb keygen operator NAME)", fleet.ErrRefused, c.Role, c.Name)
+	}
+}
+
+// kindsOfEditors leaves out corrections of prices, which rewrite past bills, and any kind of a later release.
+var kindsOfEditors = []string{Key, Grace, fleetchange.TokenKind, budget.TeamKind, budget.PriceKind, Route}
+
+// checkScope returns an error unless a signer may make a kind of change.
+func checkScope(signer *fleet.Cert, kind string) error {
+	if signer.Role == fleet.RoleOperator || slices.Contains(kindsOfEditors, kind) {
+		return nil
+	}
+	return fmt.Errorf("%w: the credential %q may change only keys, teams, prices and routes, not a %s", fleet.ErrRefused, signer.Name, kind)
 }
 
 func decodeBody(body []byte) (c Change, err error) {
@@ -146,6 +166,7 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 	if err != nil {
 		return nil, err
 	}
+	v.Roots = v.Roots.WithJobs()
 	signers := map[unique.Handle[string]]*fleet.Cert{}
 	former := map[*fleet.Cert]error{}
 	for _, e := range entries {
@@ -162,6 +183,10 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 			}
 		}
 		if signer == nil {
+			continue
+		}
+		if err := checkScope(signer, e.Kind); err != nil {
+			refusal = cmp.Or(refusal, err)
 			continue
 		}
 		if former[signer] != nil && !v.History.accepts(e) {
@@ -183,10 +208,13 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 // operator returns the certificate of an entry's signer, verified as of the entry's date.
 func (v Verifier) operator(e *Entry) (*fleet.Cert, error) {
 	cert, err := v.Roots.VerifyIssued([]byte(e.cert.Value()), e.At)
-	if err == nil && cert.Role != fleet.RoleOperator {
-		return nil, notOperator(cert)
+	if err == nil {
+		err = checkSigner(cert)
 	}
-	return cert, err
+	if err != nil {
+		return nil, err
+	}
+	return cert, nil
 }
 
 // FormerOperatorError is the error for a change whose signer's certificate has expired or was revoked.
@@ -208,8 +236,10 @@ const (
 // Submit returns s with an operator's new changes, or an error unless all of them displace what s holds.
 func (s *Set) Submit(entries []*Entry, now time.Time) (*Set, error) {
 	for _, e := range entries {
-		for _, current := range s.Current(e.Kind, e.Name) {
-			if !e.displaces(&current.Change) {
+		held := s.Current(e.Kind, e.Name)
+		hasMissed := e.Basis != 0 && e.Basis != basisOf(changesOf(held))
+		for _, current := range held {
+			if hasMissed || !e.displaces(&current.Change) {
 				return nil, fmt.Errorf("%s changed the %s %q at %s; %w", current.By, e.Kind, e.Name, current.At.Format(time.RFC3339), ErrConflict)
 			}
 		}

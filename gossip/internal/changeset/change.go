@@ -14,9 +14,14 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/internal/withdrawal"
 )
 
 // The kinds of record. Members store and pass on changes of other kinds too.
@@ -44,8 +49,10 @@ type Change struct {
 	At time.Time `json:"at"`
 	// Version is a version vector, which tells a change that was made in view of another from a concurrent one.
 	Version []Counter `json:"version"`
-	// Generation rises with each removal. No change prevails over one of a higher generation.
+	// Generation rises with each removal, rotation or suspension. No change prevails over one of a higher generation.
 	Generation int64 `json:"generation,omitempty"`
+	// Basis, if set, is a hash of the versions that the change replaces. A member that holds others refuses its submission.
+	Basis uint32 `json:"basis,omitempty"`
 }
 
 // Counter orders the changes to one record that were submitted through one member.
@@ -60,6 +67,7 @@ type Counter struct {
 // A removal prevails whatever the numbers in current. If their versions are too long to repeat, it starts a new one.
 func (c *Change) Follow(current []Change, member string, now time.Time) {
 	c.At, c.Version, c.Generation = now.UTC().Truncate(time.Microsecond), nil, 0
+	c.Basis = 0
 	for _, earlier := range current {
 		c.Generation = max(c.Generation, earlier.Generation)
 		for _, counter := range earlier.Version {
@@ -75,9 +83,50 @@ func (c *Change) Follow(current []Change, member string, now time.Time) {
 		c.Version = nil
 	}
 	c.raise(member, max(c.count(member)+1, now.UnixMicro()))
-	if c.Remove && c.Generation < math.MaxInt64 {
-		c.Generation = max(c.Generation+1, now.UnixMicro())
+	if c.Remove {
+		c.addWeight(withdrawal.Removal)
+		c.Generation = max(c.Generation, now.UnixMicro())
 	}
+}
+
+// Replace is like [Change.Follow], but the member takes c only while it holds exactly current. c prevails over concurrent
+// changes of less weight.
+func (c *Change) Replace(current []Change, member string, now time.Time, weight int64) {
+	c.Follow(current, member, now)
+	c.addWeight(weight)
+	if !c.Remove {
+		c.Basis = basisOf(current)
+	}
+}
+
+func (c *Change) addWeight(weight int64) {
+	c.Generation = min(c.Generation, math.MaxInt64-weight) + weight
+}
+
+// basisOf hashes the versions of some changes, in any order. It is never 0.
+func basisOf(current []Change) uint32 {
+	var sum uint64
+	for _, c := range current {
+		for _, counter := range c.Version {
+			sum += xxhash.Sum64String(counter.Member + " " + strconv.FormatInt(counter.Count, 10))
+		}
+	}
+	return uint32(sum>>32) | 1
+}
+
+// Merged returns c, which prevails, with whatever the concurrent changes withdraw.
+func (c *Change) Merged(concurrent []Change) Change {
+	merged := *c
+	for _, other := range concurrent {
+		switch {
+		case c.Remove:
+		case c.Kind == Key:
+			merged.Record = withdrawal.MergeKeys(merged.Record, other.Record)
+		case c.Kind == Grace:
+			merged.Record = withdrawal.MergeGraces(merged.Record, other.Record)
+		}
+	}
+	return merged
 }
 
 // unusedCounter returns a name for a member's counter that c's version lacks.
@@ -126,7 +175,7 @@ func (c *Change) displaces(other *Change) bool {
 }
 
 // compare orders concurrent changes, the prevailing one first. A removal prevails over every change that was not made
-// in view of it or of a later removal.
+// in view of it or of a later removal. Package withdrawal ranks the others.
 func (c *Change) compare(other *Change) int {
 	removes := func(c *Change) int {
 		if c.Remove {

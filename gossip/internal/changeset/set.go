@@ -53,6 +53,23 @@ func (s *Set) Current(kind, name string) []*Entry {
 	return s.bucket(n.bucket()).records[n]
 }
 
+// InForce returns what applies to a record: its prevailing change, merged with the concurrent ones. It is zero for an unknown one.
+func (s *Set) InForce(kind, name string) Change {
+	current := s.Current(kind, name)
+	if len(current) == 0 {
+		return Change{}
+	}
+	return current[0].Merged(changesOf(current[1:]))
+}
+
+func changesOf(entries []*Entry) []Change {
+	changes := make([]Change, len(entries))
+	for i, e := range entries {
+		changes[i] = e.Change
+	}
+	return changes
+}
+
 func (s *Set) has(e *Entry) bool {
 	return slices.ContainsFunc(s.Current(e.Kind, e.Name), func(held *Entry) bool { return held.id == e.id })
 }

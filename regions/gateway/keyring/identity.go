@@ -12,8 +12,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Expired reports whether the key's expiry time has been reached.
-func (k *Key) Expired(now time.Time) bool { return !k.Expires.IsZero() && !now.Before(k.Expires) }
+// Expired reports whether the key must be refused, because its expiry time has been reached or because it is disabled.
+func (k *Key) Expired(now time.Time) bool {
+	return k.Disabled || !k.Expires.IsZero() && !now.Before(k.Expires)
+}
 
 // Label returns the key's name in metrics, or "" for a nil key. See [LabelOf].
 func (k *Key) Label() string {

@@ -99,6 +99,8 @@ type Key struct {
 	Class regions.Class
 	// Expires is the time from which the key is refused. The zero value means never.
 	Expires time.Time
+	// Disabled suspends the key. A release without this setting cannot read such a key, and so refuses it too.
+	Disabled bool `json:",omitempty"`
 }
 
 // Allows reports whether the key may use a model. A nil key may use all.

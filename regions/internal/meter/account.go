@@ -34,6 +34,9 @@ type Account struct {
 	SetPrompt func(req *regions.Request, message []byte)
 	Prefixes  *prefix.Index
 
+	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
+	Permit Permit
+
 	// Declined means that a request from another region was returned there unstarted, which is no failure.
 	Declined bool
 	// Arrived is when the gateway began to handle the request, and Received how much later the proxy got it.
@@ -45,6 +48,12 @@ type Account struct {
 	// Attempts lists the attempts that have ended; see [Account.AddAttempt].
 	Attempts     []Attempt
 	firstAttempt [1]Attempt
+}
+
+// Permit is a request's right to start.
+type Permit interface {
+	// IsWithdrawn reports whether the request's token has since been revoked, replaced, disabled or has expired. It is quick.
+	IsWithdrawn(now time.Time) bool
 }
 
 // PodWait describes the wait inside its last pod of a request whose client left before any output.

@@ -17,6 +17,7 @@ from harness.machines import isolate
 
 GOAL_KEYS = 10_000
 GOAL_SECONDS = 30
+GOAL_REVOCATION_SECONDS = 5
 TEAMS = 100
 
 
@@ -51,6 +52,14 @@ def status_of(machine: Machine, token: str) -> int:
     return int(subprocess.check_output([*curl, f"https://{machine.address}/v1/models"]))
 
 
+def revoke_one(machines: list[Machine]) -> float:
+    """Returns the time until all regions have confirmed a revocation."""
+    seconds, _ = timed(machines[0], "keys", "revoke", "key-0", "--wait", "10m")
+    if (statuses := [status_of(machine, "sk-0") for machine in machines]) != [401] * len(machines):
+        raise Failure(f"the revoked token gets {statuses}")
+    return seconds
+
+
 def measure(machines: list[Machine], keys: int) -> None:
     first = apply(machines, access_file(keys), keys + TEAMS)
     for machine in machines:
@@ -59,7 +68,10 @@ def measure(machines: list[Machine], keys: int) -> None:
             raise Failure(f"{machine.name} responds to the first, the last and an unknown token with {statuses}")
     export, text = timed(machines[0], "export")
     again = apply(machines, text, 0)
-    print(f"| {keys:,} | {first:.1f} s | {again:.1f} s | {export:.1f} s |", flush=True)
+    revocation = revoke_one(machines)
+    print(f"| {keys:,} | {first:.1f} s | {again:.1f} s | {export:.1f} s | {revocation:.1f} s |", flush=True)
+    if keys <= GOAL_KEYS and revocation >= GOAL_REVOCATION_SECONDS:
+        raise Failure(f"among {keys:,} keys, a revocation must take less than {GOAL_REVOCATION_SECONDS} s")
     if keys <= GOAL_KEYS and first >= GOAL_SECONDS:
         raise Failure(f"{keys:,} keys must take less than {GOAL_SECONDS} s")
 
@@ -70,7 +82,7 @@ def main() -> None:
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to measure")
     args = parser.parse_args()
     isolate()
-    print("| Keys | First run | Run without changes | Export |\n|--:|--:|--:|--:|", flush=True)
+    print("| Keys | First run | Run without changes | Export | Revocation |\n|--:|--:|--:|--:|--:|", flush=True)
     for keys in args.keys:
         with open_fleet(args.rhumb, "apply") as fleet:
             machines = plan_machines(fleet, Shape())

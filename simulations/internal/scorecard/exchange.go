@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/contexts"
@@ -69,7 +68,7 @@ func (r *run) request(c call) regions.Request {
 		req.Timeout = cmp.Or(r.Timeout, patientTimeout)
 	}
 	if c.tenant != nil {
-		req.Key = strconv.Itoa(c.tenant.number)
+		req.Key, req.Team = c.tenant.nextKey()
 	}
 	if c.chat {
 		req.Key = "chat"

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -27,9 +28,11 @@ const (
 	ByTurns       // one request each, as when no requests are counted
 )
 
-// tenant is an API key whose calls are of one size.
+// tenant is an API key, or a team, whose calls are of one size.
 type tenant struct {
 	number         int
+	keys           int // of a team, which take turns; 0 for a key without a team
+	sent           int
 	prompt, tokens int
 	entrance       Entrance
 	// asks is its demand, as a part of an equal share of the pods. With 0, the key floods them.
@@ -37,7 +40,17 @@ type tenant struct {
 }
 
 func (k *tenant) String() string {
-	return fmt.Sprintf("key %d (%d+%d tokens, asks %.1f, %s)", k.number, k.prompt, k.tokens, k.asks, k.entrance)
+	return fmt.Sprintf("tenant %d (%d keys, %d+%d tokens, asks %.1f, %s)", k.number, max(1, k.keys), k.prompt, k.tokens, k.asks, k.entrance)
+}
+
+// nextKey returns the key and team of the tenant's next call.
+func (k *tenant) nextKey() (key, team string) {
+	name := strconv.Itoa(k.number)
+	if k.keys == 0 {
+		return name, ""
+	}
+	k.sent++
+	return name + "-" + strconv.Itoa(k.sent%k.keys), name
 }
 
 func (k *tenant) draw(rng *rand.Rand, w Workload) call {
@@ -89,6 +102,18 @@ func GenerateContest(seed uint64) Contest {
 		}
 		c.tenants = append(c.tenants, k)
 	}
+	return c
+}
+
+// GenerateTeamContest is like [GenerateContest] for teams of 1 to 50 keys. The first team, which floods the pods, has the most.
+func GenerateTeamContest(seed uint64) Contest {
+	const mostKeys = 50
+	rng := rand.New(rand.NewPCG(seed, 99))
+	c := GenerateContest(seed)
+	for _, k := range c.tenants {
+		k.keys = oneOf(rng, 1, 1, 2, 7, 1+rng.IntN(mostKeys))
+	}
+	c.tenants[0].keys = mostKeys
 	return c
 }
 

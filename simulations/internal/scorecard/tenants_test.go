@@ -10,7 +10,11 @@ import (
 // workloadsPerContest makes the contests take about as long as the other workloads.
 const workloadsPerContest = 5
 
-func TestScorecardOfKeys(t *testing.T) {
+func TestScorecardOfKeys(t *testing.T) { judgeContests(t, GenerateContest) }
+
+func TestScorecardOfTeams(t *testing.T) { judgeContests(t, GenerateTeamContest) }
+
+func judgeContests(t *testing.T, generate func(seed uint64) Contest) {
 	racetest.SkipSlow(t, "each contest runs in one goroutine")
 	const minGot, minThroughput = 0.9, 0.97
 	type result struct {
@@ -21,7 +25,7 @@ func TestScorecardOfKeys(t *testing.T) {
 	var throughput []float64
 	least := 1.0
 	for _, r := range forEachSeed(max(1, *seeds/workloadsPerContest), func(seed uint64) result {
-		c := GenerateContest(seed)
+		c := generate(seed)
 		return result{c, c.Divide(ByWork), c.Divide(ByTurns)}
 	}) {
 		for i, k := range r.contest.tenants {
@@ -43,6 +47,6 @@ func TestScorecardOfKeys(t *testing.T) {
 			t.Errorf("throughput is %.3f of capacity, and %.3f by turns; %v", r.shared.Throughput, r.turns.Throughput, r.contest)
 		}
 	}
-	t.Logf("%d keys asked for less than their share, and got at least %.2f of it; by turns, %d got under %v; throughput is %.3f of that by turns, and at least %.3f",
+	t.Logf("%d tenants asked for less than their share, and got at least %.2f of it; by turns, %d got under %v; throughput is %.3f of that by turns, and at least %.3f",
 		modest, least, shortBefore, minGot, geometricMean(throughput), slices.Min(throughput))
 }

@@ -31,6 +31,7 @@ keys:
   - id: batch
     regions: [eu-west]
     priority: low
+    disabled: true
   - id: webui
     sha256: 88dc28d0f030c55ed4ab77ed8faf098196cb1c05df778539800c9f1243fe6b4b
     team: research

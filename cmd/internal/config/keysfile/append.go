@@ -40,6 +40,9 @@ func hashSetting(hash [keyring.HashSize]byte, imported bool) string {
 // Settings returns the lines of [Entry] that follow the ID and the hashes.
 func Settings(k keyring.Key) string {
 	var b strings.Builder
+	if k.Disabled {
+		b.WriteString("  disabled: true\n")
+	}
 	if k.Team != "" {
 		fmt.Fprintf(&b, "  team: %q\n", k.Team)
 	}

@@ -48,6 +48,8 @@ type Item struct {
 	UserLimits Limits `mapstructure:"user_limits"`
 	// Expires is a date or an RFC 3339 time from which the key is refused.
 	Expires string `mapstructure:"expires"`
+	// Disabled makes gateways refuse the key until the setting is removed.
+	Disabled bool `mapstructure:"disabled"`
 	// Previous is the hash from before the last rotation, which is accepted until the given time.
 	Previous struct {
 		Hash   string `mapstructure:"hash"`
@@ -125,7 +127,7 @@ func (e *Item) Key() (k keyring.Key, setting string, err error) {
 		ID: e.ID, Team: e.Team, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota(),
 		Models: strict.Names[regions.ModelName](e.Models), Regions: strict.Names[regions.ID](e.Regions),
 		Geographies: e.Geographies, Providers: e.Providers,
-		UserFrom: e.UserFrom, UserLimits: e.UserLimits.Quota(),
+		UserFrom: e.UserFrom, UserLimits: e.UserLimits.Quota(), Disabled: e.Disabled,
 	}
 	if setting, err := e.readHashes(&k); err != nil {
 		return k, setting, err

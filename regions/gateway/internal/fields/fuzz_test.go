@@ -198,7 +198,7 @@ func FuzzUser(f *testing.F) {
 		for _, text := range []string{`{"user":` + value + `}`, `{"n":1,"metadata":{"user_id":` + value + `}}`} {
 			r := Request{User: new(User)}
 			err := r.ScanJSON(chunked(text), new(peek.Object))
-			if err == nil && isText && len(value) <= maxUser && r.User.Name() != want {
+			if err == nil && isText && len(value) <= maxUser && r.User.Name() != withoutSession(want) {
 				t.Errorf("%s: got %q, want %q", text, r.User.Name(), want)
 			}
 		}

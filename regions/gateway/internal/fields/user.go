@@ -2,6 +2,7 @@ package fields
 
 import (
 	"cmp"
+	"encoding/json"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/peek"
@@ -17,7 +18,31 @@ type User struct {
 }
 
 // Name returns the user's name, or "" if the request has none.
-func (u *User) Name() string { return cmp.Or(u.safetyIdentifier, u.user, u.metadataUserID) }
+func (u *User) Name() string {
+	return withoutSession(cmp.Or(u.safetyIdentifier, u.user, u.metadataUserID))
+}
+
+// withoutSession returns the installation in a name that Claude Code has made for one session, and any other name as it is.
+// Claude Code sends a JSON text, or in earlier releases user_DEVICE_account_UUID_session_UUID.
+func withoutSession(name string) string {
+	if strings.HasPrefix(name, "{") {
+		var parts struct {
+			Device  string `json:"device_id"`
+			Session string `json:"session_id"`
+		}
+		if json.Unmarshal([]byte(name), &parts) == nil && parts.Device != "" && parts.Session != "" {
+			return parts.Device
+		}
+		return name
+	}
+	const deviceDigits = 64
+	rest, hasPrefix := strings.CutPrefix(name, "user_")
+	device, rest, _ := strings.Cut(rest, "_account_")
+	if hasPrefix && len(device) == deviceDigits && strings.Contains(rest, "_session_") {
+		return device
+	}
+	return name
+}
 
 // read records a top-level member of a body.
 func (u *User) read(body Body, m peek.Member) {

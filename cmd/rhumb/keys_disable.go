@@ -1,0 +1,38 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+func newKeysDisable(t *keyTarget) *cobra.Command {
+	return &cobra.Command{
+		Use: "disable ID", Aliases: []string{"suspend"}, Short: "Suspend an API key until it is enabled again", Args: cobra.ExactArgs(1),
+		Long: `Make agents refuse an API key, but keep its token and settings. If a file manages
+the key, also write disabled: true there, or the next rhumb apply enables the key.`,
+		Example: "  rhumb keys disable alice",
+		RunE:    t.withKeys(setDisabled(true, "disabled ")),
+	}
+}
+
+func newKeysEnable(t *keyTarget) *cobra.Command {
+	return &cobra.Command{
+		Use: "enable ID", Aliases: []string{"restore"}, Short: "Restore a disabled API key", Args: cobra.ExactArgs(1),
+		Example: "  rhumb keys enable alice",
+		RunE:    t.withKeys(setDisabled(false, "enabled ")),
+	}
+}
+
+func setDisabled(disabled bool, result string) storeCommand {
+	return func(ctx context.Context, s store, args []string) error {
+		r, err := access.LimitKey(ctx, s, args[0], func(k *keyring.Key) { k.Disabled = disabled })
+		if err != nil {
+			return err
+		}
+		return s.reportKey(keyChange{result: result + args[0]}, &r)
+	}
+}

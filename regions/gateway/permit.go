@@ -1,0 +1,30 @@
+package gateway
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+)
+
+// permit lets the proxy check an API key again when its request leaves a queue. It implements meter.Permit.
+type permit struct {
+	gateway *Gateway
+	policy  *accessPolicy // the policy that accepted key
+	key     *keyring.Key
+}
+
+// grantPermit skips JSON Web Tokens. They cannot be revoked, and their short lifetimes would fail honest requests.
+func (g *Gateway) grantPermit(policy *accessPolicy, inbound *requestState) {
+	if inbound.key != nil && !isSubject(inbound.key.ID) {
+		inbound.permit = permit{g, policy, inbound.key}
+		inbound.rec.Permit = &inbound.permit
+	}
+}
+
+func (p *permit) IsWithdrawn(now time.Time) bool {
+	key := p.key
+	if latest := p.gateway.policy.Load(); latest != p.policy && latest.keys != nil {
+		key = latest.keys.Named(key.ID).WithHash(key.Hash)
+	}
+	return key == nil || key.Expired(now)
+}
