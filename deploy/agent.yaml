@@ -217,6 +217,7 @@ agent:
     # total_timeout: 0s          # for a whole request; 0s is unlimited
     # queue: 10000               # requests per model that may wait for a free slot
     # queue_wait: 0s             # maximum wait; 0s is 10 min while pods are working, and otherwise 30 s
+    # share_by: team             # who gets equal shares of a full model: team or key
     # low_share: 0.75            # how full a pod may be for low priority to start on it; 1 keeps no reserve
     # body: 100MiB
     # header: 32KiB

@@ -83,6 +83,7 @@ func (f *changeFlags) connectAsOperator(cmd *cobra.Command, client *adminclient.
 
 // run calls do once the fleet is known to be the required one.
 func (c *changer) run(do func(c *changer, args []string) error, args []string) (err error) {
+	c.Warn = func(text string) { c.cmd.PrintErr(terminalWarnings([]string{text})) }
 	if c.zone != "" {
 		err = access.CheckZone(c.cmd.Context(), c, c.zone)
 	}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,13 +20,13 @@ import (
 
 // This file has what an unattended job needs of the commands that manage access: a credential, and a required target.
 
-const zoneFlag = "zone"
+const zoneFlag, zoneVariable = "zone", "RHUMB_ZONE"
 
 // addTargetFlags adds the flags that select the gateway or fleet of a command that a job may run.
 func (f *changeFlags) addTargetFlags(cmd *cobra.Command) {
 	f.daemon = addAdminFlags(cmd)
 	f.allowsJobs = true
-	stringFromEnv(cmd.PersistentFlags(), &f.zone, zoneFlag, "RHUMB_ZONE", "", "fail unless the target is the fleet with this DNS `name`")
+	stringFromEnv(cmd.PersistentFlags(), &f.zone, zoneFlag, zoneVariable, "", "fail unless the target is the fleet with this DNS `name`")
 }
 
 // usesCredential reports whether the command acts as a job. Flags that select another target take precedence. A variable that is
@@ -77,6 +79,15 @@ func (f *changeFlags) connectAsJob(cmd *cobra.Command) (*changer, error) {
 	warnings, err := access.CheckJobsAreTrusted(cmd.Context(), c)
 	cmd.PrintErr(terminalWarnings(warnings))
 	return c, err
+}
+
+// noteIgnoredCredential tells a job whose command has failed that its credential does not cover the command.
+func noteIgnoredCredential(cmd *cobra.Command, stderr io.Writer) {
+	zone := cmd.Flag(zoneFlag)
+	allowsJobs := zone != nil && slices.Contains(zone.Annotations[envAnnotation], zoneVariable)
+	if os.Getenv(credential.Variable) != "" && !allowsJobs {
+		fmt.Fprintf(stderr, "$%s does not apply to %s; it is only for keys, teams, prices and routes\n", credential.Variable, cmd.CommandPath())
+	}
 }
 
 // makesChanges reports whether a command signs changes, as opposed to only reading.

@@ -34,6 +34,7 @@ func TestJobManagesAccessWithOneSecret(t *testing.T) {
 		const apply = "apply access.yaml --prune --zone inference.test"
 
 		l.asJob(reader, func(runner *testMachine) {
+			l.expectOutput(runner, "keys list", exitOK, "default")
 			l.writeAccess(l.mustRun(runner, "export").stdout)
 			l.expectOutput(runner, apply+" --dry-run", exitOK, "no changes")
 			l.writeAccess("keys: [{id: default, rate: 1}]")
@@ -45,7 +46,7 @@ func TestJobManagesAccessWithOneSecret(t *testing.T) {
 		l.asJob(editor, func(runner *testMachine) {
 			l.expectOutput(runner, "apply access.yaml --zone staging.test", exitUsage, "not staging.test")
 			l.expectOutput(runner, apply, exitOK, "applied in eu, jp, us")
-			l.expectOutput(runner, "drain eu --reason test", exitUsage, "--as NAME is required")
+			l.expectOutput(runner, "drain eu --reason test", exitUsage, "does not apply to rhumb drain")
 			l.expectOutput(runner, "prices set llama --input 1 --output 1 --since 2000-01-01", exitUsage, "needs an operator")
 		})
 		l.expectStatus(unlimited, http.StatusUnauthorized, l.machines...)
@@ -82,7 +83,7 @@ func TestRequiredTargetIsNeverTheRunnersHome(t *testing.T) {
 	expect("set $RHUMB_CREDENTIAL", "keys", "create", "shop", "--zone", "inference.test")
 	expect("--zone is empty", "apply", "access.yaml", "--zone", "")
 	t.Setenv(credential.Variable, "")
-	expect("not a whole credential", "apply", "access.yaml")
+	expect("it is empty", "apply", "access.yaml")
 }
 
 func TestRotationOutlastsAChangeAcrossAPartition(t *testing.T) {

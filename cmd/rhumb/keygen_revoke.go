@@ -45,7 +45,7 @@ type revokedList struct {
 
 // String describes the result and the next step.
 func (l revokedList) String() string {
-	return fmt.Sprintf("list          %s\nnumber        %d\ncertificates  %d\nGive it to a director: rhumb gossip revoke %s", l.File, l.Number, l.Certificates, l.File)
+	return fmt.Sprintf("list          %s\nnumber        %d\ncertificates  %d\nIt takes effect once you give it to a director: rhumb gossip revoke %s", l.File, l.Number, l.Certificates, l.File)
 }
 
 func keygenRevoke() *cobra.Command {

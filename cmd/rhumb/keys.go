@@ -45,7 +45,7 @@ func newKeysList(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List API keys", Args: cobra.NoArgs,
 		Long: `List API keys. For a fleet, these are the keys that operators have changed, and
-those in the keys.yaml beside the operator's certificate, if there is one.`,
+those in the keys.yaml beside the operator's certificate, or else in the agents' own.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, _ []string) error {
 			keys, err := s.Keys(ctx, time.Now())
 			hasNoneYet := s.target.Kind == home.Running && errors.Is(err, fs.ErrNotExist)

@@ -66,6 +66,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	cmd, err := root.ExecuteContextC(ctx)
 	defer flushStreams(cmd)
 	stderr = cmd.ErrOrStderr() // a daemon has replaced it by a queue
+	if err != nil {
+		defer noteIgnoredCredential(cmd, stderr)
+	}
 	var bad badInput
 	switch {
 	case err == nil:

@@ -41,8 +41,8 @@ func (a *podAttempt) confirmRank() {
 		a.place.Pod.JudgeRank(a.begun, true)
 	case x.refusedRank != nil:
 		x.refusedRank.JudgeRank(a.begun, false)
-		x.proxy.log.Warn("the pod refuses "+engine.RankHeader+", so it chooses its own ranks and fewer prompts may be cached",
-			"model", x.req.Model, "pod", x.refusedRank.Pod().ID)
+		x.proxy.log.Warn("the pod refuses the header that names a rank, so it chooses its own ranks and fewer prompts may be cached",
+			"header", engine.RankHeader, "model", x.req.Model, "pod", x.refusedRank.Pod().ID)
 		x.refusedRank = nil
 	}
 }

@@ -58,7 +58,11 @@ var errDamaged = errors.New("it is not a whole credential; set it to the line th
 
 // Parse reads and verifies a credential. It ignores white space, which secret stores may add. No error quotes the text.
 func Parse(text string, now time.Time) (*Credential, error) {
-	encoded, hasPrefix := strings.CutPrefix(strings.Join(strings.Fields(text), ""), prefix)
+	text = strings.Join(strings.Fields(text), "")
+	if text == "" {
+		return nil, errors.New("it is empty; check that this job may read the secret that rhumb keygen credential has printed")
+	}
+	encoded, hasPrefix := strings.CutPrefix(text, prefix)
 	if !hasPrefix || len(encoded) > maxSize {
 		return nil, errDamaged
 	}

@@ -44,6 +44,8 @@ type Store struct {
 	KeysFile string
 	// Keep, if set, gets the changes that the fleet has accepted, except restored ones.
 	Keep func([]gossip.Change)
+	// Warn, if set, is told why a list of keys may be incomplete.
+	Warn func(string)
 }
 
 // Fetch reads a path of the member's admin API.

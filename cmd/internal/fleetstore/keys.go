@@ -32,7 +32,7 @@ func (s *Store) deployedKeys() (map[string]keyring.Key, error) {
 	return byID, access.Invalid(err)
 }
 
-// Keys describes the keys that operators have changed or revoked, and those of KeysFile.
+// Keys describes the keys that operators have changed or revoked, and those of KeysFile or else of the agents' own file.
 func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) {
 	all, _, err := s.list(ctx, gossip.KeyChange)
 	if err != nil {
@@ -43,10 +43,9 @@ func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) 
 		return nil, err
 	}
 	infos := map[string]keylist.Key{}
-	for id, k := range deployed {
-		info := keylist.Describe(&k, now)
-		info.Source = "file"
-		infos[id] = info
+	for _, info := range s.describeFile(ctx, deployed, now) {
+		info.Source, info.LastUsed = "file", ""
+		infos[info.ID] = info
 	}
 	for id, current := range all {
 		var k keyring.Key
@@ -66,6 +65,37 @@ func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) 
 		}
 	}
 	return slices.SortedFunc(maps.Values(infos), func(a, b keylist.Key) int { return cmp.Compare(a.ID, b.ID) }), nil
+}
+
+// describeFile asks the agents if this machine lacks their keys file. The result may then include other keys.
+func (s *Store) describeFile(ctx context.Context, deployed map[string]keyring.Key, now time.Time) (infos []keylist.Key) {
+	if deployed == nil {
+		inEffect := s.keysInEffect(ctx)
+		for _, warning := range inEffect.Warnings {
+			if s.Warn != nil {
+				s.Warn(warning)
+			}
+		}
+		return inEffect.Keys
+	}
+	for _, k := range deployed {
+		infos = append(infos, keylist.Describe(&k, now))
+	}
+	return infos
+}
+
+// keysInEffect returns the keys of an agent. The list has warnings only if no agent has answered.
+func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
+	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil {
+		list.Warnings = []string{err.Error()}
+	}
+	if list.Total > 0 {
+		list.Warnings = nil // they concern the last use of the keys
+	}
+	for i, cause := range list.Warnings {
+		list.Warnings[i] = "keys that are only in an agent's keys file may be missed: " + cause
+	}
+	return list
 }
 
 // Mint uses no pepper, since operators need not have the agents'. The key then no longer depends on their keys file.
@@ -154,7 +184,8 @@ func prevailingKey(id string, current *gossip.Change, deployed map[string]keyrin
 	}
 	k, inFile := deployed[id]
 	if !inFile {
-		return k, fmt.Errorf("the fleet has no key %q; see rhumb keys list. If it is in the agents' keys file, run rhumb keys import FILE first", id)
+		return k, fmt.Errorf("the fleet has no key %q that this machine can change; see rhumb keys list. "+
+			"If its source there is file, first run rhumb keys import FILE where the agents' keys file is, or revoke the key", id)
 	}
 	k.FromFile = true
 	return k, nil

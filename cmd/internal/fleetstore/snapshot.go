@@ -12,7 +12,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleetchange"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/withdrawal"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -75,13 +74,8 @@ func (v *versions) prevailing(ref access.Ref) *gossip.Change {
 
 // addAgentsKeys adds the keys that only agents have.
 func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, held *versions) {
-	var inEffect keylist.List
-	if err := s.Fetch(ctx, access.KeysPath, &inEffect); err != nil {
-		inEffect.Warnings = []string{err.Error()}
-	}
-	for _, cause := range inEffect.Warnings {
-		snapshot.Warnings = append(snapshot.Warnings, "keys that are only in an agent's keys file may be missed: "+cause)
-	}
+	inEffect := s.keysInEffect(ctx)
+	snapshot.Warnings = append(snapshot.Warnings, inEffect.Warnings...)
 	for _, k := range inEffect.Keys {
 		if ref := access.KeyRef(k.ID); snapshot.State[ref] == nil && held.current[ref] == nil {
 			snapshot.State[ref] = k.Settings()
@@ -94,7 +88,7 @@ func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, he
 		}
 	}
 	switch isCut := inEffect.Total > len(inEffect.Keys); {
-	case inEffect.Total == 0 && len(inEffect.Warnings) > 0 && s.lacksKeysFile():
+	case len(inEffect.Warnings) > 0 && s.lacksKeysFile():
 		snapshot.Partial = errors.New("no agent has listed its keys; run this again when one responds")
 	case isCut && inEffect.Total > known:
 		snapshot.Partial = fmt.Errorf("the agents have %d keys, of which only %d are known here; run rhumb keys import FILE with their keys file", inEffect.Total, known)

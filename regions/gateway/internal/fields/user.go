@@ -22,8 +22,8 @@ func (u *User) Name() string {
 	return withoutSession(cmp.Or(u.safetyIdentifier, u.user, u.metadataUserID))
 }
 
-// withoutSession returns the installation in a name that Claude Code has made for one session, and any other name as it is.
-// Claude Code sends a JSON text, or in earlier releases user_DEVICE_account_UUID_session_UUID.
+// withoutSession returns the installation in a name that Anthropic's coding agent has made for one session, and any other name as
+// it is. That agent sends a JSON text, or in earlier releases user_DEVICE_account_UUID_session_UUID.
 func withoutSession(name string) string {
 	if strings.HasPrefix(name, "{") {
 		var parts struct {
