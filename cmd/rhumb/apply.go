@@ -123,7 +123,7 @@ func (a *applier) apply(ctx context.Context, s store, _ []string) error {
 	}
 	// Without edits, this still confirms those of an interrupted run.
 	receipt, err := commit(ctx)
-	if err == nil && len(plan.Edits) > 0 {
+	if err == nil && len(plan.Edits) > 0 && !receipt.Uncontested {
 		err = a.verify(ctx, s, plan, now.State)
 	}
 	if err != nil {

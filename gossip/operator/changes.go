@@ -39,6 +39,8 @@ type Changes struct {
 type Coverage struct {
 	// Changes is the hash of the changes that the responding member holds.
 	Changes string `json:"changes"`
+	// Added rises by one with each change that the member receives. It starts anew when the member restarts.
+	Added int `json:"added,omitempty"`
 	// Unsaved is true if the responding member could not save them.
 	Unsaved bool `json:"unsaved,omitempty"`
 	// Region is set if an agent responded. It lists only the agents of that region.
@@ -132,7 +134,7 @@ const silentAgentShown = 10 * time.Minute
 
 func coverageOf(n *gossip.Node, now time.Time) Coverage {
 	set, _ := n.ChangeSet()
-	out := Coverage{Changes: formatHash(set.Digest()), Unsaved: n.ChangesUnsaved(), Agents: []AgentCoverage{}}
+	out := Coverage{Changes: formatHash(set.Digest()), Added: set.Added(), Unsaved: n.ChangesUnsaved(), Agents: []AgentCoverage{}}
 	if cert := n.Identity().Cert; cert.Role == fleet.RoleRegion {
 		out.Region = cert.Name
 	}

@@ -54,6 +54,8 @@ type Receipt struct {
 	Applied bool
 	// Unconfirmed is set if a gateway should have applied the change by now, and has not.
 	Unconfirmed error
+	// Uncontested is set by a [Commit] if the store has certainly had no other change since the snapshot.
+	Uncontested bool
 	// Notes explain the effect of the change.
 	Notes, Warnings []string
 }

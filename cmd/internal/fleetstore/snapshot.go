@@ -23,6 +23,8 @@ type versions struct {
 	// read is when the reading began. Versions count time, so even a member of release 0.7.0, which ignores a change's basis,
 	// refuses a change of this date if a later command has overtaken it.
 	read time.Time
+	// added is the member's count of changes at that time.
+	added int
 }
 
 // Snapshot implements [access.Store].
@@ -36,12 +38,16 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 		return nil, err
 	}
 	began := time.Now()
+	coverage, err := s.Coverage(ctx)
+	if err != nil {
+		return nil, err
+	}
 	all, member, err := s.All(ctx)
 	if err != nil {
 		return nil, err
 	}
 	snapshot := access.NewSnapshot(file)
-	held := versions{map[access.Ref][]gossip.Change{}, member, began}
+	held := versions{map[access.Ref][]gossip.Change{}, member, began, coverage.Added}
 	for _, current := range all {
 		ref := access.Ref{Kind: current[0].Kind, Name: current[0].Name}
 		held.current[ref] = current
@@ -151,7 +157,10 @@ func (s *Store) prepare(held *versions, state access.State, edits []access.Edit)
 		if err != nil {
 			return access.Receipt{}, err
 		}
-		return s.await(ctx, accepted).Receipt(), nil
+		receipt := s.await(ctx, accepted).Receipt()
+		latest, err := s.Coverage(ctx)
+		receipt.Uncontested = err == nil && latest.Added == held.added+len(changes)
+		return receipt, nil
 	}, err
 }
 

@@ -20,6 +20,7 @@ type Set struct {
 	sum     uint64           // of the buckets' sums
 	records int
 	routes  int // not counting removed ones
+	added   int
 }
 
 type recordName struct{ kind, name string }
@@ -43,6 +44,9 @@ func (s *Set) bucket(i int) bucket {
 
 // Len returns the number of records, including removed ones.
 func (s *Set) Len() int { return s.records }
+
+// Added returns how many changes have been added to the set and its predecessors, including those that were superseded since.
+func (s *Set) Added() int { return s.added }
 
 // Digest returns a hash of the set. It is never 0, which in a status means that the agent takes no changes.
 func (s *Set) Digest() uint64 { return s.sum | 1 }
@@ -96,6 +100,7 @@ func (s *Set) Add(entries []*Entry) *Set {
 		next.tally(next.buckets[i], before, -1)
 		next.tally(next.buckets[i], after, +1)
 		next.buckets[i].records[name], changed = after, true
+		next.added++
 	}
 	if !changed {
 		return s
