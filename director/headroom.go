@@ -173,7 +173,7 @@ func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 func newContextLoad(t *Table, in *Inputs, m regions.ModelName, isFading bool) (*modelLoad, bool) {
 	var total float64
 	for _, status := range currentStatuses(t, in, m) {
-		total += float64(status.ContextTokens) / tokensPerUnit
+		total += float64(status.ContextTokens-min(status.LowContextTokens, status.ContextTokens)) / tokensPerUnit
 	}
 	if total == 0 && !isFading {
 		return nil, false

@@ -102,13 +102,13 @@ func ownPort() uint16 { return uint16(5000 + uniqueID()%10000) }
 // directorAddrs returns addresses for two directors. It skips the test if port 53 cannot be bound.
 func directorAddrs(t *testing.T) []netip.Addr {
 	t.Helper()
-	out := []netip.Addr{ownAddr(), ownAddr()}
-	probe, err := net.ListenPacket("udp", netip.AddrPortFrom(out[0], 53).String())
+	// The probe has an address of its own. A resolver that another test is starting may hold a copy of the socket for a moment.
+	probe, err := net.ListenPacket("udp", netip.AddrPortFrom(ownAddr(), 53).String())
 	if err != nil {
 		t.Skipf("cannot bind port 53: %v", err)
 	}
 	_ = probe.Close()
-	return out
+	return []netip.Addr{ownAddr(), ownAddr()}
 }
 
 // startDirectors starts a name server for the signed test zone at each address, with now as its clock.

@@ -36,6 +36,8 @@ type Request struct {
 	Aside bool
 	// Class is the request's priority in the queue.
 	Class Class
+	// UsesReserve lets a request of low priority start in the slots that are kept free for others.
+	UsesReserve bool
 	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot
 	// that is free.
 	Overtakes bool

@@ -151,10 +151,13 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Arrivals += b.Arrivals
 	a.Completions += b.Completions
 	a.Failures += b.Failures
+	a.SpilledIn += b.SpilledIn
+	a.SpilledInFailures += b.SpilledInFailures
 	a.CacheQueries += b.CacheQueries
 	a.CacheHits += b.CacheHits
 	a.mergeCacheSize(&b)
 	a.ContextTokens = max(a.ContextTokens, b.ContextTokens) // an agent that has just started knows of fewer conversations
+	a.LowContextTokens = max(a.LowContextTokens, b.LowContextTokens)
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.Portable = a.Portable && b.Portable

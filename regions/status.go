@@ -143,6 +143,10 @@ type ModelStatus struct {
 	Completions uint64 // at this agent, since it started
 	// Failures counts the requests that this agent rejected or failed to complete since it started.
 	Failures uint64 `json:",omitempty"`
+	// SpilledIn and SpilledInFailures are the parts of Arrivals and Failures that other regions sent, and so have counted too.
+	// Agents up to 0.7.0 set neither.
+	SpilledIn         uint64 `json:",omitempty"`
+	SpilledInFailures uint64 `json:",omitempty"`
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.
 	KV    Permille `json:",omitempty"`
 	HasKV bool     `json:",omitempty"`
@@ -154,6 +158,8 @@ type ModelStatus struct {
 	// what the active conversations of all the region's agents need of those caches, also between their turns.
 	CacheTokens   uint64 `json:",omitempty"`
 	ContextTokens uint64 `json:",omitempty"`
+	// LowContextTokens is the part of ContextTokens that only conversations of low priority need.
+	LowContextTokens uint64 `json:",omitempty"`
 	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
 	// Agents up to 0.7.0 set neither, and no ContextTokens without CacheTokens.
 	CacheUnproven bool   `json:",omitempty"`

@@ -186,7 +186,7 @@ func TestServeKnowsItsNames(t *testing.T) {
 	expectFailure(t, exitUsage, "--backend", "check config serve.yaml")
 	mustRun(t, "total_timeout: 24h", "check", "config", "serve.yaml", "--backend", backend, "--print")
 	startServe(t, "--config", "serve.yaml", "--backend", backend)
-	expectOutput(t, "status", `local +0s +m +1 `)
+	expectOutput(t, "status", `local +ready +m +1 `)
 	mustRun(t, "", "routes", "set", "chat", "m")
 	for _, line := range []string{"keys create alice --model m,chat,large --provider hosted", "keys create bob --region local"} {
 		if code, _, errs := rhumb(t, strings.Fields(line)...); code != exitOK || strings.Contains(errs, "warning") {

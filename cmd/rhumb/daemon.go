@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -46,10 +47,12 @@ Settings come from a YAML file; see docs/reference/config.md and the examples
 deploy/agent.yaml and deploy/director.yaml. Validate it with rhumb check config.
 These override the file, in increasing precedence and also across reloads:
 
+  NAME.own.yaml              your own settings, beside a generated NAME.yaml
   RHUMB_SECTION_KEY=VALUE    such as RHUMB_ZONE_TTL=30s
   --set section.key=VALUE    such as --set zone.ttl=30s
 
-Separate list items with commas. A misspelled RHUMB_ variable is an error.`
+Variables and --set also work without a file. Separate list items with commas. A
+misspelled RHUMB_ variable is an error.`
 
 // newDaemon returns a command that runs a daemon. It calls role once the flags are parsed.
 func newDaemon(name string, role func() daemon.PrepareFunc) *cobra.Command {
@@ -61,13 +64,20 @@ func newDaemon(name string, role func() daemon.PrepareFunc) *cobra.Command {
 			queueStreams(cmd)
 			serve, err := role()(cmd.ErrOrStderr(), file, src)
 			if err != nil {
-				return badInput{err}
+				return badInput{withoutFileHint(err, file)}
 			}
 			return serve(cmd.Context())
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `file`")
 	cmd.Flags().StringArrayVar(&src.Set, "set", nil, "override a setting with `path=value`; can be repeated")
-	_ = cmd.MarkFlagRequired("config") // fails only for an unknown flag
 	return cmd
+}
+
+// withoutFileHint names --config in the error of a daemon that was given no file.
+func withoutFileHint(err error, file string) error {
+	if file != "" {
+		return err
+	}
+	return fmt.Errorf("%w\nno configuration file was given; name one with --config", err)
 }

@@ -22,7 +22,7 @@ import (
 
 func newDrill() *cobra.Command {
 	return newGroup("drill", "Rehearse failures in simulation, on local processes or on a real fleet",
-		newDrillRun(), newDrillFuzz(), newDrillList(), newDrillShow(), newDrillExport(), newDrillCheck(), newDrillPolicies(), newDrillFailover())
+		newDrillRun(), newDrillLoad(), newDrillFuzz(), newDrillList(), newDrillShow(), newDrillExport(), newDrillCheck(), newDrillPolicies(), newDrillFailover())
 }
 
 func newDrillList() *cobra.Command {

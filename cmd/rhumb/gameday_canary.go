@@ -8,16 +8,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -60,10 +56,8 @@ func (x *canary) newSender(fleetCert string) (func(context.Context) gameday.Answ
 		return nil, errors.Join(err, bad)
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
-	if ca := filepath.Join(filepath.Dir(fleetCert), filepath.Base(scaffold.CAFile)); !home.IsAbsent(ca) {
-		if transport.TLSClientConfig, err = config.TrustAlso(ca); err != nil {
-			return nil, err
-		}
+	if transport.TLSClientConfig, err = trustPrivateCA(fleetCert, ""); err != nil {
+		return nil, err
 	}
 	c := &http.Client{Timeout: canaryTimeout, Transport: transport}
 	return func(ctx context.Context) (a gameday.Answer) {

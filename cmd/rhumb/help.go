@@ -10,7 +10,8 @@ import (
 
 // helpGroups sorts the top-level commands in rhumb --help. Scripts find the lists by titles that end in "Commands:".
 var helpGroups = []struct{ title, commands string }{
-	{"Basic Commands:", "serve keys teams prices routes apply export usage status requests restart backup restore demo"},
+	{"First Commands:", "serve demo status"},
+	{"Gateway Commands:", "keys teams prices routes apply export usage requests restart backup restore"},
 	{"Fleet Commands:", "invite join run init check changes retire agent director"},
 	{"Traffic Commands:", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
 	{"Certificate and Secret Commands:", "keygen renew gossip"},
@@ -22,7 +23,7 @@ var helpGroups = []struct{ title, commands string }{
 // examples holds the examples of the commands that do not set their own. A parent without one shows its subcommands' first,
 // and any other command its name.
 var examples = map[string][]string{
-	"":                 {"serve --backend http://localhost:8080", "keys create alice --tokens-per-day 5M", "demo"},
+	"":                 {"serve --backend http://localhost:8080", "demo", "status"},
 	"agent":            {"agent -c agent.yaml --set log.level=debug"},
 	"director":         {"director -c director.yaml"},
 	"check answers":    {"check answers api.example.com --host chat"},

@@ -127,6 +127,7 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
+	before, _ := scaffold.Load(f.dir) // a new fleet has no directors yet, and Run reports a damaged file
 	result, err := scaffold.Run(f.dir, f.change, time.Now())
 	if err != nil {
 		return badInput{err}
@@ -138,6 +139,7 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err := f.saveContext(result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
+	result.Warnings = append(result.Warnings, warnOfOlderDirectors(&before, &result.Spec)...)
 	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
 	for _, name := range f.change.Remove {
 		if len(scaffold.CertificatesOf(filepath.Join(f.dir, scaffold.KeysDir), name)) > 0 && !result.Spec.HasMember(name) {
@@ -163,7 +165,7 @@ func (f *initFlags) saveContext(deploy string) error {
 // adoptMember is like adoptGateway for the fleet that this machine has joined.
 func (f *initFlags) adoptMember(*cobra.Command) (note string, err error) {
 	if dir := scaffold.Dir(f.dir); dir.HasFleet() || !home.IsAbsent(string(dir.Keys())) {
-		return "", fmt.Errorf("--recover: %s already has a fleet; to continue a recovery, run rhumb invite, or else choose a new directory with --dir", f.dir)
+		return "", fmt.Errorf("--recover: %s already has a fleet; to continue a recovery, run rhumb invite --recover, or else choose a new directory with --dir", f.dir)
 	}
 	member, err := backup.Recover(&f.change)
 	if err != nil {
@@ -207,5 +209,6 @@ func conflictError(files []string) error {
 	if len(files) == 0 {
 		return nil
 	}
-	return fmt.Errorf("edited files were not updated: %s; merge each FILE.new into FILE and delete it", strings.Join(files, ", "))
+	return fmt.Errorf("edited files were not updated: %s; merge each FILE.new into FILE and delete it; "+
+		"a daemon's settings are safe from updates in agent.own.yaml or director.own.yaml", strings.Join(files, ", "))
 }

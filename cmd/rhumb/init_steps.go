@@ -10,7 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
+	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 )
 
 // initResult is the output of rhumb init.
@@ -113,4 +114,24 @@ func (r initResult) testSteps(b *strings.Builder, tunnel string) {
 		check += " --model MODEL"
 	}
 	fmt.Fprintf(b, "Test the fleet:\n  %s\n  %s\n  rhumb status\n", check, tunnel)
+}
+
+// warnOfOlderDirectors names the directors that do not know a name server which was just added.
+func warnOfOlderDirectors(before, after *scaffold.Spec) []string {
+	var older, added []string
+	for _, d := range after.Directors {
+		if before.HasMember(d.Name) {
+			older = append(older, d.Name)
+		} else {
+			added = append(added, d.Name)
+		}
+	}
+	if len(older) == 0 || len(added) == 0 {
+		return nil
+	}
+	remedy := "update their files or clusters"
+	if after.Deploy == scaffold.DeployJoin {
+		remedy = "run rhumb invite " + strings.Join(older, " ") + ", and join again there"
+	}
+	return []string{fmt.Sprintf("the other directors do not know the name server %s yet; before you change the delegation, %s", mark.List(added), remedy)}
 }

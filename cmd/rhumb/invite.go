@@ -21,9 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
@@ -36,7 +36,7 @@ const maxInvitation = 24 * time.Hour
 type inviteFlags struct {
 	listen, advertise string
 	valid             time.Duration
-	recovers          bool // set by rhumb init --recover
+	recovers          bool // the machines leave an earlier CA
 }
 
 func (f *inviteFlags) add(flags *pflag.FlagSet) {
@@ -64,6 +64,7 @@ one would last over twice as long.`,
 		RunE:    func(cmd *cobra.Command, names []string) error { return f.run(cmd, home.FleetDir(dir), names) },
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", fleetDirHelp)
+	cmd.Flags().BoolVar(&f.recovers, "recover", false, "continue rhumb init --recover, for machines that still have the former CA")
 	f.add(cmd.Flags())
 	return cmd
 }
@@ -131,9 +132,12 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 		Admit: func(name string, request []byte) ([]byte, error) { return inviter.Admit(name, request, time.Now()) },
 		Report: func(name, from string, err error) {
 			host, _, _ := net.SplitHostPort(from)
-			if err != nil {
+			switch {
+			case err != nil:
 				fmt.Fprintf(cmd.ErrOrStderr(), "refused %s from %s: %v\n", name, host, err)
-			} else {
+			case f.recovers: // the machine may still find that it would lose keys
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s got its certificates at %s; rhumb join says there whether it has recovered\n", name, host)
+			default:
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s joined from %s\n", name, host)
 			}
 		},

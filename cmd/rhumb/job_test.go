@@ -51,7 +51,7 @@ func TestJobManagesAccessWithOneSecret(t *testing.T) {
 		})
 		l.expectStatus(unlimited, http.StatusUnauthorized, l.machines...)
 		l.expectStatus("sk-shop", http.StatusOK, l.machines...)
-		l.expectOutput(us, "keys list", exitOK, "operator ci")
+		l.expectOutput(us, "keys list", exitOK, "changed by ci")
 
 		l.stop(us)
 		l.asJob(editor, func(runner *testMachine) { l.expectOutput(runner, "keys disable shop", exitOK, "disabled shop") })

@@ -21,8 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 )
 
 func newJoin() *cobra.Command {
@@ -35,10 +36,13 @@ func newJoin() *cobra.Command {
 machine that runs rhumb invite. Then start it with rhumb run. If INVITATION is -,
 it is read from standard input.
 
+The files are in member/ under $RHUMB_HOME, by default ~/.local/state/rhumb. Put
+your own settings in agent.own.yaml and director.own.yaml there.
+
 Joining again renews the certificates and updates the settings and API keys. Your
-edits are kept, also in the list of pods. If an edited file needs an update, that
-is written to FILE.new and the command exits with 1. The files are in member/
-under $RHUMB_HOME, by default ~/.local/state/rhumb.`,
+edits to the generated files are kept too; an update moves them to the own files.
+If an edit contradicts an update, the update is written to FILE.new and the
+command exits with 1.`,
 		Example: "  rhumb join eu-west@192.0.2.10:7948/CODE --backend http://localhost:8000",
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return runJoin(cmd, args[0], backends, recovers) },
@@ -85,7 +89,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 	if err != nil {
 		return err
 	}
-	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Unused: result.Unused, stopped: recovers}
+	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Moved: result.Moved, Unused: result.Unused, stopped: recovers}
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
@@ -145,6 +149,7 @@ type joined struct {
 	Restart  []string `json:"restart,omitempty"`
 	NoPods   bool     `json:"no_pods,omitempty"`
 	Edited   []string `json:"edited,omitempty"`
+	Moved    []string `json:"moved,omitempty"`
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -189,6 +194,9 @@ func (j joined) String() string {
 	text := formatWarnings(j.Warnings) + fmt.Sprintf("Joined %s as %s. Files are in %s.\n", j.Zone, j.Roles, j.Dir)
 	if len(j.Edited) > 0 {
 		text += "Kept your edits in " + strings.Join(j.Edited, ", ") + ".\n"
+	}
+	for _, name := range j.Moved {
+		text += fmt.Sprintf("Moved your edits of %s to %s, which joins leave alone. The edited file is now %[1]s%[3]s.\n", name, settingsfile.Own(name), scaffold.EditedSuffix)
 	}
 	for _, name := range j.Unused {
 		text += fmt.Sprintf("Delete %s and restart, because this machine has lost that role.\n", shell.Word(filepath.Join(j.Dir, name)))

@@ -113,7 +113,7 @@ has not run yet.`,
 // usageNote returns the instructions printed with a new certificate.
 func usageNote(role fleet.Role) string {
 	if role == fleet.RoleOperator {
-		return "Give both files to the person or program that signs overrides. No daemon needs them."
+		return "Give both files, and fleet.pem, to the person or program that will change keys and routes or drain regions. No daemon needs them."
 	}
 	return fmt.Sprintf("Set fleet.cert_file and fleet.key_file to these files in the %s's configuration.", role)
 }

@@ -165,7 +165,9 @@ func (all keyList) String() string {
 		if hasUsers {
 			cells = append(cells, printable(cmp.Or(k.UserFrom, noValue)), formatLimits(k.UserLimits))
 		}
-		if k.Source != "" {
+		if operator, isChanged := strings.CutPrefix(k.Source, "operator "); isChanged {
+			cells = append(cells, "changed by "+operator)
+		} else if k.Source != "" {
 			cells = append(cells, k.Source)
 		}
 		return cells

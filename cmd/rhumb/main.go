@@ -89,7 +89,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "rhumb",
-		Short:         "Route inference traffic to the region that responds fastest",
+		Short:         "Balance inference traffic over your servers, on one machine or across regions",
 		Version:       strings.TrimPrefix(telemetry.ReadBuild().String(), "rhumb "),
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
@@ -61,7 +62,7 @@ func newOverrideCommand(use, short, long string, args cobra.PositionalArgs, read
 // addIdentityFlags adds the flags that select the operator's certificate.
 func (op *issuer) addIdentityFlags(cmd *cobra.Command) {
 	stringFromEnv(cmd.Flags(), &op.as, "as", "RHUMB_OPERATOR", "", "sign as operator `NAME`, using NAME.pem and NAME.key from rhumb keygen operator")
-	stringFromEnv(cmd.Flags(), &op.fleet, "fleet", "RHUMB_FLEET", "", "the fleet's certificate `file` (default fleet.pem beside NAME.pem)")
+	stringFromEnv(cmd.Flags(), &op.fleet, "fleet", "RHUMB_FLEET", "", "the fleet's certificate `file` (default: fleet.pem beside NAME.pem, or else in fleet/keys)")
 }
 
 // addCreateFlags adds the flags that apply when creating an override but not when removing one.
@@ -124,9 +125,19 @@ func (op *issuer) signer(cmd *cobra.Command) (*fleet.Identity, error) {
 	return id, nil
 }
 
+// fleetCertOf returns the CA certificate beside an operator's files, or else the one with which rhumb keygen would have signed them.
+func fleetCertOf(operator string) string {
+	beside := scaffold.KeysOf(operator).FleetCert()
+	ofInit := scaffold.Dir(home.DefaultFleetDir).Keys().FleetCert()
+	if home.IsAbsent(beside) && !home.IsAbsent(ofInit) {
+		return ofInit
+	}
+	return beside
+}
+
 func (op *issuer) identity() (*fleet.Identity, error) {
 	name := strings.TrimSuffix(op.as, ".pem")
-	op.fleet = cmp.Or(op.fleet, scaffold.KeysOf(name).FleetCert())
+	op.fleet = cmp.Or(op.fleet, fleetCertOf(name))
 	roots, err := fleet.LoadRoots(op.fleet)
 	if err != nil {
 		return nil, fmt.Errorf("%w (set the CA certificate with --fleet)", err)

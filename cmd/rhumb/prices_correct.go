@@ -63,14 +63,13 @@ func (f *correctionFlags) correct(ctx context.Context, s store, item budget.Item
 
 // confirm asks a question if the command runs in a terminal, and otherwise reports true.
 func confirm(cmd *cobra.Command, question string) bool {
-	in, isFile := cmd.InOrStdin().(*os.File)
-	if !isFile || !isInteractive(in) || !isInteractive(cmd.ErrOrStderr()) {
+	if !canAsk(cmd) {
 		return true
 	}
 	cmd.PrintErr(question + " [y/N] ")
 	answers := make(chan string, 1)
 	go func() {
-		line, _ := bufio.NewReader(in).ReadString('\n') // no answer means no
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // no answer means no
 		answers <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -79,6 +78,12 @@ func confirm(cmd *cobra.Command, question string) bool {
 	case <-cmd.Context().Done():
 		return false
 	}
+}
+
+// canAsk reports whether a person can see a question and answer it.
+func canAsk(cmd *cobra.Command) bool {
+	in, isFile := cmd.InOrStdin().(*os.File)
+	return isFile && isInteractive(in) && isInteractive(cmd.ErrOrStderr())
 }
 
 // isInteractive is like isTerminal, but does not take the null device for one.

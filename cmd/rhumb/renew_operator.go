@@ -15,8 +15,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/cmd/internal/shell"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -36,7 +37,7 @@ none has the ID.`,
 	slowest := cmd.Flags().Bool("slowest", false, "list the requests that waited longest for their first output")
 	failed := cmd.Flags().Bool("errors", false, "list only requests that were not served")
 	cmd.MarkFlagsMutuallyExclusive("slowest", "errors")
-	addFilterFlags(cmd, "region", "model", "key", "limit")
+	addFilterFlags(cmd, "region", "model", "key", "user", "limit")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
 		params := url.Values{"id": args}
 		switch {
@@ -50,6 +51,9 @@ none has the ID.`,
 		var found usage.Requests
 		if err := getFiltered(cmd, c, "/api/v1/requests", params, &found); err != nil {
 			return err
+		}
+		if user := params.Get("user"); user != "" && slices.ContainsFunc(found.Requests, func(r usage.Request) bool { return r.User != user }) {
+			return errNoUserFilter
 		}
 		cmd.PrintErr(terminalWarnings(found.Warnings))
 		switch {
@@ -69,6 +73,7 @@ var filterFlags = map[string]struct{ value, help string }{
 	"region": {"", "include only the region with this `name`"},
 	"model":  {"", "include only the model with this `name`"},
 	"key":    {"", "include only the key with this `ID`"},
+	"user":   {"", "include only a key's user with this `name`"},
 	"limit":  {"20", "list at most this `number` of rows, up to 500"},
 }
 
@@ -80,6 +85,8 @@ func addFilterFlags(cmd *cobra.Command, names ...string) {
 
 // errOldDaemon is the error for a daemon that lacks the routes about pods and recent requests.
 var errOldDaemon = errors.New("the daemon at the admin address is too old to report pods and recent requests; upgrade it")
+
+var errNoUserFilter = errors.New("the daemon at the admin address is too old to filter by user; upgrade it, or omit --user")
 
 // getFiltered reads a route with the given parameters and those of the command's filter flags.
 func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params url.Values, out any) error {
@@ -176,11 +183,19 @@ func (l requestList) String() string {
 	if len(l.Requests) == 0 {
 		return "no recent request matches"
 	}
-	return textTable("ID\tENDED\tKEY\tMODEL\tREGION\tSENT TO\tQUEUE\tTTFT\tTOOK\tOUTCOME", l.Requests, func(r usage.Request) []any {
-		return []any{
-			r.ID, r.Time.Local().Format(time.DateTime), r.Key, r.Model, r.Region, destination(r.Pod, r.SpilledTo, r.Provider),
-			shortDuration(usage.Duration(time.Duration(r.Queue).Truncate(time.Millisecond))), shortDuration(r.TTFT), shortDuration(r.Took), describeOutcome(string(r.Outcome), r.Reason, r.Status),
+	callerTitles := "KEY"
+	hasUsers := slices.ContainsFunc(l.Requests, func(r usage.Request) bool { return r.User != "" })
+	if hasUsers {
+		callerTitles += "\tUSER"
+	}
+	return textTable("ID\tENDED\t"+callerTitles+"\tMODEL\tREGION\tSENT TO\tQUEUE\tTTFT\tTOOK\tOUTCOME", l.Requests, func(r usage.Request) []any {
+		cells := []any{r.ID, r.Time.Local().Format(time.DateTime), r.Key}
+		if hasUsers {
+			cells = append(cells, r.User)
 		}
+		queued := usage.Duration(time.Duration(r.Queue).Truncate(time.Millisecond))
+		return append(cells, r.Model, r.Region, destination(r.Pod, r.SpilledTo, r.Provider),
+			shortDuration(queued), shortDuration(r.TTFT), shortDuration(r.Took), describeOutcome(string(r.Outcome), r.Reason, r.Status))
 	})
 }
 

@@ -28,6 +28,8 @@ func newRun() *cobra.Command {
 process. The default is the directory that rhumb join wrote. With both, the
 gateway's port also serves the director's redirector, under the name route.ZONE.
 
+Put your own settings in agent.own.yaml and director.own.yaml there.
+
 Signals and reloads work as for rhumb agent and rhumb director. RHUMB_AGENT_
 variables apply to the agent, RHUMB_DIRECTOR_ ones to the director, and others to
 both.`,

@@ -52,9 +52,11 @@ routes and usage records are kept in the state directory, which is $RHUMB_HOME o
 ~/.local/state/rhumb.
 
 --config takes an agent's settings, such as agent.backends, providers and timeouts.
-Flags override it. SIGHUP or a file change reloads it. SIGTERM or Ctrl-C lets
-running requests finish, and a second signal stops the gateway immediately. For an
-upgrade use rhumb restart, which refuses no client.`,
+Variables such as RHUMB_ADMIN_TOKEN_FILE give settings too, with or without a file.
+They override the file, and flags override both. SIGHUP or a file change reloads it.
+
+SIGTERM or Ctrl-C lets running requests finish, and a second signal stops the gateway
+immediately. For an upgrade use rhumb restart, which refuses no client.`,
 		Example: `  rhumb serve --backend http://localhost:8080,http://localhost:8081
   rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem
   rhumb serve --config serve.yaml --require-keys`,
@@ -80,14 +82,12 @@ upgrade use rhumb restart, which refuses no client.`,
 
 // source checks the flags, and returns those that are settings.
 func (f *serveFlags) source() (config.Source, error) {
-	src := config.Source{Defaults: map[string]any{"log.level": "warn", "admin.listen": defaultServeAdmin, "agent.listen": []string{defaultServeAddr}}}
-	switch {
-	case f.config != "":
-		src.Environ = os.Environ()
-	case len(f.backends) == 0:
+	src := config.Source{
+		Environ:  os.Environ(),
+		Defaults: map[string]any{"log.level": "warn", "admin.listen": defaultServeAdmin, "agent.listen": []string{defaultServeAddr}},
+	}
+	if f.config == "" && len(f.backends) == 0 && os.Getenv("RHUMB_AGENT_BACKENDS") == "" {
 		return src, errors.New("--backend is required, for example: rhumb serve --backend http://localhost:8080")
-	default:
-		src.Text = []byte("agent: {}")
 	}
 	if _, _, err := net.SplitHostPort(f.listen); err != nil { // net.Listen takes "" for every interface
 		return src, fmt.Errorf("--listen %q: want HOST:PORT, such as %s", f.listen, defaultServeAddr)
@@ -96,17 +96,17 @@ func (f *serveFlags) source() (config.Source, error) {
 		return src, fmt.Errorf("--admin %q: want a loopback address, such as %s; to reach it from elsewhere, use ssh -L or set admin in --config", f.admin, defaultServeAdmin)
 	}
 	if len(f.backends) > 0 {
-		src.Set = append(src.Set, "agent.backends="+strings.Join(f.backends, ","))
+		src.Flags = append(src.Flags, config.Flag{Name: "--backend", Path: "agent.backends", Value: strings.Join(f.backends, ",")})
 	}
 	switch f.cacheOverflow {
 	case "":
 	case "spill", "wait", "ignore":
-		src.Set = append(src.Set, "agent.cache_overflow="+f.cacheOverflow)
+		src.Flags = append(src.Flags, config.Flag{Name: "--cache-overflow", Path: "agent.cache_overflow", Value: f.cacheOverflow})
 	default:
 		return src, fmt.Errorf("--cache-overflow %q: want spill, wait or ignore", f.cacheOverflow)
 	}
 	if f.cacheAware {
-		src.Set = append(src.Set, "agent.balance="+balance.CacheAwareName)
+		src.Flags = append(src.Flags, config.Flag{Name: "--cache-aware", Path: "agent.balance", Value: balance.CacheAwareName})
 	}
 	return src, errors.Join(checkBackendFlags(f.backends), f.pages.check())
 }

@@ -121,7 +121,7 @@ func TestServeLimitsKeysAndKeepsUsage(t *testing.T) {
 	if without, with := chatStatus(t, http.DefaultClient, s.URL, "wrong"), chatStatus(t, http.DefaultClient, s.URL, token); without != 401 || with != 200 {
 		t.Fatalf("without the key %d, with it %d", without, with)
 	}
-	expectOutput(t, "status", `local +ready +local +0s +m +1 `)
+	expectOutput(t, "status", `local +ready +m +1 `)
 	expectOutput(t, "status pods", `localhost:\d+ +m +serving`)
 	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400 +0 +600`)
 	for path, want := range map[string]string{"/": "<title>Rhumb", "/metrics": "rhumb_build_info", "/api/v1/overview": `"standalone":true`} {
@@ -223,4 +223,47 @@ agent:
 		err := json.Unmarshal([]byte(fetchText(t, "http://"+at.AgentAdmin(0).String()+"/api/v1/overview")), &o)
 		return err == nil && o.Standalone && len(o.Models) == 1 && len(o.Attention) == 0
 	}, "the overview has a healthy model")
+}
+
+func TestServeTakesSettingsFromEverySource(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	token, file := filepath.Join(dir, "admin.token"), filepath.Join(dir, "serve.yaml")
+	for path, text := range map[string]string{token: "a-secret-admin-token\n", file: "admin: {token_file: admin.token}\n"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expectToken := func(args ...string) {
+		s, stop := startServe(t, append(args, "--backend", chatBackend(t))...)
+		defer stop()
+		if text := fetchText(t, s.Dashboard+"/api/v1/overview"); strings.Contains(text, "standalone") {
+			t.Errorf("with %q, the admin API is open", args)
+		}
+	}
+	expectToken("--config", file)
+	t.Setenv("RHUMB_ADMIN_TOKEN_FILE", token)
+	t.Setenv(adminVariable, "127.0.0.1:1") // the variables of other commands are no settings
+	t.Setenv(zoneVariable, "inference.test")
+	expectToken()
+}
+
+func TestAKeysUserCanBeFound(t *testing.T) {
+	t.Setenv(home.Variable, t.TempDir())
+	token := createKey(t, "portal", "--user-from", "header:X-User", "--user-requests-per-minute", "1")
+	s, _ := startServe(t, "--backend", chatBackend(t))
+	for _, user := range []string{"ana", "bo", "ana"} {
+		chatStatus(t, &http.Client{Transport: asUser(user)}, s.URL, token)
+	}
+	expectOutput(t, "usage --since 2000-01-01 --by key,user --user bo", `ESTIMATED\nportal +bo +1 [^\n]*\n(Target|$)`)
+	expectOutput(t, "requests --user bo", `USER[^\n]*\n[^\n]* portal +bo [^\n]*\n$`)
+	expectOutput(t, "status limits --key portal --user ana", `KEY +USER[^\n]*\nportal +ana `)
+}
+
+// asUser is a transport that names a key's user.
+type asUser string
+
+func (user asUser) RoundTrip(r *http.Request) (*http.Response, error) {
+	r.Header.Set("X-User", string(user))
+	return http.DefaultTransport.RoundTrip(r)
 }

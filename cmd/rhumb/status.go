@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -18,10 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -36,6 +32,9 @@ func newStatus() *cobra.Command {
 		Long: `Show the health and load of each region, as seen by a director. rhumb serve and
 an agent outside a fleet report themselves as the region "local".
 
+While every region is healthy and nothing waits, the table omits the columns that
+say nothing. With --watch it keeps them.
+
 STATE is "no-pods" for a ready region in which no pod takes requests, and
 "failing" if its pods pass health checks but fail or stall requests for a model.
 
@@ -44,18 +43,22 @@ agent; "probe" if neither works and the director polls the region; or "not" if
 nothing has arrived for two seconds.
 
 REQUESTS includes the QUEUED ones. TTFT is the recent time to first token, with
-the wait in the queue. SHARE is the region's part of the model's recent requests.
+the wait in the queue. SHARE is the part of the model's recent requests that
+clients sent to the region. Until the pods have been full, SLOTS shows how many
+requests they have run at once with a "+", or "?" if they have run none.
 
 CACHED is the prefix cache hit rate of the last five minutes' prompt tokens. The
 column appears once an engine reports it.
 
 CONTEXTS estimates how much of the pods' caches long conversations need, also
 between their turns. Above 100% they evict each other. It is "unknown" without
-the caches' size. HELD counts the requests that wait for room in a cache under
-cache_overflow: wait. They are not part of REQUESTS.
+the caches' size, and has a "~" while that size is unproven. HELD counts the
+requests that wait for room in a cache under cache_overflow: wait. They are not
+part of REQUESTS.
 
-For each model that is full in a region, a second table lists the keys with the
-most running and queued requests, and how to cap the first.
+For each model that is full in a region, a second table lists the keys and
+users with the most running and queued requests. If others wait because of the
+first, it says how to cap that.
 
 Figures from a status that is not current are shown as "-".
 
@@ -70,7 +73,7 @@ includes each member's rejected files, pending restart and failed writes. With
 	repeat := cmd.Flags().BoolP("watch", "w", false, "refresh every second until interrupted; with -o json, print one line each time")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		out := cmd.OutOrStdout()
-		render := func(to io.Writer) error { return printStatus(cmd, c, to) }
+		render := func(to io.Writer) error { return printStatus(cmd, c, to, *repeat) }
 		if *repeat {
 			return watch(cmd.Context(), out, cmd.ErrOrStderr(), isTerminal(out) && !wantsJSON(cmd), render)
 		}
@@ -80,7 +83,7 @@ includes each member's rejected files, pending restart and failed writes. With
 }
 
 // printStatus fetches the director's regions and warnings, and prints them to out.
-func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error {
+func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer, keepsColumns bool) error {
 	all, err := c.Regions(cmd.Context())
 	if err != nil {
 		return err
@@ -94,32 +97,8 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer) error
 		fmt.Fprint(cmd.ErrOrStderr(), attention)
 		return json.NewEncoder(out).Encode(regionList(all))
 	}
-	_, err = fmt.Fprintf(out, "%s%s%s", formatRegions(all, overview.Aliases), formatVersions(overview.Members), attention)
+	_, err = fmt.Fprintf(out, "%s%s%s", formatRegions(all, overview.Aliases, keepsColumns), formatVersions(overview.Members), attention)
 	return err
-}
-
-// formatRegions removes the aliases and followers from all, because they repeat the figures of other models, and lists
-// them below the table.
-func formatRegions(all regionList, aliases map[string]string) string {
-	lines := mapSlice(slices.Sorted(maps.Keys(aliases)), func(name string) string { return name + " is an alias of " + aliases[name] + "\n" })
-	for i := range all {
-		lines = append(lines, formatFollowers(&all[i])...)
-		all[i].Models = slices.DeleteFunc(all[i].Models, func(m adminapi.Model) bool { return aliases[m.Name] != "" || m.Follows != "" })
-	}
-	return all.String() + "\n" + strings.Join(lines, "") + formatUnproven(all)
-}
-
-// formatFollowers returns a line for each of a region's models whose figures stand for other names too.
-func formatFollowers(r *adminapi.Region) []string {
-	followers := map[string][]regions.ModelName{}
-	for _, m := range r.Models {
-		if m.Follows != "" {
-			followers[m.Follows] = append(followers[m.Follows], regions.ModelName(m.Name))
-		}
-	}
-	return mapSlice(slices.Sorted(maps.Keys(followers)), func(leader string) string {
-		return fmt.Sprintf("%s has the same status for %s as for %s\n", r.ID, roster.Summary(followers[leader]), leader)
-	})
 }
 
 // formatProviders returns a table of the hosted providers, if there are any.
@@ -212,87 +191,6 @@ func (all regionList) MarshalJSON() ([]byte, error) {
 		})
 		return region{r.ID, r.State, r.Reason, r.Heard, r.Doubt, r.StatusAge, models, r.Addresses}
 	}))
-}
-
-// String formats a table with one row per region and model.
-func (all regionList) String() string {
-	if len(all) == 0 {
-		return "no region has reported yet"
-	}
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	caches := cacheColumnsOf(all)
-	fmt.Fprintln(w, "REGION\tSTATE\tHEARD\tAGO\tMODEL\tPODS\tREQUESTS\tSLOTS\tQUEUED\tTTFT\tSHARE\t"+caches.titles()+"REASON")
-	for _, r := range all {
-		ago := time.Duration(r.StatusAge * float64(time.Millisecond)).Round(100 * time.Millisecond)
-		head := fmt.Sprintf("%s\t%s\t%s\t%s", r.ID, shownState(&r), r.Heard, ago)
-		if len(r.Models) == 0 {
-			fmt.Fprintf(w, "%s\t\t\t\t\t\t\t\t%s%s\n", head, strings.Repeat("\t", len(caches)), r.Reason)
-		}
-		for i, m := range r.Models {
-			if i > 0 {
-				head, r.Reason = "\t\t\t", ""
-			}
-			if r.Heard == "not" {
-				fmt.Fprintf(w, "%s\t%s\t-\t-\t-\t-\t-\t-\t%s%s\n", head, m.Name, strings.Repeat("-\t", len(caches)), r.Reason)
-				continue
-			}
-			ttft := "-"
-			if ms := cmp.Or(m.ClientTTFT, m.TTFT+m.Wait); ms > 0 { // older directors send only the parts
-				ttft = fmt.Sprintf("%.0fms", ms)
-			}
-			fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%g\t%d\t%s\t%.0f%%\t%s%s\n",
-				head, m.Name, m.Pods, int(m.InFlight)+int(m.Queued), m.Slots, m.Queued, ttft, 100*m.Share,
-				caches.cells(&m), shownReason(&r, &m))
-		}
-	}
-	_ = w.Flush() // a strings.Builder cannot fail
-	for _, r := range all {
-		if r.Doubt != "" {
-			fmt.Fprintf(&b, "\n%s: %s.\n", r.ID, r.Doubt)
-		}
-		for _, a := range r.Addresses {
-			if a.State != "up" {
-				fmt.Fprintf(&b, "address %s of %s (%s) is %s; %s\n", a.Address, r.ID, a.Endpoint, a.State, a.Reason)
-			}
-		}
-	}
-	return strings.TrimRight(b.String(), "\n")
-}
-
-// shownState returns a region's state, or "no-pods" or "failing" for a reachable region that spills requests over.
-func shownState(r *adminapi.Region) string {
-	if r.State == "ready" && !slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.Pods > 0 }) {
-		return "no-pods"
-	}
-	if r.State == "ready" && slices.ContainsFunc(r.Models, func(m adminapi.Model) bool { return m.Failing == 1 }) {
-		return "failing"
-	}
-	return r.State
-}
-
-// silentShare is adminapi.Model.Failing while the pods are silent.
-const silentShare = float64(evict.SilentShare) / float64(regions.Whole)
-
-// shownReason returns what is wrong with a model in a ready region, or else the reason for the region's state.
-func shownReason(r *adminapi.Region, m *adminapi.Model) string {
-	switch {
-	case r.State != "ready":
-		return r.Reason
-	case m.Pods == 0:
-		return "no pod takes requests"
-	case m.Failing == 1:
-		return "pods pass health checks, but fail or stall requests"
-	case m.Failing >= silentShare:
-		return "pods are silent: busy, or stalled"
-	case m.Failing > 0:
-		return fmt.Sprintf("recovering: serves %.0f%% of its requests", 100*(1-m.Failing))
-	case m.States.Gone+m.States.Ejected > 0:
-		return fmt.Sprintf("%d of %d pods are down", m.States.Gone+m.States.Ejected, m.States.Gone+m.States.Ejected+m.Pods)
-	case m.Slowdown > 0:
-		return fmt.Sprintf("slow: first token %.0f ms later than in the fastest region", m.Slowdown)
-	}
-	return r.Reason
 }
 
 func newStatusMembers(daemon *adminclient.Options) *cobra.Command {

@@ -102,11 +102,14 @@ func (t causeTable) String() string {
 
 func newStatusLimits(daemon *adminclient.Options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "limits", Short: "Show how much of its limits each team and key has used", Args: cobra.NoArgs,
+		Use: "limits", Short: "Show how much of its limits each team, key and user has used", Args: cobra.NoArgs,
 		Long: `Show all teams, and the keys with fleet-wide limits that were used today or have
 used a monthly limit, closest to a limit first. Days and months are in UTC.
-REFUSED counts today's requests that exceeded a limit.`,
-		Example: "  rhumb status limits\n  rhumb status limits --key alice",
+REFUSED counts today's requests that exceeded a limit.
+
+A key's users are listed if they were refused today. With --key and --user, that
+user is listed in any case.`,
+		Example: "  rhumb status limits\n  rhumb status limits --key alice\n  rhumb status limits --key portal --user ana",
 		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var all usage.Limits
 			if err := getFiltered(cmd, c, "/api/v1/limits", url.Values{}, &all); err != nil {
@@ -116,14 +119,14 @@ REFUSED counts today's requests that exceeded a limit.`,
 			return show(cmd, limitTable(all))
 		}),
 	}
-	addFilterFlags(cmd, "key", "limit")
+	addFilterFlags(cmd, "key", "user", "limit")
 	return cmd
 }
 
 // limitTable is the output of rhumb status limits.
 type limitTable usage.Limits
 
-// String formats a table of teams and one of keys.
+// String formats a table each of teams, keys and users.
 func (t limitTable) String() string {
 	var tables []string
 	if len(t.Teams) > 0 {
@@ -132,10 +135,13 @@ func (t limitTable) String() string {
 	if len(t.Keys) > 0 {
 		tables = append(tables, limitRows("KEY", t.Keys))
 	}
+	if len(t.Users) > 0 {
+		tables = append(tables, limitRows("KEY\tUSER", t.Users))
+	}
 	return cmp.Or(strings.Join(tables, "\n\n"), "no key with limits matches or was used today")
 }
 
-// limitRows formats the limits of keys or teams. The monthly columns appear only if one of them has such a limit.
+// limitRows formats the limits of keys, teams or users. The monthly columns appear only if one of them has such a limit.
 func limitRows(kind string, rows []usage.KeyLimits) string {
 	header := kind + "\tREQUESTS/MIN\tCONCURRENT\tTOKENS/MIN\tTOKENS/DAY"
 	names := []string{"requests_per_minute", "concurrent_streams", "tokens_per_minute", "tokens_per_day"}
@@ -145,6 +151,9 @@ func limitRows(kind string, rows []usage.KeyLimits) string {
 	}
 	return textTable(header+"\tREFUSED", rows, func(k usage.KeyLimits) []any {
 		cells := []any{cmp.Or(k.Key, k.Team)}
+		if k.User != "" {
+			cells = append(cells, k.User)
+		}
 		for _, name := range names {
 			cells = append(cells, limitCell(k, name))
 		}

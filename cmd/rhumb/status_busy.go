@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/pressure"
 )
 
-// formatBusy returns a table of the keys that hold and wait for each busy model. It says how to cap each model's first
+// formatBusy returns a table of the keys and users that hold and wait for each busy model. It says how to cap each model's first
 // key, unless a finding does.
 func formatBusy(o *adminapi.Overview) string {
 	var rows [][]any
@@ -27,6 +27,9 @@ func formatBusy(o *adminapi.Overview) string {
 		}
 		for _, k := range b.Keys {
 			rows = append(rows, []any{b.Model, cmp.Or(k.ID, "(no key)"), k.Running, k.Queued})
+			for _, u := range b.UsersOf(k.ID) {
+				rows = append(rows, []any{b.Model, k.ID + ", user " + u.Name, u.Running, u.Queued})
+			}
 		}
 		if b.Others != (pressure.Requests{}) {
 			rows = append(rows, []any{b.Model, "(others)", b.Others.Running, b.Others.Queued})

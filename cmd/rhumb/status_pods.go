@@ -62,6 +62,10 @@ func (all podList) String() string {
 		if p.Ranks > 0 {
 			p.Engine += fmt.Sprintf(", %d ranks", p.Ranks)
 		}
-		return []any{p.Region, p.ID, p.Model, p.Verdict, p.Engine, p.InFlight, p.Slots, kv, p.Served, p.Failed, p.Why}
+		var proven *float64
+		if p.Unproven {
+			proven = new(float64(p.Proven))
+		}
+		return []any{p.Region, p.ID, p.Model, p.Verdict, p.Engine, p.InFlight, formatSlots(float64(p.Slots), proven), kv, p.Served, p.Failed, p.Why}
 	})
 }

@@ -46,13 +46,13 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 	cmd.Flags().String("until", "", "last `day` to include (default: today)")
 	cmd.Flags().String("by", "key,model", "`columns` to group by: any of month, day, team, key, user, model and region")
 	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if any usage may be missing, or has no price")
-	addFilterFlags(cmd, "key", "model")
+	addFilterFlags(cmd, "key", "user", "model")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		params, err := usageWindow(cmd.Flags(), time.Now())
 		if err != nil {
 			return badInput{err}
 		}
-		for _, name := range []string{"by", "key", "model"} {
+		for _, name := range []string{"by", "key", "user", "model"} {
 			if value := cmd.Flag(name).Value.String(); value != "" {
 				params.Set(name, value)
 			}
@@ -72,6 +72,9 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 		}
 		if err != nil {
 			return err
+		}
+		if table.User != q.User {
+			return errNoUserFilter
 		}
 		fmt.Fprint(cmd.ErrOrStderr(), formatWarnings(table.Warnings))
 		for _, text := range table.Corrections {

@@ -18,7 +18,7 @@ type Region struct {
 	Heard      string    `json:"heard"`                 // status source: "gossip", "link", "probe", "local", or "not" if stale
 	Doubt      string    `json:"doubt,omitempty"`       // why the region's client RTTs are ignored, and the remedy
 	Empty      *float64  `json:"empty_in_ms,omitempty"` // estimated time until a drained region is idle
-	Share      float64   `json:"traffic_share"`         // fraction of the fleet's recent requests, 0 to 1
+	Share      float64   `json:"traffic_share"`         // fraction of the fleet's recent requests that clients sent here, 0 to 1
 	Models     []Model   `json:"models"`
 	Addresses  []Address `json:"addresses,omitempty"`
 	// Geographies are the region's labels for data residency.
@@ -50,6 +50,11 @@ type Model struct {
 	ClientTTFT float64 `json:"client_ttft_ms,omitempty"`
 	// Proven is set while Slots is a guess. It is how many requests the pods have shown to run at once.
 	Proven *float64 `json:"proven_slots,omitempty"`
+	// Concurrency is that number whether or not Slots is a guess. Slots can be higher, because a full pod gets requests in advance.
+	Concurrency float64 `json:"concurrency,omitempty"`
+	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority.
+	LowInFlight uint32 `json:"low_in_flight,omitempty"`
+	LowQueued   uint32 `json:"low_queued,omitempty"`
 	// Failing is 1 while the model's pods fail or stall requests, and falls to 0 as they recover. It is the fraction
 	// of new requests that the region's gateways send elsewhere.
 	Failing float64 `json:"failing,omitempty"`
@@ -57,12 +62,15 @@ type Model struct {
 	Slowdown float64 `json:"slowdown_ms,omitempty"`
 	// Rate and Errors count the requests that arrived at the region's gateways, and those that were rejected or failed.
 	// Both are averaged over about five seconds.
-	Rate   float64   `json:"requests_per_second"`
-	Errors float64   `json:"errors_per_second"`
-	Share  float64   `json:"traffic_share"`      // fraction of the model's recent requests, 0 to 1
-	KV     *float64  `json:"kv_cache,omitempty"` // mean KV cache utilization, 0 to 1; absent if no pod reports it
-	States PodCounts `json:"pods"`
-	Spills []Spill   `json:"spillover,omitempty"`
+	Rate   float64 `json:"requests_per_second"`
+	Errors float64 `json:"errors_per_second"`
+	// SpilledInRate and SpilledInErrors are the parts of Rate and Errors that other regions sent, and so have counted too.
+	SpilledInRate   float64   `json:"spilled_in_per_second,omitempty"`
+	SpilledInErrors float64   `json:"spilled_in_errors_per_second,omitempty"`
+	Share           float64   `json:"traffic_share"`      // fraction of the model's recent requests that clients sent here, 0 to 1
+	KV              *float64  `json:"kv_cache,omitempty"` // mean KV cache utilization, 0 to 1; absent if no pod reports it
+	States          PodCounts `json:"pods"`
+	Spills          []Spill   `json:"spillover,omitempty"`
 	// CacheHitRate is the fraction of the last five minutes' prompt tokens that were in a prefix cache. It is absent if
 	// no pod has reported it.
 	CacheHitRate *float64 `json:"cache_hit_rate,omitempty"`

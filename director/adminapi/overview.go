@@ -16,6 +16,8 @@ type Overview struct {
 	Planned  time.Time `json:"planned"` // when the current plan was computed
 	// Standalone is set if an agent outside any fleet responds. It is the only region, and has no plan.
 	Standalone bool `json:"standalone,omitempty"`
+	// Gateway is the URL on which such an agent listens for clients.
+	Gateway string `json:"gateway,omitempty"`
 	// Demo is set if the director is part of rhumb demo and serves POST /api/v1/demo.
 	Demo      bool             `json:"demo,omitempty"`
 	Attention []Finding        `json:"attention"` // most harmful first
@@ -70,7 +72,7 @@ const (
 	Info     Severity = "info"
 )
 
-// Finding is something that needs an operator's attention.
+// Finding is something that needs an operator's attention. Its texts put names in backticks.
 type Finding struct {
 	Severity Severity `json:"severity"`
 	Region   string   `json:"region,omitempty"`
@@ -90,9 +92,10 @@ type Traffic struct {
 	Model string `json:"model"`
 	// Unavailable is set if no region that accepts new clients has a pod for the model.
 	Unavailable bool     `json:"unavailable,omitempty"`
-	Capacity    float64  `json:"capacity"` // slots in the regions that accept new clients
-	Load        float64  `json:"load"`     // running and queued requests in all regions that report
-	Rate        float64  `json:"requests_per_second"`
+	Capacity    float64  `json:"capacity"`                    // slots in the regions that accept new clients
+	Load        float64  `json:"load"`                        // running and queued requests in all regions that report
+	Rate        float64  `json:"requests_per_second"`         // from clients; a request that spills over counts once
+	Errors      float64  `json:"errors_per_second,omitempty"` // the part of Rate that was rejected or failed
 	Regions     []Supply `json:"regions"`
 	Flows       []Flow   `json:"flows"` // the largest only, in descending order
 	Moves       []Move   `json:"moves"` // in descending order

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -129,6 +130,10 @@ func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model 
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},
 	}
+	concurrency, _ := peaks.ProvenSlots(m)
+	out.Concurrency = slots(concurrency)
+	out.LowInFlight = m.LowInFlight
+	out.LowQueued = m.LowQueued
 	if m.Unproven {
 		out.Proven = new(slots(m.Proven))
 	}

@@ -50,14 +50,14 @@ func TestAdminAPI(t *testing.T) {
 		{"/api/v1/regions", http.StatusOK, `[
 			{"id":"eu-west","state":"ready","confidence":1,"reason":"status fresh, endpoint answers","endpoints":["http://ADDR"],
 			"lat":53.35,"lon":-6.26,"status_age_ms":AGE,"heard":"gossip","traffic_share":0,"models":[
-				{"name":"llama","pods_taking":3,"slots":24,"in_flight":2,"queued":0,"wait_ms":0,
+				{"name":"llama","pods_taking":3,"slots":24,"in_flight":2,"queued":0,"wait_ms":0,"concurrency":24,
 				"requests_per_second":0,"errors_per_second":0,"traffic_share":0,"pods":{"ready":3,"warming":0,"ejected":0,"draining":0,"gone":0}}],
 				"addresses":[{"endpoint":"http://ADDR","address":"127.0.0.1","state":"up"}]},
 			{"id":"us-east","state":"ready","confidence":1,"reason":"status fresh, endpoint answers","endpoints":["http://ADDR"],
 			"lat":38.94,"lon":-77.45,"status_age_ms":AGE,"heard":"gossip","traffic_share":0,"models":[
-				{"name":"llama","pods_taking":3,"slots":24,"in_flight":0,"queued":0,"wait_ms":0,
+				{"name":"llama","pods_taking":3,"slots":24,"in_flight":0,"queued":0,"wait_ms":0,"concurrency":24,
 				"requests_per_second":0,"errors_per_second":0,"traffic_share":0,"pods":{"ready":3,"warming":0,"ejected":0,"draining":0,"gone":0}},
-				{"name":"mistral","pods_taking":2,"slots":16,"in_flight":0,"queued":0,"wait_ms":0,
+				{"name":"mistral","pods_taking":2,"slots":16,"in_flight":0,"queued":0,"wait_ms":0,"concurrency":16,
 				"requests_per_second":0,"errors_per_second":0,"traffic_share":0,"pods":{"ready":2,"warming":0,"ejected":0,"draining":0,"gone":0}}],
 				"addresses":[{"endpoint":"http://ADDR","address":"127.0.0.1","state":"up"}]}]`},
 		{"/api/v1/warnings", http.StatusOK, `[]`},

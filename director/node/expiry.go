@@ -125,3 +125,13 @@ func (n *Node) certificateWarnings() (out []string) {
 	}
 	return out
 }
+
+// expiredDirectors returns the names of the directors whose certificates have expired.
+func (n *Node) expiredDirectors() (names []string) {
+	for _, c := range n.gossip.Certificates() {
+		if c.Role == gossip.RoleDirector && !c.Expires.IsZero() && n.opts.Now().After(c.Expires) {
+			names = append(names, c.Member)
+		}
+	}
+	return names
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/roster"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -91,7 +92,7 @@ func (w *routingState) noteSharers(all []adminapi.Finding) {
 			continue
 		}
 		if others := w.view.Sharers(regions.ModelName(f.Model)); len(others) > 0 {
-			f.Detail = strings.TrimSpace(f.Detail + "\nThis also concerns " + roster.Summary(others) + ".")
+			f.Detail = strings.TrimSpace(f.Detail + "\nThis also concerns " + mark.List(others) + ".")
 		}
 	}
 }

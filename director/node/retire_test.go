@@ -81,11 +81,27 @@ func TestNameServersWithoutADirectorAreReported(t *testing.T) {
 	servers = append(servers, dnsserver.NameServer{Name: "secondary.example.net."})
 	members := []gossip.Member{{Name: "ns2", Role: gossip.RoleDirector, State: gossip.MemberDead}, {Name: "ns3", Role: gossip.RoleDirector, State: gossip.MemberLeft}}
 	var got []string
-	for _, f := range directorFindings(members, servers, addrs[1:]) {
+	for _, f := range directorFindings(members, servers, addrs[1:], nil) {
 		got = append(got, f.Title)
 	}
-	if want := []string{"Director ns2 does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
+	if want := []string{"Director `ns2` does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	if found := directorFindings(members, servers, addrs[1:], []string{"ns2", "ns3"}); len(found) > 0 {
+		t.Errorf("expired directors still answer, but got %v", found)
+	}
+}
+
+func TestADirectorThatTheZoneLacksIsReported(t *testing.T) {
+	servers := []dnsserver.NameServer{{Name: "ns1", Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}}
+	members := []gossip.Member{
+		{Name: "ns1", Role: gossip.RoleDirector, State: gossip.MemberAlive}, {Name: "ns2", Role: gossip.RoleDirector, State: gossip.MemberAlive},
+	}
+	if got := unlistedDirectors("ns1", members, servers); len(got) != 1 || !strings.Contains(got[0], "lacks the director `ns2`") {
+		t.Errorf("got %q", got)
+	}
+	if got := unlistedDirectors("ns2", members[1:], servers); len(got) > 0 {
+		t.Errorf("name servers with other names cannot be matched, but got %q", got)
 	}
 }
 

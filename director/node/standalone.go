@@ -25,6 +25,8 @@ type Standalone struct {
 	// StatusUpTo returns the agent's status, in which adapters may be left out if there are more than so many names. It may
 	// be replaced likewise.
 	StatusUpTo func(names int) regions.Status
+	// Gateway is the URL on which the agent listens for clients. It may be set likewise.
+	Gateway string
 
 	status func() regions.Status
 	dashboardState
@@ -103,6 +105,7 @@ func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
 	s.recorder.SetWaits(list.Pressure)
 	hosted := list.Providers()
 	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), &list, now, append(s.problems(), overview.Providers(hosted)...))
+	o.Gateway = s.Gateway
 	o.Providers, o.LeftOut = hosted, list.LeftOut
 	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)

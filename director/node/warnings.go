@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
@@ -78,16 +79,25 @@ func (n *Node) warnings() []adminapi.Finding {
 }
 
 // directorFindings reports the directors that have failed, and the other name servers whose addresses are all dead.
-// The latter include directors that were stopped or revoked, and those that failed before this one started.
-func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr) (out []adminapi.Finding) {
+// The latter include directors that were stopped or revoked, and those that failed before this one started. It skips the
+// directors whose certificates have expired: those are cut off, but still answer, and have a warning of their own.
+func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr, expired []string) (out []adminapi.Finding) {
 	var reported []netip.Addr
+	for _, name := range expired {
+		addrs, _ := addrsOfDirector(name, netip.Addr{}, servers)
+		reported = append(reported, addrs...)
+	}
 	for _, m := range members {
-		if m.Role == gossip.RoleDirector && m.State == gossip.MemberDead {
-			f := overview.DirectorDown.Finding(adminapi.Warning, "Director "+m.Name+" does not respond",
+		if m.Role != gossip.RoleDirector || m.State != gossip.MemberDead {
+			continue
+		}
+		addrs, _ := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
+		reported = append(reported, addrs...)
+		if !slices.Contains(expired, m.Name) {
+			f := overview.DirectorDown.Finding(adminapi.Warning, "Director "+mark.Name(m.Name)+" does not respond",
 				"It is down, or cut off from this director. Resolvers use the other name servers.")
 			f.Since = m.Since
-			addrs, _ := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
-			out, reported = append(out, f), append(reported, addrs...)
+			out = append(out, f)
 		}
 	}
 	for _, server := range servers {
@@ -100,13 +110,33 @@ func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, d
 	return out
 }
 
-// zoneWarnings returns the unknown regions in routing rules, and the static records that hide models.
+// unlistedDirectors returns a warning for each live director that this one's zone lacks as a name server. It returns none unless
+// the zone names its servers after the directors, because other names cannot be matched.
+func unlistedDirectors(self string, members []gossip.Member, servers []dnsserver.NameServer) (out []string) {
+	if _, isNamedAlike := addrsOfDirector(self, netip.Addr{}, servers); !isNamedAlike {
+		return nil
+	}
+	for _, m := range members {
+		_, isListed := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
+		if m.Role == gossip.RoleDirector && m.State == gossip.MemberAlive && !isListed {
+			out = append(out, fmt.Sprintf("the zone of %s lacks the director %s, so lookups of that name server fail; "+
+				"on a joined machine run rhumb invite %s and join again, or else add it to zone.ns", mark.Name(self), mark.Name(m.Name), self))
+		}
+	}
+	return out
+}
+
+// zoneWarnings returns the unknown regions in routing rules, the static records that hide models, and the missing name servers.
 func (n *Node) zoneWarnings() []string {
 	w := n.loop.state.Load()
 	if !w.synced {
 		return nil
 	}
-	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.settings.static, w.labels.byLabel))
+	var unlisted []string
+	if len(w.settings.servers) > 0 {
+		unlisted = unlistedDirectors(n.opts.Gossip.Name, n.gossip.Members(), w.settings.servers)
+	}
+	return slices.Concat(unknownRegions(w.inputs.Hosts, w.table), hiddenModels(w.settings.static, w.labels.byLabel), unlisted)
 }
 
 // logZoneWarnings logs each mistake in the zone once. Only the planning loop may call it.

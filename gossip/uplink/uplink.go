@@ -82,7 +82,8 @@ type Options struct {
 
 // Hub manages a member's links. Create it with [New].
 type Hub struct {
-	opts Options
+	opts       Options
+	rejections rejections
 
 	mu     sync.Mutex
 	links  map[string]*link // by the other member's name
@@ -172,7 +173,9 @@ func (h *Hub) accept(conn net.Conn) bool {
 		err = fmt.Errorf("%w: name %q is not covered by the certificate of region %q", fleet.ErrRefused, name, p.Cert.Name)
 	}
 	if err != nil {
-		h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err)
+		if unlogged, isDue := h.rejections.note(h.opts.Now(), p.Addr.Addr()); isDue {
+			h.opts.Log.Info("rejected incoming link", "from", p.Addr, "err", err, "unlogged", unlogged)
+		}
 		return false
 	}
 	if second {

@@ -232,6 +232,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		PoolId: s.PoolID, Slots: uint64(s.Slots), SlotsSource: uint32(s.SlotsSource),
 		InFlight: s.InFlight, Queued: s.Queued, Wait: uint64(s.Wait), Ttft: uint64(s.TTFT), Residence: uint64(s.Residence),
 		Arrivals: s.Arrivals, Completions: s.Completions, Failures: s.Failures, Kv: kv,
+		SpilledIn: s.SpilledIn, SpilledInFailures: s.SpilledInFailures, LowContextTokens: s.LowContextTokens,
 		PodsReady: uint32(s.Pods.Ready), PodsWarming: uint32(s.Pods.Warming), PodsEjected: uint32(s.Pods.Ejected),
 		PodsDraining: uint32(s.Pods.Draining), PodsGone: uint32(s.Pods.Gone),
 		LowInFlight: s.LowInFlight, LowQueued: s.LowQueued, Reserves: s.Reserves,
@@ -265,7 +266,9 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Portable: m.GetPortable(), Converses: m.GetConverses(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
-		KV: regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
+		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),
+		LowContextTokens: min(m.GetLowContextTokens(), m.GetContextTokens(), maxTokens),
+		KV:               regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
 		Failing: regions.Permille(m.GetFailing()), Curve: decodeCurve(m.GetCurve()), UsualTTFT: regions.Micros(min(m.GetUsualTtft(), uint64(maxTime))),
 		Pods: regions.PodCounts{
 			Ready: uint16(m.GetPodsReady()), Warming: uint16(m.GetPodsWarming()), Ejected: uint16(m.GetPodsEjected()),

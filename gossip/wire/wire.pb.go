@@ -759,49 +759,52 @@ func (x *Endpoint) GetAddrs() [][]byte {
 
 // Model is one model's pool. Times are in microseconds, slots in thousandths.
 type Model struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	ModelVersion  uint32                 `protobuf:"varint,2,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
-	ConfigHash    uint64                 `protobuf:"fixed64,3,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
-	PoolId        uint64                 `protobuf:"fixed64,4,opt,name=pool_id,json=poolId,proto3" json:"pool_id,omitempty"`
-	Slots         uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
-	SlotsSource   uint32                 `protobuf:"varint,6,opt,name=slots_source,json=slotsSource,proto3" json:"slots_source,omitempty"`
-	InFlight      uint32                 `protobuf:"varint,7,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	Queued        uint32                 `protobuf:"varint,8,opt,name=queued,proto3" json:"queued,omitempty"`
-	Wait          uint64                 `protobuf:"varint,9,opt,name=wait,proto3" json:"wait,omitempty"`
-	Ttft          uint64                 `protobuf:"varint,10,opt,name=ttft,proto3" json:"ttft,omitempty"`
-	Arrivals      uint64                 `protobuf:"varint,11,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
-	Completions   uint64                 `protobuf:"varint,12,opt,name=completions,proto3" json:"completions,omitempty"`
-	PodsReady     uint32                 `protobuf:"varint,13,opt,name=pods_ready,json=podsReady,proto3" json:"pods_ready,omitempty"`
-	PodsWarming   uint32                 `protobuf:"varint,14,opt,name=pods_warming,json=podsWarming,proto3" json:"pods_warming,omitempty"`
-	PodsEjected   uint32                 `protobuf:"varint,15,opt,name=pods_ejected,json=podsEjected,proto3" json:"pods_ejected,omitempty"`
-	PodsDraining  uint32                 `protobuf:"varint,16,opt,name=pods_draining,json=podsDraining,proto3" json:"pods_draining,omitempty"`
-	PodsGone      uint32                 `protobuf:"varint,17,opt,name=pods_gone,json=podsGone,proto3" json:"pods_gone,omitempty"`
-	Host          string                 `protobuf:"bytes,18,opt,name=host,proto3" json:"host,omitempty"` // DNS label, if configured
-	Residence     uint64                 `protobuf:"varint,19,opt,name=residence,proto3" json:"residence,omitempty"`
-	Failures      uint64                 `protobuf:"varint,20,opt,name=failures,proto3" json:"failures,omitempty"`
-	Kv            *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"`        // mean KV cache utilization in thousandths; absent if no pod reports it
-	Failing       uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
-	Curve         []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
-	UsualTtft     uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
-	AliasOf       uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                   // position of an alias's model in Status.models, from 1
-	LowInFlight   uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`     // the part of in_flight that has low priority
-	LowQueued     uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`             // the part of queued that has low priority
-	Reserves      bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                                // the agent has recently had requests of higher priority
-	Proven        uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                    // the part of learned slots that the pods are known to run at once
-	Unproven      bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                                // some pods have never been full
-	CacheQueries  uint64                 `protobuf:"varint,31,opt,name=cache_queries,json=cacheQueries,proto3" json:"cache_queries,omitempty"`    // recent prompt tokens; 0 if the hit rate is unknown
-	CacheHits     uint64                 `protobuf:"varint,32,opt,name=cache_hits,json=cacheHits,proto3" json:"cache_hits,omitempty"`             // the part of cache_queries that was in a prefix cache
-	CacheTokens   uint64                 `protobuf:"varint,33,opt,name=cache_tokens,json=cacheTokens,proto3" json:"cache_tokens,omitempty"`       // size of the pool's prefix caches; 0 if unknown
-	ContextTokens uint64                 `protobuf:"varint,34,opt,name=context_tokens,json=contextTokens,proto3" json:"context_tokens,omitempty"` // what the region's active conversations need of those caches
-	HeldBack      uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                // requests that wait for room in a cache; not part of queued
-	HoldsBack     bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`             // the model's settings allow such waits
-	Portable      bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                // the agent sends each request to the region that finishes it soonest
-	Converses     bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                              // the agent's clients hold conversations that rely on the caches
-	CacheUnproven bool                   `protobuf:"varint,39,opt,name=cache_unproven,json=cacheUnproven,proto3" json:"cache_unproven,omitempty"` // cache_tokens is a guess or unknown
-	ProvenCache   uint64                 `protobuf:"varint,40,opt,name=proven_cache,json=provenCache,proto3" json:"proven_cache,omitempty"`       // the tokens that the caches are known to hold
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Name              string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	ModelVersion      uint32                 `protobuf:"varint,2,opt,name=model_version,json=modelVersion,proto3" json:"model_version,omitempty"`
+	ConfigHash        uint64                 `protobuf:"fixed64,3,opt,name=config_hash,json=configHash,proto3" json:"config_hash,omitempty"`
+	PoolId            uint64                 `protobuf:"fixed64,4,opt,name=pool_id,json=poolId,proto3" json:"pool_id,omitempty"`
+	Slots             uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
+	SlotsSource       uint32                 `protobuf:"varint,6,opt,name=slots_source,json=slotsSource,proto3" json:"slots_source,omitempty"`
+	InFlight          uint32                 `protobuf:"varint,7,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	Queued            uint32                 `protobuf:"varint,8,opt,name=queued,proto3" json:"queued,omitempty"`
+	Wait              uint64                 `protobuf:"varint,9,opt,name=wait,proto3" json:"wait,omitempty"`
+	Ttft              uint64                 `protobuf:"varint,10,opt,name=ttft,proto3" json:"ttft,omitempty"`
+	Arrivals          uint64                 `protobuf:"varint,11,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
+	Completions       uint64                 `protobuf:"varint,12,opt,name=completions,proto3" json:"completions,omitempty"`
+	PodsReady         uint32                 `protobuf:"varint,13,opt,name=pods_ready,json=podsReady,proto3" json:"pods_ready,omitempty"`
+	PodsWarming       uint32                 `protobuf:"varint,14,opt,name=pods_warming,json=podsWarming,proto3" json:"pods_warming,omitempty"`
+	PodsEjected       uint32                 `protobuf:"varint,15,opt,name=pods_ejected,json=podsEjected,proto3" json:"pods_ejected,omitempty"`
+	PodsDraining      uint32                 `protobuf:"varint,16,opt,name=pods_draining,json=podsDraining,proto3" json:"pods_draining,omitempty"`
+	PodsGone          uint32                 `protobuf:"varint,17,opt,name=pods_gone,json=podsGone,proto3" json:"pods_gone,omitempty"`
+	Host              string                 `protobuf:"bytes,18,opt,name=host,proto3" json:"host,omitempty"` // DNS label, if configured
+	Residence         uint64                 `protobuf:"varint,19,opt,name=residence,proto3" json:"residence,omitempty"`
+	Failures          uint64                 `protobuf:"varint,20,opt,name=failures,proto3" json:"failures,omitempty"`
+	Kv                *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"`        // mean KV cache utilization in thousandths; absent if no pod reports it
+	Failing           uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
+	Curve             []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
+	UsualTtft         uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
+	AliasOf           uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                                 // position of an alias's model in Status.models, from 1
+	LowInFlight       uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`                   // the part of in_flight that has low priority
+	LowQueued         uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`                           // the part of queued that has low priority
+	Reserves          bool                   `protobuf:"varint,28,opt,name=reserves,proto3" json:"reserves,omitempty"`                                              // the agent has recently had requests of higher priority
+	Proven            uint64                 `protobuf:"varint,29,opt,name=proven,proto3" json:"proven,omitempty"`                                                  // the part of learned slots that the pods are known to run at once
+	Unproven          bool                   `protobuf:"varint,30,opt,name=unproven,proto3" json:"unproven,omitempty"`                                              // some pods have never been full
+	CacheQueries      uint64                 `protobuf:"varint,31,opt,name=cache_queries,json=cacheQueries,proto3" json:"cache_queries,omitempty"`                  // recent prompt tokens; 0 if the hit rate is unknown
+	CacheHits         uint64                 `protobuf:"varint,32,opt,name=cache_hits,json=cacheHits,proto3" json:"cache_hits,omitempty"`                           // the part of cache_queries that was in a prefix cache
+	CacheTokens       uint64                 `protobuf:"varint,33,opt,name=cache_tokens,json=cacheTokens,proto3" json:"cache_tokens,omitempty"`                     // size of the pool's prefix caches; 0 if unknown
+	ContextTokens     uint64                 `protobuf:"varint,34,opt,name=context_tokens,json=contextTokens,proto3" json:"context_tokens,omitempty"`               // what the region's active conversations need of those caches
+	HeldBack          uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                              // requests that wait for room in a cache; not part of queued
+	HoldsBack         bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`                           // the model's settings allow such waits
+	Portable          bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                              // the agent sends each request to the region that finishes it soonest
+	Converses         bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                                            // the agent's clients hold conversations that rely on the caches
+	CacheUnproven     bool                   `protobuf:"varint,39,opt,name=cache_unproven,json=cacheUnproven,proto3" json:"cache_unproven,omitempty"`               // cache_tokens is a guess or unknown
+	ProvenCache       uint64                 `protobuf:"varint,40,opt,name=proven_cache,json=provenCache,proto3" json:"proven_cache,omitempty"`                     // the tokens that the caches are known to hold
+	SpilledIn         uint64                 `protobuf:"varint,41,opt,name=spilled_in,json=spilledIn,proto3" json:"spilled_in,omitempty"`                           // the part of arrivals that other regions sent
+	SpilledInFailures uint64                 `protobuf:"varint,42,opt,name=spilled_in_failures,json=spilledInFailures,proto3" json:"spilled_in_failures,omitempty"` // the part of failures that other regions sent
+	LowContextTokens  uint64                 `protobuf:"varint,43,opt,name=low_context_tokens,json=lowContextTokens,proto3" json:"low_context_tokens,omitempty"`    // the part of context_tokens that has low priority
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Model) Reset() {
@@ -1110,6 +1113,27 @@ func (x *Model) GetCacheUnproven() bool {
 func (x *Model) GetProvenCache() uint64 {
 	if x != nil {
 		return x.ProvenCache
+	}
+	return 0
+}
+
+func (x *Model) GetSpilledIn() uint64 {
+	if x != nil {
+		return x.SpilledIn
+	}
+	return 0
+}
+
+func (x *Model) GetSpilledInFailures() uint64 {
+	if x != nil {
+		return x.SpilledInFailures
+	}
+	return 0
+}
+
+func (x *Model) GetLowContextTokens() uint64 {
+	if x != nil {
+		return x.LowContextTokens
 	}
 	return 0
 }
@@ -2430,7 +2454,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xaa\t\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa7\n" +
+	"\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2478,7 +2503,11 @@ const file_wire_proto_rawDesc = "" +
 	"\bportable\x18% \x01(\bR\bportable\x12\x1c\n" +
 	"\tconverses\x18& \x01(\bR\tconverses\x12%\n" +
 	"\x0ecache_unproven\x18' \x01(\bR\rcacheUnproven\x12!\n" +
-	"\fproven_cache\x18( \x01(\x04R\vprovenCacheB\x05\n" +
+	"\fproven_cache\x18( \x01(\x04R\vprovenCache\x12\x1d\n" +
+	"\n" +
+	"spilled_in\x18) \x01(\x04R\tspilledIn\x12.\n" +
+	"\x13spilled_in_failures\x18* \x01(\x04R\x11spilledInFailures\x12,\n" +
+	"\x12low_context_tokens\x18+ \x01(\x04R\x10lowContextTokensB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

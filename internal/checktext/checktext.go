@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/mark"
 )
 
 // unit says how a number is shown.
@@ -92,7 +94,7 @@ func (c Check) Objective() string {
 	}
 	scope := c.window()
 	if c.Model != "" {
-		scope = "for " + c.Model + " " + scope
+		scope = "for " + mark.Name(c.Model) + " " + scope
 	}
 	return fmt.Sprintf("%s, %s is %s", scope, c.subject(), c.Limit())
 }
@@ -102,11 +104,11 @@ func (c Check) Miss(model string, value float64, note string) string {
 	switch {
 	case note != "":
 		c.Model = ""
-		return fmt.Sprintf("%s has not shown that %s: %s", model, c.Objective(), note)
+		return fmt.Sprintf("%s has not shown that %s: %s", mark.Name(model), c.Objective(), note)
 	case c.Measure == "":
-		return fmt.Sprintf("%s misses the objective that %s: it was %s", model, c.what, c.Value(value))
+		return fmt.Sprintf("%s misses the objective that %s: it was %s", mark.Name(model), c.what, c.Value(value))
 	default:
-		return fmt.Sprintf("%s misses its objective %s: %s was %s, and must be %s", model, c.window(), c.subject(), c.Value(value), c.Limit())
+		return fmt.Sprintf("%s misses its objective %s: %s was %s, and must be %s", mark.Name(model), c.window(), c.subject(), c.Value(value), c.Limit())
 	}
 }
 

@@ -4,8 +4,8 @@ import "testing"
 
 func TestObjective(t *testing.T) {
 	for _, c := range []struct{ what, model, want string }{
-		{"65s-185s chat ttft_p99 < 3s", "chat", "for chat from 65 s to 185 s, the time in which 99% of responses begin is under 3 s"},
-		{"0s-9s my errors eu served >= 0.07", "my errors", "for my errors from 0 s to 9 s, the share of requests served by eu is at least 7%"},
+		{"65s-185s chat ttft_p99 < 3s", "chat", "for `chat` from 65 s to 185 s, the time in which 99% of responses begin is under 3 s"},
+		{"0s-9s my errors eu served >= 0.07", "my errors", "for `my errors` from 0 s to 9 s, the share of requests served by eu is at least 7%"},
 		{"0s-9s eu overshoot <= 1.1", "eu", "from 0 s to 9 s, the highest load on the slots of eu is at most 110%"},
 		{"0s-9s turns > 2", "", "from 0 s to 9 s, the number of swings in the traffic of any region is over 2"},
 		{"probes: 0s-9s errors = 0", "", "for test requests from 0 s to 9 s, the number of failed requests is 0"},

@@ -67,6 +67,7 @@ type Ledger struct {
 	byAnchor map[uint32]*Turn
 
 	here, elsewhere union            // the active conversations
+	low             union            // the part of here that has low priority
 	newcomers       union            // see Turn.isNewcomer
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
 	mostHeld        int64            // of holdings
@@ -159,6 +160,9 @@ func (l *Ledger) recount(now time.Time, t *Turn) {
 		in.active = &l.elsewhere
 	default:
 		in.active = &l.here
+		if t.Class < regions.ClassNormal {
+			in.low = &l.low
+		}
 	}
 	if c := l.byPod[t.Pod]; c != nil && t.Placed {
 		in.placed = &c.placed

@@ -329,3 +329,22 @@ func TestWaitingForAPodDoesNotMakeItHome(t *testing.T) {
 		}
 	}
 }
+
+func TestConversationsOfLowPriorityAreReportedApart(t *testing.T) {
+	r := newRegion(Spill)
+	for _, tokens := range []int{99 * k, 100 * k} {
+		for i, class := range []regions.Class{regions.ClassNormal, regions.ClassLow, regions.ClassLow} {
+			req := prompt(i, tokens, 0)
+			req.Class = class
+			r.end(r.a, r.send(r.a, req))
+		}
+		r.pass(5 * time.Second)
+	}
+	for _, l := range []*Ledger{r.a, r.b} {
+		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
+		l.Describe(&status)
+		if status.ContextTokens != 300*k || status.LowContextTokens != 200*k {
+			t.Errorf("%d of %d tokens have low priority", status.LowContextTokens, status.ContextTokens)
+		}
+	}
+}

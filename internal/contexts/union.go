@@ -56,7 +56,7 @@ func (u *union) with(t *Turn) int64 {
 }
 
 // unions lists where one turn counts. Any may be nil.
-type unions struct{ active, newcomer, placed, protected, busy *union }
+type unions struct{ active, low, newcomer, placed, protected, busy *union }
 
 // countIn makes the turn count in the given unions, and in no others.
 func (t *Turn) countIn(next unions) {
@@ -69,6 +69,7 @@ func (t *Turn) countIn(next unions) {
 		}
 	}
 	move(t.countedIn.active, next.active)
+	move(t.countedIn.low, next.low)
 	move(t.countedIn.newcomer, next.newcomer)
 	move(t.countedIn.placed, next.placed)
 	move(t.countedIn.protected, next.protected)

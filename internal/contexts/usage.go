@@ -8,6 +8,7 @@ func (l *Ledger) Describe(status *regions.ModelStatus) {
 	if len(l.caches) > 0 && status.Pods.Taking() > 0 {
 		status.CacheTokens = uint64(l.size)
 		status.ContextTokens = uint64(l.here.tokens)
+		status.LowContextTokens = uint64(min(l.low.tokens, l.here.tokens))
 		for _, c := range l.caches {
 			status.ProvenCache += uint64(c.Proven)
 		}

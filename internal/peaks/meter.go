@@ -84,8 +84,8 @@ func contextsOf(now time.Time, s regions.Snapshot) map[regions.ModelName]float64
 	out := map[regions.ModelName]float64{}
 	for _, r := range s.Regions() {
 		for i := range r.Models {
-			if m := &r.Models[i]; m.ContextTokens > 0 && hasOwnPods(m) && now.Sub(r.Heard) <= maxStatusAge {
-				out[m.Name] += float64(m.ContextTokens)
+			if m := &r.Models[i]; m.ContextTokens > m.LowContextTokens && hasOwnPods(m) && now.Sub(r.Heard) <= maxStatusAge {
+				out[m.Name] += float64(m.ContextTokens - m.LowContextTokens)
 			}
 		}
 	}

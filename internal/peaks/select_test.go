@@ -111,7 +111,9 @@ func TestContextsHaveTheirOwnPeak(t *testing.T) {
 	r.run(3*time.Minute, 9, 0)
 	r.status.ContextTokens = 850
 	r.run(3*time.Minute, 2, 0)
-	r.status.ContextTokens = 0
+	r.status.ContextTokens, r.status.LowContextTokens = 2000, 1900 // a load test
+	r.run(3*time.Minute, 2, 0)
+	r.status.ContextTokens, r.status.LowContextTokens = 0, 0
 	r.now = r.now.Add(30 * day)
 	r.run(2*time.Minute, 1, 0)
 	if m := r.Report(noon).Models[0]; m.ContextTokens != 850 || m.Pools[0].CacheTokens != 1000 || math.Round(m.Peak.Rate) != 9 {

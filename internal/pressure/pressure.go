@@ -56,10 +56,24 @@ type Key struct {
 	Requests
 }
 
+// User has the requests of one named user of a key.
+type User struct {
+	Key  string `json:"key"`
+	Name string `json:"user"`
+	Requests
+}
+
 // Holders divides a model's requests by key.
 type Holders struct {
 	Keys   []Key    `json:"keys,omitempty"`  // those with the most requests, in descending order
 	Others Requests `json:"others,omitzero"` // of all other keys
+	// Users has those keys' users with the most requests, in descending order. Their requests are part of Keys.
+	Users []User `json:"users,omitempty"`
+}
+
+// UsersOf returns the listed users of a key.
+func (h Holders) UsersOf(key string) []User {
+	return slices.DeleteFunc(slices.Clone(h.Users), func(u User) bool { return u.Key != key })
 }
 
 // All returns the requests of all keys.
@@ -71,7 +85,7 @@ func (h Holders) All() Requests {
 	return sum
 }
 
-// Sum adds up parts, in which a key may appear several times, and lists at most limit keys.
+// Sum adds up parts, in which a key may appear several times, and lists at most limit keys and as many users.
 func Sum(limit int, parts ...Holders) (sum Holders) {
 	byID := map[string]Requests{}
 	for _, part := range parts {
@@ -87,10 +101,33 @@ func Sum(limit int, parts ...Holders) (sum Holders) {
 	}
 	slices.SortFunc(sum.Keys, func(a, b Key) int { return cmp.Or(cmp.Compare(b.Total(), a.Total()), cmp.Compare(a.ID, b.ID)) })
 	if len(sum.Keys) > limit {
-		sum.Others = Holders{sum.Keys[limit:], sum.Others}.All()
+		sum.Others = Holders{Keys: sum.Keys[limit:], Others: sum.Others}.All()
 		sum.Keys = sum.Keys[:limit]
 	}
+	users := sumUsers(sum.Keys, parts)
+	sum.Users = users[:min(len(users), limit)]
 	return sum
+}
+
+// sumUsers adds up the users of the given keys, and sorts them by their requests.
+func sumUsers(keys []Key, parts []Holders) (all []User) {
+	byName := map[User]Requests{}
+	for _, part := range parts {
+		for _, u := range part.Users {
+			name := User{Key: u.Key, Name: u.Name}
+			byName[name] = byName[name].Plus(u.Requests)
+		}
+	}
+	for u, r := range byName {
+		u.Requests = Requests{max(0, r.Running), r.Queued}
+		if u.Total() > 0 && slices.ContainsFunc(keys, func(k Key) bool { return k.ID == u.Key }) {
+			all = append(all, u)
+		}
+	}
+	slices.SortFunc(all, func(a, b User) int {
+		return cmp.Or(cmp.Compare(b.Total(), a.Total()), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Name, b.Name))
+	})
+	return all
 }
 
 // FailingPod is a pod that keeps failing a large part of its requests for a model.
@@ -107,7 +144,8 @@ type Busy struct {
 	Model  string `json:"model"`
 	Region string `json:"region,omitempty"` // absent for the sum of all regions
 	Holders
-	// Advice says how to cap the first key. It introduces Cap, which is a command or a line of configuration.
+	// Advice says how to cap the first key, if others wait because of it. It introduces Cap, which is a command or a line of
+	// configuration.
 	Advice string `json:"advice,omitempty"`
 	Cap    string `json:"cap,omitempty"`
 	// Warnings name the agents whose requests are missing.

@@ -8,9 +8,20 @@ import (
 
 func TestSumLosesNoRequest(t *testing.T) {
 	got := Sum(2,
-		Holders{[]Key{{"a", Requests{1, 0}}, {"b", Requests{2, 1}}, {"left", Requests{-1, 0}}}, Requests{1, 1}},
+		Holders{[]Key{{"a", Requests{1, 0}}, {"b", Requests{2, 1}}, {"left", Requests{-1, 0}}}, Requests{1, 1}, nil},
 		Holders{Keys: []Key{{"c", Requests{0, 2}}, {"a", Requests{1, 5}}}})
-	if want := (Holders{[]Key{{"a", Requests{2, 5}}, {"b", Requests{2, 1}}}, Requests{1, 3}}); !reflect.DeepEqual(got, want) {
+	if want := (Holders{[]Key{{"a", Requests{2, 5}}, {"b", Requests{2, 1}}}, Requests{1, 3}, nil}); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestSumListsTheLargestUsersOfTheListedKeys(t *testing.T) {
+	part := Holders{
+		Keys:  []Key{{"portal", Requests{5, 4}}, {"b", Requests{2, 0}}, {"c", Requests{1, 0}}},
+		Users: []User{{"portal", "bo", Requests{1, 0}}, {"portal", "ana", Requests{3, 4}}, {"b", "ana", Requests{2, 0}}, {"c", "cy", Requests{1, 0}}},
+	}
+	want := []User{{"portal", "ana", Requests{6, 8}}, {"b", "ana", Requests{4, 0}}}
+	if got := Sum(2, part, part).Users; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

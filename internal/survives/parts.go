@@ -3,6 +3,7 @@ package survives
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/sizing"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 )
@@ -16,7 +17,7 @@ type Part struct {
 
 // Parts divides the load that still has a region. The last part is the one that every region can serve.
 func (c *Case) Parts() (parts []Part) {
-	free := Part{What: c.Model}
+	free := Part{What: mark.Name(c.Model)}
 	for i := range c.Regions {
 		free.Regions = append(free.Regions, i)
 	}

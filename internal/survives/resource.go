@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/podspeed"
 )
 
@@ -110,7 +110,7 @@ func (r *resource) judge(c *Case, parts []Part) Finding {
 	if excess <= rounding || r.isGuessed {
 		reason := r.describe(c, tightest(parts, least))
 		if len(unproven) > 0 {
-			reason += ", but the pods in " + strings.Join(unproven, " and ") + " may carry more than they have shown"
+			reason += ", but the pods in " + mark.List(unproven) + " may carry more than they have shown"
 		}
 		return Finding{Outcome: Unproven, Reason: reason}
 	}

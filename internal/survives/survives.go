@@ -6,8 +6,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 )
 
@@ -104,7 +104,7 @@ func Judge(c *Case) Verdict {
 	}
 	findings = append(findings, c.Evidence...)
 	for _, guess := range c.Guesses {
-		findings = append(findings, Finding{Outcome: Unproven, Reason: c.Model + ": " + guess})
+		findings = append(findings, Finding{Outcome: Unproven, Reason: mark.Name(c.Model) + ": " + guess})
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(b.Outcome, a.Outcome), cmp.Compare(b.AddPods, a.AddPods))
@@ -119,7 +119,7 @@ func Judge(c *Case) Verdict {
 	if at := slices.IndexFunc(c.Unrecorded, func(u uses.Use) bool { return c.strands(&u) }); at >= 0 {
 		u := &c.Unrecorded[at]
 		out.Outcome = max(out.Outcome, Unproven)
-		out.Reasons = append(out.Reasons, fmt.Sprintf("no other region serves %s as %s does, and it is not recorded whether clients depend on that", u.Name, u.Regions[0]))
+		out.Reasons = append(out.Reasons, fmt.Sprintf("no other region serves %s as %s does, and it is not recorded whether clients depend on that", mark.Name(u.Name), mark.Name(u.Regions[0])))
 	}
 	if len(out.Reasons) == 0 {
 		out.Reasons = []string{c.describeRoom(parts)}
@@ -132,7 +132,7 @@ func Judge(c *Case) Verdict {
 
 // OnlyIn says that a use depends on its regions.
 func OnlyIn(u *uses.Use) string {
-	return fmt.Sprintf("%s runs only in %s, and needs pods in another region", u.What, strings.Join(u.Regions, " and "))
+	return fmt.Sprintf("%s runs only in %s, and needs pods in another region", u.What, mark.List(u.Regions))
 }
 
 // strands reports whether the loss takes a use's last region.
@@ -146,13 +146,13 @@ func (c *Case) without() string {
 	if len(c.Lost) == 0 {
 		return ""
 	}
-	return "without " + strings.Join(c.Lost, " and ") + ", "
+	return "without " + mark.List(c.Lost) + ", "
 }
 
 func (c *Case) describeRoom(parts []Part) string {
 	throughput := c.total(throughputOf).Known
 	if c.Rate == 0 || throughput == 0 {
-		return c.without() + "the pods of " + c.Model + " have room for the load"
+		return c.without() + "the pods of " + mark.Name(c.Model) + " have room for the load"
 	}
-	return fmt.Sprintf("%sthe pods of %s can complete %.1f requests a second, and the load is %.1f", c.without(), c.Model, throughput, c.Rate*shareOf(parts))
+	return fmt.Sprintf("%sthe pods of %s can complete %.1f requests a second, and the load is %.1f", c.without(), mark.Name(c.Model), throughput, c.Rate*shareOf(parts))
 }

@@ -46,7 +46,9 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 	}
 	gaps = append(gaps, s.gapsLocked(q, members)...)
 	s.mu.Unlock()
-	needsUsers := slices.Contains(q.By, "user")
+	needsUsers := q.User != "" || slices.Contains(q.By, "user")
+	anyUser := q
+	anyUser.User = ""
 	needsKeys := needsUsers || q.Key != "" || slices.Contains(q.By, "key")
 	var row usage.Row
 	var lot pricing.Lot
@@ -59,13 +61,12 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 			row.Region = cmp.Or(region, row.Region)
 			lot = pricing.Lot{Basis: storedLot.Basis, First: cmp.Or(storedLot.First, first), Last: cmp.Or(storedLot.Last, last)}
 			overflowed = overflowed || row.Key == otherKey
-			if !Selects(&q, &row) {
-				return
-			}
-			if needsUsers && row.User == enduser.Other {
+			if needsUsers && row.User == enduser.Other && anyUser.Selects(&row) {
 				gaps = append(gaps, fmt.Sprintf("%s had too many users, so some of the key %s are counted under %s; the usage files name them", sh.Period, row.Key, enduser.Other))
 			}
-			found(&row, &lot)
+			if q.Selects(&row) {
+				found(&row, &lot)
+			}
 		})
 		if err != nil {
 			gaps = append(gaps, fmt.Sprintf("usage of %s is missing: %v", sh.Period, err))
@@ -75,13 +76,6 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 		}
 	}
 	return Abridge(gaps)
-}
-
-// Selects reports whether a row has the key and model that q asks for.
-func Selects(q *usage.Query, row *usage.Row) bool {
-	hasKey := q.Key == "" || row.Key == q.Key
-	hasModel := q.Model == "" || row.Model == q.Model
-	return hasKey && hasModel
 }
 
 // Abridge sorts warnings and removes repetitions. If many remain, it replaces the last ones by their number.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -89,13 +90,13 @@ func (f Fleet) holders(name, model regions.ModelName) (out []names.Holder) {
 // Locate returns the regions that can serve a row's requests. The result is named after the needs that rule out a region, so
 // a row that any of the model's regions can serve has the model's name.
 func (f Fleet) Locate(r *Row) Use {
-	u := Use{Name: string(r.Model), What: "the model " + string(r.Model), Model: string(r.Model), Regions: []string{}}
+	u := Use{Name: string(r.Model), What: "the model " + mark.Name(r.Model), Model: string(r.Model), Regions: []string{}}
 	able := f.holders(r.Model, r.Model)
 	if r.Adapter != "" {
 		withAdapter := f.holders(r.Adapter, r.Model)
 		if len(withAdapter) != len(able) {
 			u.Name = string(r.Adapter)
-			u.What = "the adapter " + u.Name
+			u.What = "the adapter " + mark.Name(u.Name)
 		}
 		able = withAdapter
 	}
@@ -114,10 +115,10 @@ func (f Fleet) Locate(r *Row) Use {
 		return mayOffer(h.Contexts, func(size int64) bool { return size >= r.Longest })
 	})
 	plain := strings.NewReplacer(",", "+", ";", "@") // needs no quotes in a shell
-	narrow(plain.Replace(string(r.Residency)), "in the geography "+r.Residency.String(), func(h names.Holder) bool {
+	narrow(plain.Replace(string(r.Residency)), "in the geography "+mark.Name(r.Residency.String()), func(h names.Holder) bool {
 		return r.Residency.Allows(f.Snapshot.Region(h.Region).Geographies)
 	})
-	narrow("keys-in-"+plain.Replace(r.Only), "for keys that are bound to "+r.Only, func(h names.Holder) bool {
+	narrow("keys-in-"+plain.Replace(r.Only), "for keys that are bound to "+mark.Name(r.Only), func(h names.Holder) bool {
 		return r.Only == "" || slices.Contains(strings.Split(r.Only, ","), string(h.Region))
 	})
 	for _, h := range able {

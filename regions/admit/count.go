@@ -57,3 +57,21 @@ func (a *Admission) EachKey(visit func(model regions.ModelName, key string, runn
 		}
 	}
 }
+
+// EachUser is like [Admission.EachKey] for the users of each key. A key's requests that name no user have the user "".
+func (a *Admission) EachUser(visit func(model regions.ModelName, key, user string, running, waiting int)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for model, cs := range a.lines.shares {
+		for keyLabel, key := range cs.holders {
+			if keyLabel.isTeam {
+				continue
+			}
+			for userLabel, user := range key.members {
+				if !user.isIdle() {
+					visit(model, keyLabel.name, userLabel.name, user.held(), user.queued)
+				}
+			}
+		}
+	}
+}

@@ -6,7 +6,7 @@ import (
 )
 
 // addIndicators sets the fields of each model's status that directors show to operators but do not plan with: failed
-// requests, prefix cache hits and KV cache utilization.
+// and spilled-in requests, prefix cache hits and KV cache utilization.
 func (a *Agent) addIndicators(models []regions.ModelStatus) {
 	type usage struct{ sum, pods int }
 	kv := map[regions.ModelName]usage{}
@@ -16,10 +16,13 @@ func (a *Agent) addIndicators(models []regions.ModelStatus) {
 		}
 	}
 	failures := a.proxy.Failures()
+	spilledIn, spilledInFailures := a.proxy.SpilledInCounts()
 	cacheUse := a.cacheHits.Recent(a.opts.Now())
 	for i := range models {
 		m := &models[i]
 		m.Failures = failures[m.Name]
+		m.SpilledIn = spilledIn[m.Name]
+		m.SpilledInFailures = spilledInFailures[m.Name]
 		m.CacheQueries = cacheUse[m.Name].Prompt
 		m.CacheHits = cacheUse[m.Name].Cached
 		if u := kv[m.Name]; u.pods > 0 {

@@ -46,7 +46,7 @@ func (a *Agent) recentRequests(f usage.Filter) any {
 	return usage.Requests{Requests: all}
 }
 
-// keyLimits reports the teams and the keys that have used tokens here today, or the key that f names.
+// keyLimits reports the teams, the refused users and the keys that have used tokens here today, or the key that f names.
 func (a *Agent) keyLimits(f usage.Filter) any {
 	var out usage.Limits
 	ids := []string{f.Key}
@@ -61,6 +61,10 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 	}
 	out.Keys = a.gateway.Limits(f, ids)
 	out.Teams = a.gateway.TeamLimits(f)
+	var hasAllUsers bool
+	if out.Users, hasAllUsers = a.gateway.UserLimits(f); !hasAllUsers {
+		out.Warnings = append(out.Warnings, "users may be missing, because too many were refused today")
+	}
 	return out
 }
 

@@ -263,6 +263,7 @@ type Gateway struct {
 	uses          uses.Tally
 	limitedKeys   recent.Keys
 	limitedTeams  recent.Keys
+	limitedUsers  recent.Keys // by userID
 	accounts      accounts.Ledgers
 	budgetQueues  accounts.Queues
 	unpricedUses  unpricedUses
@@ -475,30 +476,31 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Request {
 	state := inbound.state.of(inbound.route)
 	req := regions.Request{
-		MaxTokens:  inbound.fields.MaxTokens(),
-		State:      state,
-		Model:      inbound.route.model,
-		Version:    inbound.modelVersion(),
-		Client:     inbound.client,
-		URI:        r.RequestURI,
-		Affinity:   affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
-		Frontend:   inbound.route.frontend,
-		Engine:     inbound.route.engine,
-		Aside:      inbound.route.takesNoSlot(),
-		Class:      inbound.class,
-		MaxWait:    inbound.maxWait,
-		Until:      inbound.deadline(),
-		Replayable: inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
-		Streams:    inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
-		From:       inbound.spilled.From,
-		Same:       cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
-		Key:        keyLabel(inbound.key),
-		User:       inbound.user,
-		Team:       g.tariffOf(inbound).team(),
-		Controls:   g.policy.Load().controls,
-		Only:       inbound.key.Bound(),
-		Residency:  g.spillResidency(inbound),
-		OutOfReach: !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
+		MaxTokens:   inbound.fields.MaxTokens(),
+		State:       state,
+		Model:       inbound.route.model,
+		Version:     inbound.modelVersion(),
+		Client:      inbound.client,
+		URI:         r.RequestURI,
+		Affinity:    affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Frontend:    inbound.route.frontend,
+		Engine:      inbound.route.engine,
+		Aside:       inbound.route.takesNoSlot(),
+		Class:       inbound.class,
+		UsesReserve: inbound.usesReserve,
+		MaxWait:     inbound.maxWait,
+		Until:       inbound.deadline(),
+		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
+		Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
+		From:        inbound.spilled.From,
+		Same:        cmp.Or(inbound.spilled.Same, inbound.continues.Weights),
+		Key:         keyLabel(inbound.key),
+		User:        inbound.user,
+		Team:        g.tariffOf(inbound).team(),
+		Controls:    g.policy.Load().controls,
+		Only:        inbound.key.Bound(),
+		Residency:   g.spillResidency(inbound),
+		OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
 	}
 	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)
 	return req

@@ -3,10 +3,12 @@ package gateway
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+	"github.com/rhumb-lb/rhumb/regions/internal/recent"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -74,4 +76,32 @@ func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
 		}
 	}
 	return f.SelectKeys(out)
+}
+
+const userSeparator = "\x00" // which no key's ID has
+
+func userID(key, user string) string { return key + userSeparator + user }
+
+// UserLimits returns the fleet's use of the limits of the users that the gateway has refused today, and of the user that f names
+// together with a key. isComplete is false if the gateway has refused more users than it can note.
+func (g *Gateway) UserLimits(f usage.Filter) (users []usage.KeyLimits, isComplete bool) {
+	now := g.opts.Now()
+	keys := g.policy.Load().keys
+	if keys == nil {
+		return nil, true
+	}
+	noted := g.limitedUsers.Today(now)
+	isComplete = len(noted) < recent.MaxKeys
+	if id := userID(f.Key, f.User); f.Key != "" && f.User != "" {
+		noted[id] = recent.Key{Refused: noted[id].Refused}
+	}
+	for id, note := range noted {
+		keyID, user, _ := strings.Cut(id, userSeparator)
+		isWanted := (f.Key == "" || f.Key == keyID) && (f.User == "" || f.User == user)
+		if key := keys.Named(keyID); isWanted && limitsUsers(key) {
+			limits := g.accounts.Used(now, accounts.Account{Name: keyID, User: user, Limits: key.UserLimits})
+			users = append(users, usage.KeyLimits{Key: keyID, User: user, Refused: note.Refused, Limits: limits})
+		}
+	}
+	return f.SelectKeys(users), isComplete
 }

@@ -151,6 +151,18 @@ func TestOpenAIRefuses(t *testing.T) {
 	}
 }
 
+func TestAKeyOfLowPriorityCannotTakeTheReserve(t *testing.T) {
+	r, tokens := ring(t, keyring.Key{ID: "app"}, keyring.Key{ID: "job", Class: regions.ClassLow})
+	pods := &echo{}
+	d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Forward = r, pods })
+	for _, token := range tokens {
+		d.post("/v1/completions", strings.NewReader(`{"model":"llama"}`), "Authorization", "Bearer "+token, "Rhumb-Priority", "low", "Rhumb-Reserve", "use")
+	}
+	if len(pods.reqs) != 2 || !pods.reqs[0].UsesReserve || pods.reqs[1].UsesReserve {
+		t.Errorf("got %+v", pods.reqs)
+	}
+}
+
 // TestKeyRestrictsModelInBody checks that a key's model list applies to the model in the body.
 func TestKeyRestrictsModelInBody(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})

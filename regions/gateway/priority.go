@@ -13,8 +13,9 @@ import (
 
 // Request headers that set the queue priority and the queue timeout.
 const (
-	classHeader = "Rhumb-Priority"
-	waitHeader  = "Rhumb-Max-Wait"
+	classHeader   = "Rhumb-Priority"
+	reserveHeader = "Rhumb-Reserve"
+	waitHeader    = "Rhumb-Max-Wait"
 )
 
 // longestWait bounds Rhumb-Max-Wait. Anything longer is presumably a typo.
@@ -37,6 +38,12 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 			return badHeader(classHeader, "high, normal or low")
 		}
 		inbound.class = min(c, most)
+	}
+	if values, ok := h[reserveHeader]; ok {
+		if values[0] != "use" || len(values) > 1 {
+			return badHeader(reserveHeader, "use")
+		}
+		inbound.usesReserve = most >= regions.ClassNormal // such a client could take those slots anyway
 	}
 	if values, ok := h[offer.Header]; ok {
 		inbound.continues = offer.Parse(values[0])

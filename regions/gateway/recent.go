@@ -13,7 +13,11 @@ func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
 	inbound.rec.LowPriority = inbound.class == regions.ClassLow
 	g.recent.Add(&inbound.rec, model, keep)
 	g.countUse(inbound, &inbound.rec.Record)
-	if inbound.allowance == nil || inbound.allowance.By.User != "" { // a user at its limit says nothing about the key's
+	if inbound.allowance == nil {
+		return
+	}
+	if by := inbound.allowance.By; by.User != "" { // a user at its limit says nothing about the key's
+		g.limitedUsers.Note(inbound.rec.Time, userID(by.Name, by.User), by.Limits, true)
 		return
 	}
 	if refused := inbound.allowance.Exceeded != ""; refused || isSubject(inbound.key.ID) {

@@ -23,26 +23,27 @@ import (
 // requestState holds the state of one request and wraps its ResponseWriter.
 type requestState struct {
 	recorder
-	deadlines deadlines.Setter
-	begun     time.Time
-	client    netip.Addr
-	direct    bool         // the client has not come through a proxy
-	forwards  bool         // the request has passed all checks, and is for the Forwarder
-	key       *keyring.Key // nil if unauthenticated
-	permit    permit
-	user      string        // empty unless that key names its users
-	tokens    [2]string     // the credentials that gave that key; empty for a spilled request and the default key
-	spilled   regions.Guest // From is set if another region spilled the request over
-	continues offer.Offer   // of the stream that the client continues, if any
-	mover     *mover        // nil unless the client can move the request to another region
-	route     route
-	url       url.URL      // the URL for the pod
-	names     *names.Table // as of its arrival
-	routing   routing
-	state     stateFields
-	fields    fields.Request
-	release   func() // frees the stored body
-	class     regions.Class
+	deadlines   deadlines.Setter
+	begun       time.Time
+	client      netip.Addr
+	direct      bool         // the client has not come through a proxy
+	forwards    bool         // the request has passed all checks, and is for the Forwarder
+	key         *keyring.Key // nil if unauthenticated
+	permit      permit
+	user        string        // empty unless that key names its users
+	tokens      [2]string     // the credentials that gave that key; empty for a spilled request and the default key
+	spilled     regions.Guest // From is set if another region spilled the request over
+	continues   offer.Offer   // of the stream that the client continues, if any
+	mover       *mover        // nil unless the client can move the request to another region
+	route       route
+	url         url.URL      // the URL for the pod
+	names       *names.Table // as of its arrival
+	routing     routing
+	state       stateFields
+	fields      fields.Request
+	release     func() // frees the stored body
+	class       regions.Class
+	usesReserve bool // see [regions.Request.UsesReserve]
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
 	streams          bool   // the client asked for an event stream

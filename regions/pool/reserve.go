@@ -77,7 +77,7 @@ func (p *Pool) renewReserveLocked(now time.Time, req *regions.Request) {
 // restrainsLocked reports whether a request must leave the reserve alone. A continuation, or a request whose state is
 // on a pod, belongs to work that has already been admitted.
 func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
-	if !p.Yields(req.Class) || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
+	if !p.Yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
 		return false
 	}
 	r := p.reserves[req.Model]

@@ -49,6 +49,7 @@ func TestLowRequestsLeaveTheReserve(t *testing.T) {
 		"another share":       {users: 1, share: 500, room: 3},
 		"no reserve":          {users: 1, share: regions.Whole, room: 7},
 		"spilled in":          {users: 1, req: regions.Request{From: "us"}, room: 5},
+		"a load test":         {users: 1, req: regions.Request{UsesReserve: true}, room: 7},
 		"pinned":              {users: 1, req: regions.Request{Pods: []regions.PodID{"a"}}, room: 7},
 		"continuations":       {users: 1, req: regions.Request{Same: weights}, room: 7},
 	} {

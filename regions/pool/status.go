@@ -32,6 +32,8 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)
+		} else {
+			status.LowContextTokens = 0
 		}
 		out = append(out, status)
 	}

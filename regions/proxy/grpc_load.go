@@ -92,7 +92,7 @@ func (l *streamLoad) begin(ctx context.Context, r tally.Request) (func(tally.Res
 		return l.follow(l.a.place.Pod, l.a.begun, r), nil
 	}
 	if !x.tracksRequests() { // answer.Calls reports the requests that it has parsed
-		x.proxy.opts.Pool.Arrive(l.request.Model)
+		x.countArrival(l.request.Model)
 	}
 	var lease *pool.Lease
 	if !r.Urgent {

@@ -19,7 +19,7 @@ import (
 const otherModel = "_other"
 
 type metrics struct {
-	failures failureCounts
+	counts   requestCounts
 	requests *prometheus.CounterVec   // model, end
 	ttft     *prometheus.HistogramVec // model
 	inFlight *prometheus.GaugeVec     // model
@@ -67,7 +67,6 @@ func (m *metrics) newModelSeries(model regions.ModelName) *modelSeries {
 func newMetrics(reg *prometheus.Registry) *metrics {
 	factory := promauto.With(cmp.Or(reg, prometheus.NewRegistry()))
 	m := &metrics{
-		failures: failureCounts{byModel: map[regions.ModelName]uint64{}},
 		requests: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_proxy_requests_total",
 			Help: "Proxied requests by model and outcome.",
@@ -127,7 +126,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 // another gauge than it has raised.
 func (p *Proxy) forget(ended series.Ended) {
 	p.metrics.models.Forget(ended.Model)
-	p.metrics.failures.forget(ended.Model)
+	p.metrics.counts.forget(ended.Model)
 	p.inFlight.forget(ended.Model)
 	p.copies.Forget(ended.Model)
 	p.futility.Forget(ended.Model)
@@ -164,7 +163,7 @@ func (x *exchange) countEnd() {
 	} else {
 		m.requests.WithLabelValues(string(x.req.Model), x.end.String()).Inc()
 	}
-	m.failures.count(x.req.Model, x.end)
+	m.counts.countEnd(&x.req, x.end)
 }
 
 // countInBandErrors counts n errors that a pod reported inside a successful

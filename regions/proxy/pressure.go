@@ -21,8 +21,8 @@ const maxReportedKeys = 32
 func (p *Proxy) Pressure() pressure.Report {
 	now := p.opts.Now()
 	models := map[regions.ModelName]pressure.Model{}
-	for name, keys := range p.localKeys() {
-		models[name] = pressure.Model{Holders: pressure.Sum(maxReportedKeys, pressure.Holders{Keys: keys})}
+	for name, terms := range p.localHolders() {
+		models[name] = pressure.Model{Holders: pressure.Sum(maxReportedKeys, terms)}
 	}
 	for name, s := range p.metrics.models.All() {
 		m := models[name]
@@ -42,19 +42,26 @@ func (p *Proxy) Pressure() pressure.Report {
 	return r
 }
 
-// localKeys returns terms that add up to each key's requests, less those in other regions, whose gateways count them.
-func (p *Proxy) localKeys() map[regions.ModelName][]pressure.Key {
-	terms := map[regions.ModelName][]pressure.Key{}
-	add := func(model regions.ModelName, key string, running, queued int) {
-		terms[model] = append(terms[model], pressure.Key{ID: key, Requests: pressure.Requests{Running: running, Queued: queued}})
+// localHolders returns terms that add up to the requests of each key and user, less those in other regions, whose gateways
+// count them.
+func (p *Proxy) localHolders() map[regions.ModelName]pressure.Holders {
+	terms := map[regions.ModelName]pressure.Holders{}
+	add := func(model regions.ModelName, key, user string, running, queued int) {
+		requests := pressure.Requests{Running: running, Queued: queued}
+		h := terms[model]
+		h.Keys = append(h.Keys, pressure.Key{ID: key, Requests: requests})
+		if user != "" {
+			h.Users = append(h.Users, pressure.User{Key: key, Name: user, Requests: requests})
+		}
+		terms[model] = h
 	}
-	p.EachKey(add)
+	p.admission.EachUser(add)
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	for at, attempts := range p.inFlight.list() {
 		for _, a := range attempts {
 			if a.kind == retry.Peer && !a.x.req.Aside {
-				add(at.Model, a.x.req.Key, -1, 0)
+				add(at.Model, a.x.req.Key, a.x.req.User, -1, 0)
 			}
 		}
 	}

@@ -208,7 +208,7 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 		return
 	}
 	x.begun = p.opts.Now()
-	if fleet != nil || !req.Aside && p.opts.Pool.Arrive(req.Model) {
+	if fleet != nil || !req.Aside && x.countArrival(req.Model) {
 		// Count the request in the model's retry budget now, since it may queue for a long time
 		// before it gets a pod.
 		x.markKnown()

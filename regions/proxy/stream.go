@@ -72,7 +72,7 @@ func (x *exchange) newStream() *stream {
 		s.prompts = &streamPrompts{Payload: x.body, x: x}
 		s.calls = answer.NewCalls(s.prompts, answer.CallOptions{
 			Profile: profile, Limits: limits, Keep: int(x.limits.Buffer), Resume: !x.route.NoResume, Replay: !x.route.NoReplay,
-			Arrived: func() { x.proxy.opts.Pool.Arrive(x.req.Model) },
+			Arrived: func() { x.countArrival(x.req.Model) },
 		})
 		s.Answer = s.calls
 	case x.req.Streams && x.req.Frontend == regions.OpenAI:

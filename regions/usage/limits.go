@@ -9,14 +9,16 @@ import (
 type Limits struct {
 	Keys  []KeyLimits `json:"keys"`            // those with fleet-wide limits that were used today or have used a monthly one, fullest first
 	Teams []KeyLimits `json:"teams,omitempty"` // fullest first; their key is empty
+	Users []KeyLimits `json:"users,omitempty"` // the users that were refused today, or the one that the query names; fullest first
 	// Warnings name the agents that were not read.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// KeyLimits is a key's or a team's use of its fleet-wide limits.
+// KeyLimits is a key's, a team's or a user's use of its fleet-wide limits.
 type KeyLimits struct {
 	Key     string  `json:"key"`
 	Team    string  `json:"team,omitempty"`
+	User    string  `json:"user,omitempty"`
 	Limits  []Limit `json:"limits"`
 	Refused int64   `json:"refused"` // requests that exceeded a limit today (UTC)
 }
@@ -37,7 +39,7 @@ func (f Filter) SelectKeys(all []KeyLimits) []KeyLimits {
 		return most
 	}
 	slices.SortFunc(all, func(a, b KeyLimits) int {
-		return cmp.Or(cmp.Compare(fullness(b), fullness(a)), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Team, b.Team))
+		return cmp.Or(cmp.Compare(fullness(b), fullness(a)), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Team, b.Team), cmp.Compare(a.User, b.User))
 	})
 	return all[:min(len(all), f.Limit)]
 }

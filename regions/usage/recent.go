@@ -14,6 +14,8 @@ import (
 type Filter struct {
 	// ID is a request's ID or trace ID. It, Region, Model and Key are empty for all.
 	ID, Region, Model, Key string
+	// User is the name of a key's user, or empty for all.
+	User string
 	// Show is "latest", "slowest" or "errors".
 	Show string
 	// Limit is the most requests or keys to list.
@@ -24,9 +26,10 @@ type Filter struct {
 	Adapters bool
 }
 
-// ParseFilter reads the parameters id, region, model, key, show, limit, minutes and adapters.
+// ParseFilter reads the parameters id, region, model, key, user, show, limit, minutes and adapters.
 func ParseFilter(v url.Values) (Filter, error) {
 	f := Filter{ID: v.Get("id"), Region: v.Get("region"), Model: v.Get("model"), Key: v.Get("key"), Show: cmp.Or(v.Get("show"), "latest")}
+	f.User = v.Get("user")
 	f.Adapters = v.Get("adapters") == "true"
 	if len(f.ID) > maxID || strings.ContainsFunc(f.ID, notInID) {
 		return f, fmt.Errorf("%.140q is not a request ID; copy it from the response's %s header", f.ID, IDHeader)
@@ -76,6 +79,7 @@ func (f Filter) matches(r *Request) bool {
 		f.Region != "" && r.Region != f.Region,
 		f.Model != "" && r.Model != f.Model && r.RequestedModel != f.Model && r.Base != f.Model,
 		f.Key != "" && r.Key != f.Key,
+		f.User != "" && r.User != f.User,
 		f.Show == "errors" && r.Outcome == Served:
 		return false
 	default:

@@ -81,7 +81,9 @@ type Report struct {
 	// Since and Until are the first and last day of the report, in UTC.
 	Since string `json:"since"`
 	Until string `json:"until"`
-	Rows  []Row  `json:"rows"`
+	// User is the query's user, if any. Daemons up to 0.7.0 ignore that parameter, and leave this field out.
+	User string `json:"user,omitempty"`
+	Rows []Row  `json:"rows"`
 	// Warnings say which usage or costs may be missing from Rows.
 	Warnings []string `json:"warnings,omitempty"`
 	// Corrections describes the corrections of prices that have changed costs in Rows.
@@ -93,15 +95,16 @@ type Query struct {
 	Since, Until string   // first and last day
 	By           []string // columns to group by
 	Key, Model   string   // empty for all
+	User         string   // a key's user; empty for all
 }
 
 // columns lists the columns that a query can group by, in the order in which rows are sorted.
 var columns = []string{"month", "day", "team", "key", "user", "model", "region"}
 
-// ParseQuery reads the parameters since, until, by, key and model. By default, a query covers the day
+// ParseQuery reads the parameters since, until, by, key, user and model. By default, a query covers the day
 // of now and groups by key and model.
 func ParseQuery(v url.Values, now time.Time) (Query, error) {
-	q := Query{Until: cmp.Or(v.Get("until"), dayOf(now)), Key: v.Get("key"), Model: v.Get("model")}
+	q := Query{Until: cmp.Or(v.Get("until"), dayOf(now)), Key: v.Get("key"), User: v.Get("user"), Model: v.Get("model")}
 	q.Since = cmp.Or(v.Get("since"), q.Until)
 	for _, day := range []string{q.Until, q.Since} {
 		if _, err := time.Parse(time.DateOnly, day); err != nil {
@@ -121,14 +124,22 @@ func ParseQuery(v url.Values, now time.Time) (Query, error) {
 	return q, nil
 }
 
+// Selects reports whether a row has the key, user and model that q asks for.
+func (q Query) Selects(r *Row) bool {
+	hasKey := q.Key == "" || r.Key == q.Key
+	hasUser := q.User == "" || r.User == q.User
+	hasModel := q.Model == "" || r.Model == q.Model
+	return hasKey && hasUser && hasModel
+}
+
 // Sum returns the report for the rows that q selects.
 func (q Query) Sum(rows iter.Seq[Row]) Report {
 	by := func(column string) bool { return slices.Contains(q.By, column) }
 	byMonth, byDay, byTeam, byKey, byUser, byModel, byRegion := by("month"), by("day"), by("team"), by("key"), by("user"), by("model"), by("region")
-	report := Report{Since: q.Since, Until: q.Until, Rows: []Row{}}
+	report := Report{Since: q.Since, Until: q.Until, User: q.User, Rows: []Row{}}
 	index := map[group]int{}
 	for r := range rows {
-		if r.Day < q.Since || r.Day > q.Until || q.Key != "" && r.Key != q.Key || q.Model != "" && r.Model != q.Model {
+		if r.Day < q.Since || r.Day > q.Until || !q.Selects(&r) {
 			continue
 		}
 		month, day := keep(byMonth, r.Day[:min(len(r.Day), len("2006-01"))]), keep(byDay, r.Day)

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/requester"
 	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/simulations/internal/requester"
 )
 
 // grpcConns is the number of connections that the gRPC clients share. The gateway allows 100

@@ -1,6 +1,6 @@
 package answer
 
-import "github.com/rhumb-lb/rhumb/cmd/internal/shell"
+import "github.com/rhumb-lb/rhumb/internal/shell"
 
 // KeyPrefix begins the name by which an operator confirms to a game day that a bound key's clients will still reach its regions.
 const KeyPrefix = "key:"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/checktext"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -67,7 +68,7 @@ type Advice struct {
 type Model struct {
 	Name    string  `json:"model"`
 	Verdict Verdict `json:"verdict"`
-	// Reason is the main reason for the verdict: a sentence without its period, whose first word may be a name.
+	// Reason is the main reason for the verdict: a sentence without its period.
 	Reason string `json:"reason,omitempty"`
 	// CacheFill is the share of the remaining caches that conversations need after the loss, or 0 if that is unknown.
 	CacheFill float64 `json:"cache_fill,omitempty"`
@@ -132,9 +133,9 @@ func EventOf(d *simulations.Drill) string {
 	if len(d.Timeline) == 1 {
 		switch f := d.Timeline[0]; f.Do {
 		case simulations.LoseRegion:
-			return "the loss of " + string(f.Region)
+			return "the loss of " + mark.Name(f.Region)
 		case simulations.Drain:
-			return "without " + string(f.Region)
+			return "without " + mark.Name(f.Region)
 		}
 	}
 	return "the drill " + d.Name

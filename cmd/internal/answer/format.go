@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"unicode"
+
+	"github.com/rhumb-lb/rhumb/internal/mark"
 )
 
 //go:embed answer.html
@@ -15,7 +17,7 @@ var pageText string
 // HTML formats the answer as the opening of a report, whose style sheet and script it relies on.
 func (a *Answer) HTML() (template.HTML, error) {
 	var b strings.Builder
-	err := template.Must(template.New("answer").Parse(pageText)).Execute(&b, a.view())
+	err := template.Must(template.New("answer").Funcs(template.FuncMap{"parts": mark.Split}).Parse(pageText)).Execute(&b, a.view())
 	return template.HTML(b.String()), err // the template has escaped all text
 }
 
@@ -72,10 +74,7 @@ func (t *terminal) advice(all []Advice) {
 	for _, advice := range all {
 		t.linef("  - %s", advice.Text)
 		for _, command := range advice.Commands {
-			t.WriteString("      ") // indenting further lines would change a here-document or a quoted string
-			for line := range strings.SplitSeq(command, "\n") {
-				t.linef("%s", line)
-			}
+			t.linef("      %s", command)
 		}
 	}
 }

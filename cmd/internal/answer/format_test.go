@@ -26,7 +26,7 @@ func example(name string) *Answer {
 			{Name: "legal", What: "the adapter legal of " + name, Model: name, Region: "eu"},
 			{Name: "tax", What: "the adapter tax", Model: name, Region: "eu"},
 		},
-		Advice:      []Advice{{Text: "Measure " + name + ".", Commands: []string{"rhumb bench '" + name + "' \\\n  --yes"}}},
+		Advice:      []Advice{{Text: "Measure " + name + ".", Commands: []string{"rhumb drill load " + name}}},
 		Differences: []string{"What if uses the present load of " + name},
 		Assumptions: []string{"no pod of " + name + " starts"},
 	}
@@ -47,11 +47,11 @@ func markup(t *testing.T, a *Answer) string {
 	return string(page)
 }
 
-// texts returns what a reader sees in each format, in lower case.
+// texts returns what a reader sees in each format, in lower case and without the marks of names.
 func texts(t *testing.T, a *Answer) []string {
 	t.Helper()
 	page := html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(markup(t, a), ""))
-	return []string{strings.ToLower(a.String()), strings.ToLower(page)}
+	return []string{strings.ToLower(strings.ReplaceAll(a.String(), "`", "")), strings.ToLower(page)}
 }
 
 func checkOrder(t *testing.T, text string, parts ...string) {
@@ -74,7 +74,7 @@ func TestOrderOfParts(t *testing.T) {
 			"code", "unproven", "1 in us (unproven)", "code was never full",
 			"lone", "accepted risk", "none",
 			"embed", "survives", "none", "it met every objective",
-			"what to do", "rhumb bench 'chat' \\\n  --yes",
+			"what to do", "rhumb drill load chat",
 			"further reasons", "a shared doubt", "the present load", "4 (add 2)", "130% of the remaining caches", "no pod of chat starts")
 		for _, reason := range []string{"the adapter legal", "is too slow", "never full", "a shared doubt"} {
 			if n := strings.Count(text, reason); n != 1 {
@@ -86,7 +86,7 @@ func TestOrderOfParts(t *testing.T) {
 
 func TestRowsHaveColorsAndSentences(t *testing.T) {
 	checkOrder(t, markup(t, example("chat")),
-		`<tr class="critical">`, "Without eu, chat is too slow.", `<tr class="warning">`, "code was never full.", `<tr class="neutral">`, `<tr class="good">`)
+		`<tr class="critical">`, "Without eu, chat is too slow.", `<tr class="warning">`, `1 in <code class="marked">us</code>`, "Code was never full.", `<tr class="neutral">`, `<tr class="good">`)
 }
 
 func TestUnknownNeedIsNotShownAsNone(t *testing.T) {
@@ -137,8 +137,8 @@ func TestMissed(t *testing.T) {
 		{What: "65s-185s code error_share <= 0.001", Model: "code", Note: "no requests arrived"},
 	}}
 	for model, want := range map[string]string{
-		"chat":  "chat misses its objective from 65 s to 185 s: the time in which 99% of responses begin was 7.21 s, and must be under 3 s",
-		"code":  "code has not shown that from 65 s to 185 s, the share of failed requests is at most 0.1%: no requests arrived",
+		"chat":  "`chat` misses its objective from 65 s to 185 s: the time in which 99% of responses begin was 7.21 s, and must be under 3 s",
+		"code":  "`code` has not shown that from 65 s to 185 s, the share of failed requests is at most 0.1%: no requests arrived",
 		"embed": "",
 	} {
 		if got := Missed(r, model); got != want {

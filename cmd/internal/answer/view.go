@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 )
@@ -23,8 +24,6 @@ type view struct {
 	Differences      list
 	Tables           []table
 	Assumptions      list
-
-	names []string // of models, regions and single copies
 }
 
 // look is how a verdict is shown. Tones and icons are the dashboard's.
@@ -67,16 +66,9 @@ func (a *Answer) view() view {
 		Tables:      a.tables(),
 		Assumptions: list{"Assumptions", a.Assumptions},
 	}
-	for _, c := range a.SingleCopies {
-		v.names = append(v.names, c.Name, c.Region)
-	}
 	for _, m := range a.Models {
 		l := looks[m.Verdict]
 		v.Rows = append(v.Rows, row{l, m.Name, a.podsToAdd(m), cmp.Or(m.Reason, l.reason)})
-		v.names = append(v.names, m.Name)
-		for _, p := range m.Pods {
-			v.names = append(v.names, p.Region)
-		}
 	}
 	slices.SortStableFunc(v.Rows, func(a, b row) int { return a.Look.rank - b.Look.rank })
 	if rest := a.furtherReasons(); len(v.Rows) == 0 {
@@ -97,7 +89,7 @@ func notices(copies []SingleCopy) (out []notice) {
 			}
 		}
 		for _, region := range slices.Sorted(maps.Keys(byRegion)) {
-			n := notice{looks[Fails], "Single copy", "only " + region + " serves " + strings.Join(byRegion[region], ", ")}
+			n := notice{looks[Fails], "Single copy", "only " + mark.Name(region) + " serves " + strings.Join(byRegion[region], ", ")}
 			if accepted {
 				n.Look, n.Label = looks[Accepted], "Accepted single copy"
 			}
@@ -133,7 +125,7 @@ func (a *Answer) podsToAdd(m Model) string {
 		if p.Needed <= p.Present {
 			continue
 		}
-		counts = append(counts, fmt.Sprintf("%d in %s", p.Needed-p.Present, p.Region))
+		counts = append(counts, fmt.Sprintf("%d in %s", p.Needed-p.Present, mark.Name(p.Region)))
 		if p.Unproven {
 			doubt = " (unproven)"
 		}
@@ -142,7 +134,7 @@ func (a *Answer) podsToAdd(m Model) string {
 		parts = append(parts, strings.Join(counts, ", ")+doubt)
 	}
 	for _, c := range a.SingleCopies {
-		second := "a copy outside " + c.Region
+		second := "a copy outside " + mark.Name(c.Region)
 		if c.Model == m.Name && !c.Accepted && !slices.Contains(parts, second) {
 			parts = append(parts, second)
 		}
@@ -162,12 +154,10 @@ func (a *Answer) podsToAdd(m Model) string {
 	}
 }
 
-// Sentence gives a reason its period and, unless it begins with a name, its capital letter.
+// Sentence gives a reason its period and, if it begins with a plain word, its capital letter.
 func (v view) Sentence(reason string) string {
 	word, _, _ := strings.Cut(reason, " ")
-	isPlainWord := word != "" && strings.Trim(word, "abcdefghijklmnopqrstuvwxyz") == ""
-	isName := slices.ContainsFunc(v.names, func(name string) bool { return strings.HasPrefix(reason, name+" ") })
-	if isPlainWord && !isName {
+	if word != "" && strings.Trim(word, "abcdefghijklmnopqrstuvwxyz") == "" {
 		reason = strings.ToUpper(reason[:1]) + reason[1:]
 	}
 	return strings.TrimSuffix(reason, ".") + "."

@@ -100,7 +100,7 @@ func (c *checker) at(path, what, remedy string) Problem {
 	if origin, ok := c.origin(path); ok {
 		return Problem{Source: origin, Path: path, What: what, Remedy: remedy}
 	}
-	return Problem{Source: c.name, Line: c.doc.Line(path), Path: path, What: what, Remedy: remedy}
+	return c.doc.At(c.doc.Line(path), path, what, remedy)
 }
 
 // origin returns the variable or flag that set path or one of its parents, if any.

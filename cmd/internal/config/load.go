@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -34,10 +35,13 @@ type Source struct {
 	Environ []string
 	// Set are "path=value" settings of the --set flag; the last one wins.
 	Set []string
+	// Flags are the settings of other flags.
+	Flags []Flag
+	// Role, if set, is the daemon that will run: "agent" or "director". A configuration without a section for either then
+	// counts as having an empty one, which flags and variables can fill.
+	Role string
 	// Defaults replace those of the settings with these paths.
 	Defaults map[string]any
-	// Text, if set, stands for the file, which is then not read.
-	Text []byte
 	// SkipFiles skips reading referenced files, for checking a configuration on another machine.
 	SkipFiles bool
 	// Serving is set by daemons. It downgrades an expired certificate or an invalid pods file to a
@@ -54,14 +58,36 @@ type Source struct {
 	Previous *Config
 }
 
+// Flag is a command-line flag that gives a setting.
+type Flag struct{ Name, Path, Value string }
+
 // maxFile bounds the file size. 4 MiB is enough for about 60,000 client networks.
 const maxFile = 4 << 20
 
-// Load reads and validates a configuration file. The error is [Problems] or an I/O error.
+// Load reads and validates a configuration. Its sources are, in increasing precedence: the file at path, the operator's own
+// file beside that, the environment, and flags. An empty path means that there are no files. The error is [Problems] or an
+// I/O error.
 func Load(path string, src Source) (*Config, error) {
-	if src.Text != nil {
-		return Parse(path, src.Text, src)
+	if path == "" {
+		return Parse(path, nil, src)
 	}
+	data, err := readConfig(path)
+	if err != nil {
+		return nil, err
+	}
+	doc := strict.New(path, reflect.TypeFor[Config]())
+	ownPath := settingsfile.Own(path)
+	if _, err := os.Lstat(ownPath); !errors.Is(err, fs.ErrNotExist) {
+		own, err := readConfig(ownPath)
+		if err != nil && !errors.Is(err, userfile.ErrEmpty) {
+			return nil, err
+		}
+		doc.Overlay(ownPath, own)
+	}
+	return parse(doc, path, data, src)
+}
+
+func readConfig(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w; check the path", err)
@@ -75,13 +101,19 @@ func Load(path string, src Source) (*Config, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
-	return Parse(path, data, src)
+	return data, nil
 }
 
 // Parse validates the contents of a configuration file. name appears in messages, and its directory
 // is the base of relative paths. The error is [Problems].
 func Parse(name string, data []byte, src Source) (*Config, error) {
-	doc := strict.New(name, reflect.TypeFor[Config]())
+	return parse(strict.New(name, reflect.TypeFor[Config]()), name, data, src)
+}
+
+func parse(doc *strict.Document, name string, data []byte, src Source) (*Config, error) {
+	if src.Role != "" && otherKind(name, data) == nil {
+		doc.Imply(src.Role, "agent", "director")
+	}
 	v := viper.NewWithOptions(viper.WithDecoderRegistry(strictRegistry{doc}))
 	v.SetConfigType("yaml")
 	if err := v.ReadConfig(bytes.NewReader(data)); err != nil {

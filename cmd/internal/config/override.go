@@ -61,6 +61,9 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 			apply(v, doc, origins, "flag --set", s, text)
 		}
 	}
+	for _, flag := range src.Flags {
+		apply(v, doc, origins, "flag "+flag.Name, byPath[flag.Path], flag.Value)
+	}
 	return origins
 }
 

@@ -70,6 +70,7 @@ type PrepareFunc func(logTo io.Writer, file string, src config.Source) (serve fu
 
 // prepare is a [PrepareFunc].
 func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve func(context.Context) error, err error) {
+	src.Role = r.name
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP) // register first: by default SIGHUP kills the process
 	defer func() {

@@ -37,7 +37,7 @@ const ServeAdmin = "127.0.0.1:8488"
 
 // ServeOptions configure a [Server].
 type ServeOptions struct {
-	// File is the configuration file, or "" if Source has the text.
+	// File is the configuration file, or "" for none.
 	File   string
 	Source config.Source
 
@@ -292,7 +292,7 @@ func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], er
 		own := k.reload(ctx)
 		return cmp.Or(s.process.ReloadOther(ctx), own)
 	}
-	s.gateway = newStandalone(a, k, reloadBoth, s.setRecord)
+	s.gateway = newStandalone(a, o.TLS != nil, k, reloadBoth, s.setRecord)
 	s.guard(&o)
 	s.Initial = o
 	return servedGateway{s.gateway, s}, nil

@@ -44,14 +44,14 @@ func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error
 	release, err := k.gateway.Claim()
 	if err != nil {
 		k.log.Info("rhumb keys and rhumb routes will not find this agent", "why", err)
-		return newStandalone(a, k, k.reload, func(home.Gateway) {}), nil
+		return newStandalone(a, o.TLS != nil, k, k.reload, func(home.Gateway) {}), nil
 	}
-	s := newStandalone(a, k, k.reload, k.announce)
+	s := newStandalone(a, o.TLS != nil, k, k.reload, k.announce)
 	s.release = release
 	return s, nil
 }
 
-func newStandalone(a *agent.Agent, k *daemonEnv, reloadNow func(context.Context) error, announce func(home.Gateway)) standalone {
+func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(context.Context) error, announce func(home.Gateway)) standalone {
 	a.Admin().Handle("POST "+ReloadPath, func(r *http.Request) (any, error) {
 		switch err := reloadNow(r.Context()); {
 		case errors.Is(err, reload.ErrOnlyFiles):
@@ -66,6 +66,10 @@ func newStandalone(a *agent.Agent, k *daemonEnv, reloadNow func(context.Context)
 	s.dashboard.Backends = a.Backends
 	s.dashboard.StatusUpTo = a.StatusUpTo
 	s.dashboard.Logger = k.log
+	s.dashboard.Gateway = "http://" + a.Addrs()[0].String()
+	if hasTLS {
+		s.dashboard.Gateway = "https://" + a.Addrs()[0].String()
+	}
 	s.announce(s.env.gateway)
 	return s
 }

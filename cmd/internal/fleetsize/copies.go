@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -28,7 +29,7 @@ func usesOf(d *simulations.Drill) (all []uses.Use) {
 		at := slices.IndexFunc(all, func(u uses.Use) bool { return u.Name == name })
 		if at < 0 {
 			at = len(all)
-			all = append(all, uses.Use{Name: name, What: "the model " + name, Model: name})
+			all = append(all, uses.Use{Name: name, What: "the model " + mark.Name(name), Model: name})
 		}
 		all[at].Regions = nil
 		for _, r := range d.World.Regions {

@@ -20,18 +20,18 @@ func TestEverythingThatClientsUsedCounts(t *testing.T) {
 		want    answer.Verdict
 		says    string
 	}{
-		{using("model: m, regions: [a], share: 0.33"), answer.Fails, "the thing x runs only in a"},
+		{using("model: m, regions: [a], share: 0.33"), answer.Fails, "the thing x runs only in `a`"},
 		{using("model: m, regions: [c], share: 0.33"), answer.Fails, "--accept x"},
-		{using("model: m, regions: [c], share: 0.33", accept...), answer.Survives, "does not know that a single copy of m is accepted"},
+		{using("model: m, regions: [c], share: 0.33", accept...), answer.Survives, "does not know that a single copy of `m` is accepted"},
 		{using("model: m, regions: [c]", append(accept, "rate: 4", "rate: 9.6")...), answer.Fails, "can complete 8.0"},
 		{using("model: m, regions: [a, c], share: 0.33"), answer.Survives, "What if judges the present load"},
 		{using("model: m, regions: [a, c], share: 0.95"), answer.Fails, "the pods of the thing x can complete 4.0"},
 		{using("model: m, regions: []"), answer.Unproven, "no region in service has now"},
-		{using("model: x, regions: [b]"), answer.Fails, "the thing x runs only in b"},
+		{using("model: x, regions: [b]"), answer.Fails, "the thing x runs only in `b`"},
 		{using("model: x, regions: [a, b]"), answer.Unproven, "no load for it"},
 		{using("model: x, regions: [a, b]", accept...), answer.Survives, "the thing x is left out"},
 		{[]string{"recorded: {", "recorded: {left_out: [old agents], "}, answer.Unproven, "old agents"},
-		{[]string{"load: [", "accept: [lone]\nload: [{model: lone, rate: 1}, "}, answer.Survives, "the model lone"},
+		{[]string{"load: [", "accept: [lone]\nload: [{model: lone, rate: 1}, "}, answer.Survives, "the model `lone`"},
 	} {
 		d := parse(t, drillText, c.changes...)
 		var s Sizer

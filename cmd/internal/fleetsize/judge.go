@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -52,7 +52,7 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 	if out.Verdict == answer.Fails {
 		out.Advice = append(out.Advice, answer.Advice{Text: "Run this drill with --size to find the pods that each region needs."})
 	}
-	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", d.World.Regions[lost].Name))
+	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", mark.Name(d.World.Regions[lost].Name)))
 	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export of release 0.6.0 is about its one loss
 		failedBefore := out.Verdict == answer.Fails
 		addCopies(out, d)
@@ -109,7 +109,7 @@ func (s *Sizer) conclude(ctx context.Context, to *answer.Answer, m *model, f fin
 		return err
 	}
 	if out.Simulated.P50 == 0 {
-		to.Assumptions = append(to.Assumptions, fmt.Sprintf("the simulator's error for %s is unknown, because the drill has no peak to replay", m.name))
+		to.Assumptions = append(to.Assumptions, fmt.Sprintf("the simulator's error for %s is unknown, because the drill has no peak to replay", mark.Name(m.name)))
 	}
 	c := m.caseOf(m.present, f.lost)
 	if f.lost == noRegion { // the pods may change, so only the simulation counts
@@ -130,7 +130,7 @@ func (s *Sizer) conclude(ctx context.Context, to *answer.Answer, m *model, f fin
 	switch {
 	case slices.Equal(m.serving, []int{f.lost}) && verdict.Outcome != survives.No:
 		out.Verdict = answer.Accepted
-		out.Reason = fmt.Sprintf("%s runs only in %s, and its loss is accepted", m.name, c.Lost[0])
+		out.Reason = fmt.Sprintf("%s runs only in %s, and its loss is accepted", mark.Name(m.name), mark.Name(c.Lost[0]))
 		to.Add(out)
 	case verdict.Outcome == survives.Yes:
 		out.Reason = verdict.Reasons[0]
@@ -166,7 +166,7 @@ func (m *model) addEvidence(c *survives.Case, f finding, recorded, simulated flo
 	case len(c.Guesses) > 0:
 		add(survives.Unproven, f.missed)
 	case slices.ContainsFunc(c.Regions, func(r survives.Region) bool { return r.Throughput.Unproven }):
-		add(survives.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, strings.Join(m.peak.Unproven, " and ")))
+		add(survives.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, mark.List(m.peak.Unproven)))
 	case f.isClose:
 		add(survives.Unproven, f.missed+", but other random runs meet the objective")
 	default:
@@ -184,13 +184,13 @@ func (m *model) differences(f finding, verdict *survives.Verdict) (out []string)
 	}
 	if m.rate > 0 && len(m.drill.Recorded.Uses) > 0 {
 		out = append(out, fmt.Sprintf("This drill judges %s at %.1f requests a second. What if judges the present load, which was %.1f at the export.",
-			m.name, m.rate, m.peak.RateAtExport))
+			mark.Name(m.name), m.rate, m.peak.RateAtExport))
 	}
 	if f.missed != "" && !verdict.IsShort {
-		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if checks only capacity.", m.name))
+		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if checks only capacity.", mark.Name(m.name)))
 	}
 	if slices.ContainsFunc(m.uses, func(u uses.Use) bool { return slices.Contains(m.drill.Accept, u.Name) }) {
-		out = append(out, fmt.Sprintf("What if does not know that a single copy of %s is accepted.", m.name))
+		out = append(out, fmt.Sprintf("What if does not know that a single copy of %s is accepted.", mark.Name(m.name)))
 	}
 	return out
 }

@@ -6,15 +6,18 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/cmd/internal/loadtest"
+	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// conversationPrompt is the length, in tokens, from which agents count a prompt as a conversation's context.
-const conversationPrompt = 8000
-
 // howToProve returns the steps that settle an unproven verdict.
 func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []answer.Advice) {
-	add := func(format string) { steps = append(steps, answer.Advice{Text: fmt.Sprintf(format, m.name)}) }
+	add := func(format string) {
+		steps = append(steps, answer.Advice{Text: fmt.Sprintf(format, mark.Name(m.name))})
+	}
 	switch {
 	case len(m.peak.Unproven) > 0:
 		steps = append(steps, m.howToMeasure())
@@ -24,8 +27,9 @@ func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []answer.Advi
 		add("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.")
 	}
 	if lacksCacheProof {
-		add("The caches of %s have not proven enough room. Rhumb proves their size from the engines' hits as conversations fill them. " +
-			"If you know how many tokens one pod keeps, set the model's cache_tokens in the agents' files, and export again.")
+		add("The caches of %s have not proven enough room. Conversations prove their size as they fill them, and so does " +
+			"rhumb drill load --caches, which evicts users' prompts. If you know how many tokens one pod keeps, set the model's " +
+			"cache_tokens in " + settingsfile.OfAgents + ". Then export again.")
 	}
 	return steps
 }
@@ -35,17 +39,25 @@ func (m *model) howToMeasure() answer.Advice {
 	prompt := meanOf(m.drill.Load[0].Prompt)
 	output := meanOf(m.drill.Load[0].Answer)
 	cached := min(prompt, int(m.peak.CachedPrompt))
-	isLong := prompt >= conversationPrompt
-	switch {
-	case isLong && cached > prompt/2:
-		clients := 2 * m.mostUnprovenSlots() // each test can double what the pods have proven
-		return answer.HowToProveCached(string(m.name), m.peak.Unproven, prompt, cached, output, clients)
+	command := []string{"rhumb", "drill", "load", string(m.name), "--prompt-tokens", fmt.Sprint(prompt), "--output-tokens", fmt.Sprint(max(1, output))}
+	switch isLong := prompt >= loadtest.LongPrompt; {
+	case isLong && cached > prompt/2 && prompt-cached < loadtest.LongPrompt:
+		// Such pods slow down long before they are full, so each test may only double what they have proven.
+		command = append(command, "--cached-tokens", fmt.Sprint(cached), "--max-requests", fmt.Sprint(max(1, 2*m.mostUnprovenSlots())))
 	case isLong && m.peak.ContextTokens > 0:
 		return answer.Advice{Text: fmt.Sprintf("Run this drill as a game day, with --target, while the fleet is busy, and export again. "+
 			"The engines of %s report few cached tokens or none, so a load test with such prompts would evict its conversations. "+
-			"vLLM reports cached tokens only with --enable-prompt-tokens-details.", m.name)}
-	default:
-		return answer.HowToProve(string(m.name), m.peak.Unproven, prompt, output)
+			"vLLM reports cached tokens only with --enable-prompt-tokens-details.", mark.Name(m.name))}
+	}
+	if len(m.peak.Unproven) < len(m.drill.World.Regions) {
+		for _, region := range m.peak.Unproven {
+			command = append(command, "--region", region)
+		}
+	}
+	return answer.Advice{
+		Text: fmt.Sprintf("Fill the pods of %s with a load test at a quiet time, and export again. "+
+			"For a model without chat, replace the numbers of tokens by --body FILE.", mark.Name(m.name)),
+		Commands: []string{shell.Command(command...)},
 	}
 }
 

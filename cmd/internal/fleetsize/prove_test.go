@@ -18,17 +18,14 @@ func adviceFor(t *testing.T, prompt, peak string) answer.Advice {
 }
 
 func TestTheLoadTestIsCachedLikeLongPrompts(t *testing.T) {
-	unproven := []string{"b"}
-	for _, c := range []struct {
-		prompt, peak string
-		want         answer.Advice
-	}{
-		{"80000", "cached_prompt: 76000", answer.HowToProveCached("m", unproven, 80000, 76000, 11, 16)},
-		{"80000", "cached_prompt: 0", answer.HowToProve("m", unproven, 80000, 11)},
-		{"500", "context_tokens: 20000", answer.HowToProve("m", unproven, 500, 11)},
+	for _, c := range []struct{ prompt, peak, want string }{
+		{"80000", "cached_prompt: 76000", "--prompt-tokens 80000 --output-tokens 11 --cached-tokens 76000 --max-requests 16"},
+		{"80000", "cached_prompt: 0", "--prompt-tokens 80000 --output-tokens 11"},
+		{"500", "context_tokens: 20000", "--prompt-tokens 500 --output-tokens 11"},
 	} {
-		if got := adviceFor(t, c.prompt, c.peak); !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s tokens with %s: got %v, want %v", c.prompt, c.peak, got, c.want)
+		want := []string{"rhumb drill load m " + c.want + " --region b"}
+		if got := adviceFor(t, c.prompt, c.peak).Commands; !reflect.DeepEqual(got, want) {
+			t.Errorf("%s tokens with %s: got %v, want %v", c.prompt, c.peak, got, want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
@@ -89,7 +90,7 @@ type finding struct {
 func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	switch len(m.serving) {
 	case 0:
-		return finding{lost: noRegion, missed: fmt.Sprintf("%s has no pods in a region that is in service", m.name)}, nil
+		return finding{lost: noRegion, missed: fmt.Sprintf("%s has no pods in a region that is in service", mark.Name(m.name))}, nil
 	case 1:
 		return finding{lost: m.serving[0]}, nil
 	}
@@ -226,7 +227,7 @@ func (t *trial) note(m *model, runs []report.Run) {
 		if missed := answer.Missed(r.Result, string(m.name)); missed != "" {
 			t.worst = r
 			t.isClose = m.heldInAny(runs)
-			t.missed = fmt.Sprintf("without %s, %s", m.regionName(t.lost), missed)
+			t.missed = fmt.Sprintf("without %s, %s", mark.Name(m.regionName(t.lost)), missed)
 			t.failure = cmp.Or(t.failure, t.missed)
 			return
 		}

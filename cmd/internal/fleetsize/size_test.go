@@ -54,13 +54,13 @@ func TestSize(t *testing.T) {
 	}{
 		{nil, "survives [2 2 1]", ""},
 		{[]string{"rate: 4", "rate: 9.6"}, "fails [3 3 3]", "can complete 8.0 requests a second"},
-		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [b], ttft_p50"}, "fails [3 3 3]", "the pods of m can complete 8.0"},
+		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [b], ttft_p50"}, "fails [3 3 3]", "the pods of `m` can complete 8.0"},
 		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [a, b], ttft_p50"}, "unproven [3 3 3]", "may carry more than they have shown"},
 		{[]string{"ttft_p50", "unproven: [b], ttft_p50"}, "survives [2 2 1]", ""},
-		{[]string{"ttft_p50", "guesses: [no speed], ttft_p50"}, "unproven [2 2 1]", "m: no speed"},
+		{[]string{"ttft_p50", "guesses: [no speed], ttft_p50"}, "unproven [2 2 1]", "`m`: no speed"},
 		{[]string{"210ms", "2s"}, "unproven [2 2 1]", "much slower at its peak"},
 		{[]string{"<4s", "<100ms"}, "fails [0 0 0]", "even 48 pods are not enough"},
-		{[]string{"load: [", "load: [{model: lone, rate: 1}, "}, "fails [0]", "lone runs only in c"},
+		{[]string{"load: [", "load: [{model: lone, rate: 1}, "}, "fails [0]", "`lone` runs only in `c`"},
 	} {
 		found := size(t, parse(t, drillText, c.changes...), 1)
 		var needed []int

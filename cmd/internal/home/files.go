@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/totals"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
@@ -110,6 +111,7 @@ func memberFiles(dir string) []File {
 		patterns(Disposable, "", state, state+".changes", state+peaks.Suffix, a.CountsFile()+".capacity"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json", UnrecoveredName, "*"+FormerSuffix+"*"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
+		patterns(Setup, dir, settingsfile.Own("*.yaml"), "*.yaml"+scaffold.EditedSuffix),
 		patterns(Setup, dir, scaffold.AdminTokenFile, scaffold.ReadTokenFile, fleetstage.Name, "*.pem", "*.crt", "*.key"),
 	)
 }

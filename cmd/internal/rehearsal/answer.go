@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/records"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -143,7 +144,7 @@ func (w *watcher) judge(name string, m *answer.Model, result *simulations.Result
 	case slices.ContainsFunc(w.tally.drains, func(d *drain) bool { return d.forecast.GameDay == nil }):
 		return answer.Unproven, "the director does not say what only the drained region can serve; upgrade it"
 	case m.Rate < nearPeak*m.PeakRate:
-		return answer.Unproven, fmt.Sprintf("%s met its bounds, but at only %.0f%% of its peak; repeat the game day at a busier time", m.Name, 100*m.Rate/m.PeakRate)
+		return answer.Unproven, fmt.Sprintf("%s met its bounds, but at only %.0f%% of its peak; repeat the game day at a busier time", mark.Name(m.Name), 100*m.Rate/m.PeakRate)
 	default:
 		return answer.Survives, "its clients' requests met the drill's expectations during the drain"
 	}

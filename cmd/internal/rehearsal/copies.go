@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -76,7 +77,7 @@ func unaccepted(all []answer.SingleCopy, model string) []answer.SingleCopy {
 
 // onlyIn says where single copies are, as in "only us serves the adapter legal".
 func onlyIn(copies []answer.SingleCopy) string {
-	return enumerate(copies, "; ", func(c answer.SingleCopy) string { return "only " + c.Region + " serves " + c.What })
+	return enumerate(copies, "; ", func(c answer.SingleCopy) string { return "only " + mark.Name(c.Region) + " serves " + c.What })
 }
 
 // enumerate joins the first few distinct descriptions, and counts the others.

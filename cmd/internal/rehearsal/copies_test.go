@@ -89,7 +89,7 @@ func TestLastCopyIsUnprovenUnlessAccepted(t *testing.T) {
 				if accepts {
 					return
 				}
-				if !strings.Contains(found.Models[0].Reason, "only us serves") || !strings.Contains(found.Advice[0].Text, "--accept "+name) {
+				if !strings.Contains(found.Models[0].Reason, "only `us` serves") || !strings.Contains(found.Advice[0].Text, "--accept "+name) {
 					t.Errorf("%s: %+v, %+v", name, found.Models[0], found.Advice)
 				}
 			})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -76,7 +77,7 @@ func (d *drain) count(r *request) {
 
 // addKey notes that a request's model is a last copy to its key. Directors know nothing of keys.
 func (d *drain) addKey(r *request) {
-	c := adminapi.LastCopy{Name: r.name + "@keys-in-" + string(d.name), What: r.name + " for keys that are bound to it", Model: r.name, Region: string(d.name)}
+	c := adminapi.LastCopy{Name: r.name + "@keys-in-" + string(d.name), What: mark.Name(r.name) + " for keys that are bound to it", Model: r.name, Region: string(d.name)}
 	if !slices.Contains(d.copies, c) {
 		d.copies = append(d.copies, c)
 	}

@@ -90,7 +90,11 @@ func (j Join) Run() (Machine, *Result, error) {
 	}
 	m, result, err := j.install(response, keys, previous)
 	if err != nil {
-		return Machine{}, nil, fmt.Errorf("%w; then get a new invitation with rhumb invite %s", err, j.Name)
+		command := "rhumb invite " + j.Name
+		if j.Recover != nil {
+			command += " --recover"
+		}
+		return Machine{}, nil, fmt.Errorf("%w; then get a new invitation with %s", err, command)
 	}
 	return m, result, nil
 }
@@ -207,6 +211,11 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	if r.err != nil {
 		return m, nil, r.err
 	}
+	moved, err := j.moveEdits(r.files, previous, &w.Fleet)
+	if err != nil {
+		return m, nil, err
+	}
+	result.Moved = moved
 	if staysInFleet := previous.Name != "" && j.Recover == nil; staysInFleet {
 		maps.DeleteFunc(initial, func(name string, _ []byte) bool { return store.has(name) })
 	}

@@ -104,6 +104,8 @@ type Result struct {
 	Written []string `json:"written"`
 	// Edited lists the files with user edits that needed no update.
 	Edited []string `json:"edited,omitempty"`
+	// Moved lists the configurations whose edits a join has moved to the operator's own files.
+	Moved []string `json:"moved,omitempty"`
 	// Conflicts lists the files with user edits whose update is waiting in FILE.new.
 	Conflicts []string `json:"conflicts,omitempty"`
 	// Unused lists the files that belong to a removed region or director. Run does not delete them.

@@ -106,7 +106,7 @@ func (r *reader) read(f file, found func(usage.Row)) error {
 		if rec.Lost > 0 && r.overlaps(time.Time{}, rec.Time) {
 			lost += rec.Lost
 		}
-		if row, counts := rec.Row(); counts && r.overlaps(rec.Time, rec.Time) && totals.Selects(&r.q, &row) {
+		if row, counts := rec.Row(); counts && r.overlaps(rec.Time, rec.Time) && r.q.Selects(&row) {
 			row.Cost = r.bill.Add(&row, &pricing.Lot{Basis: rec.Pricing, First: row.Day, Last: row.Day}).Cost
 			found(row)
 		}

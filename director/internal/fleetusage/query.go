@@ -41,7 +41,7 @@ type rawReply struct {
 // share their requests, so that open dashboards do not multiply the agents' load.
 func query[T any](ctx context.Context, c *Collector, path string, f usage.Filter) (replies []reply[T], warnings []string) {
 	target := path + "?" + url.Values{
-		"id": {f.ID}, "region": {f.Region}, "model": {f.Model}, "key": {f.Key}, "show": {f.Show},
+		"id": {f.ID}, "region": {f.Region}, "model": {f.Model}, "key": {f.Key}, "user": {f.User}, "show": {f.Show},
 		"limit": {strconv.Itoa(f.Limit)}, "minutes": {strconv.Itoa(f.Minutes)}, "adapters": {strconv.FormatBool(f.Adapters)},
 	}.Encode()
 	isAsked := func(id regions.ID) bool { return f.Region == "" || f.Region == string(id) }

@@ -52,25 +52,26 @@ func (c *Collector) Activity(ctx context.Context, f usage.Filter) usage.Activity
 	return sum
 }
 
-// Limits returns the keys and teams that are closest to their limits.
+// Limits returns the keys, teams and users that are closest to their limits.
 func (c *Collector) Limits(ctx context.Context, f usage.Filter) usage.Limits {
 	replies, warnings := query[usage.Limits](ctx, c, "/api/v1/limits", f)
-	var keys, teams []usage.KeyLimits
+	var keys, teams, users []usage.KeyLimits
 	for _, r := range replies {
 		for _, w := range r.body.Warnings {
 			warnings = append(warnings, fmt.Sprintf("agent %s: %s", r.from.Name, w))
 		}
 		keys = append(keys, r.body.Keys...)
 		teams = append(teams, r.body.Teams...)
+		users = append(users, r.body.Users...)
 	}
-	return usage.Limits{Keys: f.SelectKeys(mergeKeys(keys)), Teams: f.SelectKeys(mergeKeys(teams)), Warnings: warnings}
+	return usage.Limits{Keys: f.SelectKeys(mergeKeys(keys)), Teams: f.SelectKeys(mergeKeys(teams)), Users: f.SelectKeys(mergeKeys(users)), Warnings: warnings}
 }
 
-// mergeKeys reduces the agents' views of keys, or of teams, to one of each.
+// mergeKeys reduces the agents' views of keys, teams or users to one of each.
 func mergeKeys(views []usage.KeyLimits) []usage.KeyLimits {
-	all, index := []usage.KeyLimits{}, map[string]int{}
+	all, index := []usage.KeyLimits{}, map[[2]string]int{}
 	for _, view := range views {
-		name := cmp.Or(view.Key, view.Team)
+		name := [...]string{cmp.Or(view.Key, view.Team), view.User}
 		if at, seen := index[name]; seen {
 			mergeKey(&all[at], view)
 		} else {

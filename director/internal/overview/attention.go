@@ -15,7 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -102,7 +104,7 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 	of, state := scope{region: r.ID}, p.Verdict.State
 	for i := range r.Models {
 		of.rate += r.Models[i].Rate
-		f.addErrors(r.ID, &r.Models[i]) // clients reach a region in any state
+		f.addErrors(o, r.ID, &r.Models[i]) // clients reach a region in any state
 	}
 	if state == director.Ready {
 		f.addReadyRegion(of, r, &p.Verdict)
@@ -119,7 +121,7 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 		case state == director.Draining || state == director.Leaving:
 			kind = regionDraining
 		}
-		f.add(kind, severityOf(state), of, fmt.Sprintf("%s is %s", r.ID, state),
+		f.add(kind, severityOf(state), of, fmt.Sprintf("%s is %s", mark.Name(r.ID), state),
 			sentence(r.Reason), cmp.Or(describeMoves(o, r.ID, ""), describeNeighbors(t, cells, r)), describeHeadroom(o, r), advice)
 	}
 	// The pools of other regions get no clients, and stale figures may be wrong.
@@ -133,20 +135,20 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 func (f *findings) addReadyRegion(of scope, r *adminapi.Region, v *director.Verdict) {
 	switch {
 	case v.Confidence < regions.Whole:
-		f.add(regionDegraded, adminapi.Warning, of, fmt.Sprintf("Only %s of %s's capacity is used", percent(r.Confidence), r.ID), sentence(r.Reason))
+		f.add(regionDegraded, adminapi.Warning, of, fmt.Sprintf("Only %s of the capacity of %s is used", percent(r.Confidence), mark.Name(r.ID)), sentence(r.Reason))
 	case v.Aside > 0:
-		f.add(recovering, adminapi.Info, of, r.ID+" has recovered", "It gets its clients back gradually, in case it fails again.")
+		f.add(recovering, adminapi.Info, of, mark.Name(r.ID)+" has recovered", "It gets its clients back gradually, in case it fails again.")
 	}
 	if len(r.Models) == 0 {
-		f.add(noPods, adminapi.Warning, of, r.ID+" has no model", "Its agents have found no pod that lists one.")
+		f.add(noPods, adminapi.Warning, of, mark.Name(r.ID)+" has no model", "Its agents have found no pod that lists one.")
 	}
 	for _, a := range r.Addresses {
 		if a.State != "up" && a.State != "unverified" {
-			f.add(addressDown, adminapi.Warning, of, fmt.Sprintf("Address %s of %s is %s", a.Address, r.ID, a.State), sentence(a.Reason))
+			f.add(addressDown, adminapi.Warning, of, fmt.Sprintf("Address %s of %s is %s", a.Address, mark.Name(r.ID), a.State), sentence(a.Reason))
 		}
 	}
 	if r.Doubt != "" {
-		f.add(rttsIgnored, adminapi.Warning, of, "Client RTTs measured in "+r.ID+" are ignored", sentence(r.Doubt))
+		f.add(rttsIgnored, adminapi.Warning, of, "Client RTTs measured in "+mark.Name(r.ID)+" are ignored", sentence(r.Doubt))
 	}
 }
 
@@ -154,7 +156,7 @@ func (f *findings) addReadyRegion(of scope, r *adminapi.Region, v *director.Verd
 func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Model) {
 	of := scope{region: region, model: m.Name, rate: m.Rate}
 	add := func(k Kind, severity adminapi.Severity, problem string, detail ...string) {
-		f.add(k, severity, of, fmt.Sprintf("%s %s for %s", region, problem, m.Name), append(detail, describeMoves(o, region, m.Name))...)
+		f.add(k, severity, of, fmt.Sprintf("%s %s for %s", describePlace(o, region), problem, mark.Name(m.Name)), append(detail, describeMoves(o, region, m.Name))...)
 	}
 	switch {
 	case m.Pods == 0:
@@ -173,13 +175,13 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		// Slower GPUs are a lasting choice and not a fault, so this is no warning.
 		add(poolSlow, adminapi.Info, "is slow", fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown))
 	}
-	f.addCaches(of, m)
+	f.addCaches(o, of, m)
 	if down := m.States.Gone + m.States.Ejected; down > 0 {
 		severity, all := adminapi.Warning, down+m.Pods
 		if m.States.Ejected == 0 && float64(down) < podsDownRatio*float64(all) {
 			severity = adminapi.Info
 		}
-		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", region, down, all, m.Name))
+		f.add(podsDown, severity, of, fmt.Sprintf("%s has %d of %d pods down for %s", describePlace(o, region), down, all, mark.Name(m.Name)))
 	}
 }
 
@@ -189,41 +191,79 @@ func describeQueue(m *adminapi.Model) string {
 		return fmt.Sprintf("%s, and a new one waits about %.1f s.", holds, m.Wait/1000)
 	}
 	return fmt.Sprintf("%s, or about %.0f s of work.\n", holds, m.Wait/1000) +
-		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast."
+		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast. Set it in " + settingsfile.OfAgents + "."
 }
 
-func (f *findings) addErrors(region string, m *adminapi.Model) {
+func (f *findings) addErrors(o *adminapi.Overview, region string, m *adminapi.Model) {
 	if m.Errors >= minErrorRate && m.Errors >= errorRatio*m.Rate {
 		f.add(requestErrors, adminapi.Critical, scope{region: region, model: m.Name, rate: m.Rate},
-			fmt.Sprintf("%s of requests for %s fail in %s", percent(m.Errors/max(m.Rate, m.Errors)), m.Name, region))
+			fmt.Sprintf("%s of requests for %s fail in %s", percent(m.Errors/max(m.Rate, m.Errors)), mark.Name(m.Name), describePlace(o, region)))
 	}
 }
 
 func (f *findings) addModel(o *adminapi.Overview, m *adminapi.Traffic, t *director.Table) {
 	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
+	name := mark.Name(m.Model)
 	retire := "If it was removed on purpose, rhumb retire model " + m.Model + " also removes its DNS name."
 	switch {
 	case m.Missed:
-		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+m.Model+", which clients were using", "Restore its pods or its entry in agent.models.", retire)
+		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+name+", which clients were using", "Restore its pods or its entry in agent.models.", retire)
 	case m.Unlisted:
-		f.add(modelUnlisted, adminapi.Info, of, "No region lists "+m.Model, retire)
+		f.add(modelUnlisted, adminapi.Info, of, "No region lists "+name, retire)
 	case m.Unavailable && isServedWhileDrained(o.Regions, m.Model):
-		f.add(modelUnavailable, adminapi.Warning, of, "Only drained regions serve "+m.Model, "Its requests will fail if you stop their pods.")
+		f.add(modelUnavailable, adminapi.Warning, of, "Only drained regions serve "+name, "Its requests will fail if you stop their pods.")
 	case m.Unavailable:
-		f.add(modelUnavailable, adminapi.Critical, of, "No region can serve "+m.Model, "Every region that has the model is lost, drained or without pods.")
+		f.add(modelUnavailable, adminapi.Critical, of, "No region can serve "+name, "Every region that has the model is lost, drained or without pods.")
 	case s == nil:
 	case !isReachable(t, s):
-		f.add(modelUnreachable, adminapi.Critical, of, "No region with "+m.Model+" answers this director", "Clients are still sent to them, and may not get through either.")
+		f.add(modelUnreachable, adminapi.Critical, of, "No region with "+name+" answers this director", "Clients are still sent to them, and may not get through either.")
 	case !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
-		f.add(modelFailing, adminapi.Critical, of, m.Model+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
-	case m.Load > m.Capacity:
+		f.add(modelFailing, adminapi.Critical, of, name+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
+	case m.Load-lowQueued(o, m.Model) > m.Capacity:
 		remedy := "Add pods; rerouting cannot help."
 		if flood := describeFlood(o, poolKey{model: m.Model}); flood != "" {
 			remedy = flood + "\nIf that load is wanted, add pods; rerouting cannot help."
 		}
-		f.add(fleetOverloaded, adminapi.Critical, of, "The fleet is overloaded for "+m.Model,
-			fmt.Sprintf("%.0f requests are running or queued for %.0f slots. %s", m.Load, m.Capacity, remedy))
+		f.add(fleetOverloaded, adminapi.Critical, of, "The fleet is overloaded for "+name,
+			describeExcess(o, m)+" "+remedy)
 	}
+}
+
+// describePlace names a region in a sentence.
+func describePlace(o *adminapi.Overview, region string) string {
+	if o.Standalone {
+		return "this gateway"
+	}
+	return mark.Name(region)
+}
+
+// lowQueued returns how many of a model's requests wait by choice.
+func lowQueued(o *adminapi.Overview, model string) (count float64) {
+	for _, m := range pools(o, model) {
+		count += float64(m.LowQueued)
+	}
+	return count
+}
+
+func describeExcess(o *adminapi.Overview, m *adminapi.Traffic) string {
+	for _, pool := range pools(o, m.Model) {
+		if pool.Proven != nil {
+			return fmt.Sprintf("%.0f requests are running or queued, and the size of the pods is not yet known.", m.Load)
+		}
+	}
+	return fmt.Sprintf("%.0f requests are running or queued for %.0f slots.", m.Load, m.Capacity)
+}
+
+// pools returns a model's status in each region that reports, by the region's name.
+func pools(o *adminapi.Overview, model string) map[string]*adminapi.Model {
+	all := map[string]*adminapi.Model{}
+	for _, r := range o.Regions {
+		i := slices.IndexFunc(r.Models, func(m adminapi.Model) bool { return m.Name == model })
+		if i >= 0 && r.Heard != "not" {
+			all[r.ID] = &r.Models[i]
+		}
+	}
+	return all
 }
 
 // isServedWhileDrained reports whether a drained region is up and has working pods for a model.
@@ -252,9 +292,9 @@ func Hosts(t *director.Table, view *roster.View, hosts []director.Host) []admina
 		of, own, fleet := scope{model: string(h.Model)}, t.At(h.Label).Services[planned], t.Services[planned]
 		switch {
 		case fleet == nil && h.Model != regions.Apex:
-			f.add(ZoneMistake, adminapi.Warning, of, fmt.Sprintf("Host %s names the model %s, which no region has", h.Label, h.Model), "Its lookups fail.")
+			f.add(ZoneMistake, adminapi.Warning, of, fmt.Sprintf("Host %s names the model %s, which no region has", mark.Name(h.Label), mark.Name(h.Model)), "Its lookups fail.")
 		case fleet != nil && own != nil && isUnavailable(own) && !isUnavailable(fleet):
-			f.add(hostUnavailable, adminapi.Critical, of, "No allowed region can serve the host "+h.Label,
+			f.add(hostUnavailable, adminapi.Critical, of, "No allowed region can serve the host "+mark.Name(h.Label),
 				"Every region that its rules allow is lost, drained or without pods.")
 		}
 	}
@@ -266,7 +306,7 @@ func Providers(hosted []backends.Backend) []adminapi.Finding {
 	var f findings
 	for _, b := range hosted {
 		if b.State != backends.Serving && b.State != backends.Unproven {
-			f.add(providerFailing, adminapi.Warning, scope{}, fmt.Sprintf("Provider %s is %s for %s", b.Provider, b.State, b.Model), b.LastError)
+			f.add(providerFailing, adminapi.Warning, scope{}, fmt.Sprintf("Provider %s is %s for %s", mark.Name(b.Provider), b.State, mark.Name(b.Model)), b.LastError)
 		}
 	}
 	slices.SortStableFunc(f, func(a, b adminapi.Finding) int { return cmp.Compare(a.Title, b.Title) })
@@ -284,13 +324,17 @@ func (f *findings) addResilience(r *adminapi.Resilience, aliases map[string]stri
 	}
 	switch {
 	case len(names) == 1:
-		remedy := fmt.Sprintf("Add %s in %s.", plural(worst.AddPods, "pod"), cmp.Or(worst.AddIn, "another region"))
+		place := "another region"
+		if worst.AddIn != "" {
+			place = mark.Name(worst.AddIn)
+		}
+		remedy := fmt.Sprintf("Add %s in %s.", plural(worst.AddPods, "pod"), place)
 		if worst.AddPods == 0 {
 			remedy = "That is because " + worst.Reason + "."
 		}
-		f.add(noFailover, adminapi.Info, scope{model: names[0]}, fmt.Sprintf("%s would not survive losing %s", names[0], worst.Region), remedy)
+		f.add(noFailover, adminapi.Info, scope{model: names[0]}, fmt.Sprintf("%s would not survive losing %s", mark.Name(names[0]), mark.Name(worst.Region)), remedy)
 	case len(names) > 1:
-		f.add(noFailover, adminapi.Info, scope{}, fmt.Sprintf("%d models would not survive losing a region", len(names)), "They are "+list(names)+".")
+		f.add(noFailover, adminapi.Info, scope{}, fmt.Sprintf("%d models would not survive losing a region", len(names)), "They are "+mark.List(names)+".")
 	}
 }
 
@@ -310,7 +354,7 @@ func (f *findings) addOverrides(o *adminapi.Overview, t *director.Table) {
 		if x.Expires.Sub(o.Time) < returnNotice {
 			severity = adminapi.Warning
 		}
-		f.add(modelRetired, severity, scope{model: x.Model, since: x.Since}, fmt.Sprintf("%s is retired, but remains in %s", x.Model, list(x.Regions)),
+		f.add(modelRetired, severity, scope{model: x.Model, since: x.Since}, fmt.Sprintf("%s is retired, but remains in %s", mark.Name(x.Model), mark.List(x.Regions)),
 			"Remove its pods, its routes and its entry in agent.models, or it returns on "+x.Expires.UTC().Format(time.DateOnly)+".")
 	}
 }
@@ -332,12 +376,13 @@ func describeMoves(o *adminapi.Overview, region, model string) string {
 	if len(targets) == 0 {
 		return ""
 	}
+	parts := mark.Names(targets)
 	if len(targets) > 1 {
 		for i, id := range targets {
-			targets[i] = fmt.Sprintf("%s (%s)", id, percent(to[id]/total))
+			parts[i] += " (" + percent(to[id]/total) + ")"
 		}
 	}
-	return "Its clients are sent to " + list(targets) + "."
+	return "Its clients are sent to " + mark.Join(parts) + "."
 }
 
 // describeNeighbors says where the clients of the cell nearest to r are sent for its first model. A large fleet needs
@@ -368,7 +413,7 @@ func describeNeighbors(t *director.Table, cells []regions.Cell, r *adminapi.Regi
 			targets = append(targets, string(t.Regions[i].ID))
 		}
 	}
-	return "Clients near it are sent to " + list(targets) + "."
+	return "Clients near it are sent to " + mark.List(targets) + "."
 }
 
 // describeHeadroom says whether the regions in service can carry the models of r.
@@ -387,11 +432,11 @@ func describeHeadroom(o *adminapi.Overview, r *adminapi.Region) string {
 	}
 	switch {
 	case len(short) > 0:
-		return "The fleet cannot carry the load of " + list(short) + "."
+		return "The fleet cannot carry the load of " + mark.List(short) + "."
 	case busiest != nil && hasUnprovenPods(o, r):
-		return fmt.Sprintf("The busiest model, %s, uses %s of the capacity in service, which is unproven.", busiest.Model, percent(busiest.Load/busiest.Capacity))
+		return "It is unproven that the other regions can carry the load, because the size of their pods is not yet known."
 	case busiest != nil:
-		return fmt.Sprintf("The fleet can carry the load: the busiest model, %s, uses %s of the capacity in service.", busiest.Model, percent(busiest.Load/busiest.Capacity))
+		return fmt.Sprintf("The fleet can carry the load: the busiest model, %s, uses %s of the capacity in service.", mark.Name(busiest.Model), percent(busiest.Load/busiest.Capacity))
 	}
 	return ""
 }
@@ -404,18 +449,6 @@ func hasUnprovenPods(o *adminapi.Overview, r *adminapi.Region) bool {
 	return slices.ContainsFunc(o.Regions, func(other adminapi.Region) bool {
 		return other.ID != r.ID && slices.ContainsFunc(other.Models, isGuessed)
 	})
-}
-
-// list joins up to three items in a sentence, and counts the rest.
-func list(items []string) string {
-	const most = 3
-	if len(items) > most+1 {
-		items = append(slices.Clone(items[:most]), fmt.Sprintf("%d more", len(items)-most))
-	}
-	if last := len(items) - 1; last > 0 {
-		return strings.Join(items[:last], ", ") + " and " + items[last]
-	}
-	return items[0]
 }
 
 func percent(fraction float64) string { return fmt.Sprintf("%.0f%%", 100*fraction) }

@@ -45,19 +45,19 @@ func TestProblemsBelowALostRegion(t *testing.T) {
 				withLlama("eu", adminapi.Model{Pods: 1, Rate: 2, States: adminapi.PodCounts{Gone: 1}}),
 				withLlama("us", adminapi.Model{Pods: 9, Rate: 50, States: adminapi.PodCounts{Ejected: 1}}),
 			},
-			want: []string{"warning: us has 1 of 10 pods down for llama", "warning: eu has 1 of 2 pods down for llama", "info: ap has 1 of 10 pods down for llama"},
+			want: []string{"warning: `us` has 1 of 10 pods down for `llama`", "warning: `eu` has 1 of 2 pods down for `llama`", "info: `ap` has 1 of 10 pods down for `llama`"},
 		},
-		"no model":      {regions: []adminapi.Region{{ID: "eu"}}, want: []string{"warning: eu has no model"}},
+		"no model":      {regions: []adminapi.Region{{ID: "eu"}}, want: []string{"warning: `eu` has no model"}},
 		"stale figures": {regions: []adminapi.Region{stale}},
 		"errors in a drained region": {
 			change:  func(in *director.Inputs) { in.Overrides = append(in.Overrides, drain("us")) },
 			regions: []adminapi.Region{withLlama("us", adminapi.Model{Pods: 1, Rate: 4, Errors: 2})},
-			want:    []string{"critical: 50% of requests for llama fail in us", "info: us is draining"},
+			want:    []string{"critical: 50% of requests for `llama` fail in `us`", "info: `us` is draining"},
 		},
 		"the only region of a model is unreachable": {
 			change:  func(in *director.Inputs) { in.Probes = []director.Probe{{Region: "eu", Failed: 9}} },
 			regions: []adminapi.Region{healthy},
-			want:    []string{"critical: No region with mistral answers this director"},
+			want:    []string{"critical: No region with `mistral` answers this director"},
 		},
 		"hosts": {
 			change: func(in *director.Inputs) {
@@ -65,7 +65,7 @@ func TestProblemsBelowALostRegion(t *testing.T) {
 				in.Hosts = []director.Host{{Label: "asia", Model: "llama", Only: []regions.ID{"ap"}}, {Label: "typo", Model: "lama"}, {Label: "eu", Only: []regions.ID{"eu"}}}
 			},
 			regions: []adminapi.Region{healthy},
-			want:    []string{"critical: No allowed region can serve the host asia", "warning: Host typo names the model lama, which no region has"},
+			want:    []string{"critical: No allowed region can serve the host `asia`", "warning: Host `typo` names the model `lama`, which no region has"},
 		},
 	} {
 		in := fleet(10)
@@ -80,7 +80,7 @@ func TestProblemsBelowALostRegion(t *testing.T) {
 
 // A model that is removed from every region is an outage only if clients were using it.
 func TestRemovedModel(t *testing.T) {
-	for perSecond, want := range map[int]string{0: "info: No region lists llama", 5: "critical: No region lists llama, which clients were using"} {
+	for perSecond, want := range map[int]string{0: "info: No region lists `llama`", 5: "critical: No region lists `llama`, which clients were using"} {
 		var r Recorder
 		for second := range 10 {
 			sample(&r, second, 1, map[regions.ID]int{"eu": perSecond * second})

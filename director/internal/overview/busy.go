@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/pressure"
 )
 
@@ -25,7 +26,7 @@ func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
 		return nil
 	}
 	parts := map[poolKey][]pressure.Holders{}
-	running := map[string]int{}
+	running := map[pressure.User]int{} // by key, and by user
 	claims := map[string]string{}
 	caps := map[string]pressure.Cap{}
 	for _, r := range from.Pressure {
@@ -36,22 +37,49 @@ func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
 				parts[at] = append(parts[at], m.Holders)
 			}
 			for _, k := range m.Keys {
-				running[k.ID] += k.Running
+				running[pressure.User{Key: k.ID}] += k.Running
+			}
+			for _, u := range m.Users {
+				running[pressure.User{Key: u.Key, Name: u.Name}] += u.Running
 			}
 		}
 	}
 	for _, at := range full {
 		b := pressure.Busy{Model: at.model, Region: at.region, Holders: pressure.Sum(maxShownKeys, parts[at]...), Warnings: from.Unreported}
-		if len(b.Keys) > 0 {
-			// A limit covers all models and regions. This one frees a quarter of what the key holds.
+		if len(b.Keys) > 0 && hasQueue(o, at) && hasRivals(b.Holders) {
+			// A limit covers all models and regions. This one frees a quarter of what the key or its first user holds.
 			id := b.Keys[0].ID
-			b.Advice, b.Cap = howToCap(id, max(1, running[id]*3/4), caps[id], claims)
+			held := running[pressure.User{Key: id}]
+			if users := b.UsersOf(id); len(users) > 0 {
+				held = running[pressure.User{Key: id, Name: users[0].Name}]
+			}
+			b.Advice, b.Cap = howToCap(id, max(1, held*3/4), caps[id], claims)
 		}
 		if len(b.Keys) > 0 || len(b.Warnings) > 0 {
 			all = append(all, b)
 		}
 	}
 	return all
+}
+
+// hasQueue reports whether requests wait for a pool, other than by choice.
+func hasQueue(o *adminapi.Overview, at poolKey) bool {
+	for region, m := range pools(o, at.model) {
+		if m.Queued > m.LowQueued && (at.region == "" || at.region == region) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasRivals reports whether a cap on the first key or its users would let someone else's requests start sooner. Clients without
+// a key cannot be told apart, so they may be rivals.
+func hasRivals(h pressure.Holders) bool {
+	first := h.Keys[0]
+	users := h.UsersOf(first.ID)
+	hasOtherKeys := h.All().Total() > first.Total()
+	hasOtherUsers := len(users) > 0 && first.Total() > users[0].Total()
+	return hasOtherKeys || hasOtherUsers || first.ID == ""
 }
 
 func fullPools(o *adminapi.Overview) (full []poolKey) {
@@ -85,27 +113,27 @@ func howToCap(id string, limit int, own pressure.Cap, claims map[string]string) 
 		if strings.HasPrefix(subject, "sha256-") {
 			subject = "THE SUBJECT WITH THIS HASH"
 		}
-		return fmt.Sprintf("To cap %s, put this first in its issuer's grants, with the settings of its present grant (if there is none, add {} last)", printable(id)),
+		return fmt.Sprintf("To cap %s, put this first in its issuer's grants, with the settings of its present grant (if there is none, add {} last)", mark.Name(id)),
 			fmt.Sprintf("{claim: %q, value: %q, limits: {concurrent_streams: %d}}", cmp.Or(claims[issuer], "sub"), subject, limit)
 	case strings.Trim(id, "abcdefghijklmnopqrstuvwxyz0123456789-") != "": // no key has this ID, and a shell might interpret it
 		return "", ""
 	case own.PerUser:
-		return "To cap each user of " + id, fmt.Sprintf("rhumb keys limit %s --user-concurrent-streams %d", id, limit)
+		return "To cap each user of " + mark.Name(id), fmt.Sprintf("rhumb keys limit %s --user-concurrent-streams %d", id, limit)
 	default:
-		return "To cap " + id, fmt.Sprintf("rhumb keys limit %s --concurrent-streams %d", id, limit)
+		return "To cap " + mark.Name(id), fmt.Sprintf("rhumb keys limit %s --concurrent-streams %d", id, limit)
 	}
 }
 
 // ifCapped explains why a finding can outlast its remedy.
-const ifCapped = "If you have just capped or revoked it, wait instead: its queued requests are still served."
+const ifCapped = "If you have just capped it, wait instead: its queued requests are still served."
 
-// describeFlood names the key that fills a pool and says how to cap it. It returns "" if no single key does.
+// describeFlood names the key that fills a pool and says how to cap it if others wait. It returns "" if no single key does.
 func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if o.Standalone {
 		at.region = ""
 	}
 	i := slices.IndexFunc(o.Busy, func(b pressure.Busy) bool { return at == poolKey{b.Model, b.Region} })
-	if i < 0 || o.Busy[i].Cap == "" {
+	if i < 0 || len(o.Busy[i].Keys) == 0 {
 		return ""
 	}
 	b := &o.Busy[i]
@@ -115,6 +143,13 @@ func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if top.ID == "" || 2*top.Total() <= all.Total() || !holdsSlots {
 		return ""
 	}
-	return fmt.Sprintf("Key %s has %s of the running and queued requests.\n%s: %s\n%s",
-		printable(top.ID), percent(float64(top.Total())/float64(all.Total())), b.Advice, b.Cap, ifCapped)
+	shareOf := func(r pressure.Requests) string { return percent(float64(r.Total()) / float64(all.Total())) }
+	text := fmt.Sprintf("Key %s has %s of the running and queued requests", mark.Name(top.ID), shareOf(top.Requests))
+	if users := b.UsersOf(top.ID); len(users) > 0 {
+		text += fmt.Sprintf(", and its user %s has %s", mark.Name(users[0].Name), shareOf(users[0].Requests))
+	}
+	if b.Cap == "" {
+		return text + "."
+	}
+	return fmt.Sprintf("%s.\n%s: %s\n%s", text, b.Advice, b.Cap, ifCapped)
 }

@@ -42,7 +42,7 @@ func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 		if len(o.Busy) != 1 || o.Busy[0].Cap != c.line || strings.Contains(o.Attention[0].Detail, "To cap") != c.isBlamed {
 			t.Errorf("%s: got %+v and %+v", name, o.Busy, o.Attention)
 		}
-		if detail := o.Attention[0].Detail; strings.Contains(detail, "just capped or revoked") != c.isBlamed {
+		if detail := o.Attention[0].Detail; strings.Contains(detail, "just capped") != c.isBlamed {
 			t.Errorf("%s: want a note on earlier caps exactly if one is suggested: %s", name, detail)
 		}
 	}
@@ -54,11 +54,33 @@ func TestSuggestedCapFollowsTheKeysSettings(t *testing.T) {
 		{Present: 4}:    "--concurrent-streams 4",
 		{Present: 1000}: "--concurrent-streams 6",
 	} {
-		report := heldIn("eu", "llama", keyWith("job", 8, 90))
+		report := heldIn("eu", "llama", keyWith("job", 8, 90), keyWith("app", 0, 1))
 		report.Caps = map[string]pressure.Cap{"job": own}
 		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []pressure.Report{report}}, noon, nil)
 		if len(o.Busy) != 1 || o.Busy[0].Cap != "rhumb keys limit job "+want {
 			t.Errorf("%+v: got %+v", own, o.Busy)
+		}
+	}
+}
+
+func TestACapIsAdvisedOnlyIfSomeoneElseWaits(t *testing.T) {
+	ana := []pressure.User{{Key: "job", Name: "ana", Requests: pressure.Requests{Running: 8, Queued: 80}}}
+	for name, c := range map[string]struct {
+		queued  uint32
+		holders pressure.Holders
+		want    string
+	}{
+		"nothing waits":      {0, pressure.Holders{Keys: []pressure.Key{keyWith("job", 7, 0), keyWith("app", 1, 0)}}, ""},
+		"the only key waits": {90, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 90)}}, ""},
+		"its only user":      {80, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 80)}, Users: ana}, ""},
+		"other users wait":   {90, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 90)}, Users: ana}, "rhumb keys limit job --user-concurrent-streams 6"},
+	} {
+		region := overloadedRegion()
+		region.Models[0].Queued = c.queued
+		report := pressure.Report{Region: "eu", Models: []pressure.Model{{Name: "llama", Holders: c.holders}}, Caps: map[string]pressure.Cap{"job": {PerUser: true}}}
+		o := Standalone(&region, nil, &backends.List{Pressure: []pressure.Report{report}}, noon, nil)
+		if len(o.Busy) != 1 || o.Busy[0].Cap != c.want || len(o.Busy[0].Users) != len(c.holders.Users) {
+			t.Errorf("%s: got %+v", name, o.Busy)
 		}
 	}
 }
@@ -69,7 +91,7 @@ func TestFleetSumsKeys(t *testing.T) {
 	all := []adminapi.Region{overloadedRegion(), {ID: "us", Models: []adminapi.Model{{Name: "embed", Pods: 1, Slots: 8, InFlight: 4}}}}
 	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: all, Models: Loads(table, in, all)}
 	o.Busy = Busy(o, &backends.List{Pressure: []pressure.Report{
-		heldIn("eu", "llama", keyWith("job", 4, 400)), heldIn("eu", "llama", keyWith("job", 4, 500)),
+		heldIn("eu", "llama", keyWith("job", 4, 400)), heldIn("eu", "llama", keyWith("job", 4, 500), keyWith("app", 0, 1)),
 		heldIn("us", "llama", keyWith("job", 8, 0)), heldIn("us", "embed", keyWith("job", 4, 0)),
 	}})
 	if len(o.Busy) != 2 || o.Busy[0].Keys[0] != keyWith("job", 16, 900) || o.Busy[1].Keys[0] != keyWith("job", 8, 900) {

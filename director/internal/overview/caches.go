@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -66,18 +68,18 @@ func (o overflow) next(fill float64, now time.Time) overflow {
 }
 
 // addCaches reports a pool whose conversations have outgrown its caches.
-func (f *findings) addCaches(of scope, m *adminapi.Model) {
+func (f *findings) addCaches(o *adminapi.Overview, of scope, m *adminapi.Model) {
 	c := m.Caches
 	if c == nil || !c.Overflowing {
 		return
 	}
 	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/survives.UsableCache)))
 	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
-	advice := "If you cannot add pods, set cache_overflow: wait in the agent's file, or pass --cache-overflow wait to rhumb serve. " +
+	advice := "If you cannot add pods, pass --cache-overflow wait to rhumb serve, or set agent.cache_overflow: wait in " + settingsfile.OfAgents + ". " +
 		"Most turns then stay cached, " +
 		"but prompts of 32,000 tokens or more may wait up to five minutes."
 	if c.HoldsBack {
 		advice = fmt.Sprintf("Some long conversations wait for room, with %s held back now.", plural(int(c.HeldBack), "request"))
 	}
-	f.add(cachesOverflow, adminapi.Warning, of, fmt.Sprintf("Contexts for %s no longer fit in %s's caches", m.Name, of.region), need, advice)
+	f.add(cachesOverflow, adminapi.Warning, of, fmt.Sprintf("Contexts for %s no longer fit in the caches of %s", mark.Name(m.Name), describePlace(o, of.region)), need, advice)
 }

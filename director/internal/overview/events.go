@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -55,9 +56,9 @@ func (l *Log) Planned(c *mind.Change) {
 	defer l.mu.Unlock()
 	l.overridesLocked(c.Table.Orders.Holds, c.Table.Made)
 	for _, v := range c.Verdicts {
-		title := fmt.Sprintf("%s changed from %s to %s", v.Region, v.Before, v.State)
+		title := fmt.Sprintf("%s changed from %s to %s", mark.Name(v.Region), v.Before, v.State)
 		if v.Before == director.Unknown {
-			title = fmt.Sprintf("%s was discovered and is %s", v.Region, v.State)
+			title = fmt.Sprintf("%s was discovered and is %s", mark.Name(v.Region), v.State)
 		}
 		l.addLocked(adminapi.Event{
 			Time: c.Table.Made, Kind: "region", Severity: severityOf(v.State), Region: string(v.Region), Title: title, Detail: sentence(v.Reason),
@@ -120,7 +121,7 @@ func (l *Log) podsLocked(s regions.Snapshot, aliases map[string]string, now time
 			if before, known := l.pods[key]; known && before != count && aliases[string(m.Name)] == "" {
 				e := adminapi.Event{
 					Time: now, Kind: "pods", Severity: adminapi.Info, Region: string(r.ID),
-					Title: fmt.Sprintf("%s has %s for %s (was %d)", r.ID, plural(count, "pod"), m.Name, before),
+					Title: fmt.Sprintf("%s has %s for %s (was %d)", mark.Name(r.ID), plural(count, "pod"), mark.Name(m.Name), before),
 				}
 				if count < before && (count == 0 || m.Pods.Ejected > 0 || m.Pods.Gone > 0) {
 					e.Severity = adminapi.Warning
@@ -162,9 +163,9 @@ func (l *Log) serviceLocked(t *director.Table, aliases map[string]string) {
 			case before:
 				continue
 			case servesWell:
-				e.Title = fmt.Sprintf("%s is no longer %s for %s", e.Region, before, m)
+				e.Title = fmt.Sprintf("%s is no longer %s for %s", mark.Name(e.Region), before, mark.Name(m))
 			default:
-				e.Title = fmt.Sprintf("%s is %s for %s", e.Region, now, m)
+				e.Title = fmt.Sprintf("%s is %s for %s", mark.Name(e.Region), now, mark.Name(m))
 			}
 			l.addLocked(e)
 		}

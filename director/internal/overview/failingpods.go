@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/pressure"
 )
 
@@ -27,15 +28,15 @@ func FailingPods(o *adminapi.Overview, reports []pressure.Report) []adminapi.Fin
 	var f findings
 	for _, at := range slices.SortedFunc(maps.Keys(sums), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
 		p := sums[at]
-		of, name, lastError := scope{model: p.Model}, p.Pod, ""
+		of, name, lastError := scope{model: p.Model}, mark.Name(p.Pod), ""
 		if !o.Standalone {
 			of.region = at[0]
-			name += " in " + of.region
+			name += " in " + mark.Name(of.region)
 		}
 		if p.LastError != "" {
 			lastError = "Its last error: " + printable(p.LastError)
 		}
-		f.add(podErrors, adminapi.Warning, of, printable(fmt.Sprintf("Pod %s keeps failing requests for %s", name, p.Model)),
+		f.add(podErrors, adminapi.Warning, of, printable(fmt.Sprintf("Pod %s keeps failing requests for %s", name, mark.Name(p.Model))),
 			fmt.Sprintf("It has failed %d of %d recent requests. Read its log, and restart or replace it.", p.Failed, p.Requests), lastError)
 	}
 	return f

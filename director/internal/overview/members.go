@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
@@ -21,7 +22,7 @@ func Members(all []trouble.Member) (out []adminapi.Finding) {
 			}
 		}
 		for _, f := range Reported(own) {
-			f.Title += " on " + m.Role + " " + m.Name
+			f.Title += " on " + m.Role + " " + mark.Name(m.Name)
 			f.Region = m.Region
 			out = append(out, f)
 		}

@@ -183,10 +183,10 @@ func TestAttention(t *testing.T) {
 		got = append(got, strings.TrimSpace(fmt.Sprintf("%s: %s. %s", f.Severity, f.Title, f.Detail)))
 	}
 	want := []string{
-		"critical: No region can serve mistral. Every region that has the model is lost, drained or without pods.",
-		"critical: 20% of requests for llama fail in us.",
-		"critical: eu is lost. No status.\nIts clients are sent to us.\nThe fleet can carry the load: the busiest model, llama, uses 15% of the capacity in service.",
-		"warning: ap is overloaded for llama. Its queue holds 30 requests, and a new one waits about 2.5 s.",
+		"critical: No region can serve `mistral`. Every region that has the model is lost, drained or without pods.",
+		"critical: 20% of requests for `llama` fail in `us`.",
+		"critical: `eu` is lost. No status.\nIts clients are sent to `us`.\nThe fleet can carry the load: the busiest model, `llama`, uses 15% of the capacity in service.",
+		"warning: `ap` is overloaded for `llama`. Its queue holds 30 requests, and a new one waits about 2.5 s.",
 		"warning: other.",
 	}
 	if !slices.Equal(got, want) {
@@ -202,7 +202,7 @@ func TestGuessedCapacityPromisesNothing(t *testing.T) {
 		{ID: "us", Models: []adminapi.Model{{Name: "llama", Pods: 1, Proven: new(2.0)}}},
 	}}
 	o.Models = Traffic(table, in, o.Regions)
-	if got := fmt.Sprint(Attention(o, table, in.Cells, nil)); !strings.Contains(got, "which is unproven") || strings.Contains(got, "can carry") {
+	if got := fmt.Sprint(Attention(o, table, in.Cells, nil)); !strings.Contains(got, "It is unproven") || strings.Contains(got, "%") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -215,7 +215,7 @@ func TestLostRegionWithoutItsOwnCell(t *testing.T) {
 	table := plan(in)
 	o := &adminapi.Overview{Regions: []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}}
 	o.Models = Traffic(table, in, o.Regions)
-	if got := Attention(o, table, in.Cells, nil)[1]; !strings.HasPrefix(got.Detail, "Clients near it are sent to us.") {
+	if got := Attention(o, table, in.Cells, nil)[1]; !strings.HasPrefix(got.Detail, "Clients near it are sent to `us`.") {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -332,7 +332,7 @@ func TestMembersProblemsAreFindings(t *testing.T) {
 	} {
 		report := trouble.Report{Problems: []trouble.Problem{{Kind: kind, Title: "Broken", Cause: "a.yaml:3", Remedy: "Mend it."}}}
 		got := Members([]trouble.Member{{Name: "ns1"}, {Name: "eu/a", Role: "agent", Region: "eu", Report: report}})
-		if len(got) != 1 || got[0].Kind != want || got[0].Title != "Broken on agent eu/a" || got[0].Detail != "a.yaml:3\nMend it." {
+		if len(got) != 1 || got[0].Kind != want || got[0].Title != "Broken on agent `eu/a`" || got[0].Detail != "a.yaml:3\nMend it." {
 			t.Errorf("%s: got %+v", kind, got)
 		}
 	}
@@ -356,10 +356,10 @@ func TestEvents(t *testing.T) {
 	for _, e := range l.Events("eu") {
 		got = append(got, e.Title)
 	}
-	if want := []string{"Override ended: drain eu", "eu changed from ready to draining", "Override applied: drain eu"}; !slices.Equal(got, want) {
+	if want := []string{"Override ended: drain eu", "`eu` changed from ready to draining", "Override applied: drain eu"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if all := l.Events(""); len(all) != maxEvents+3 || all[0].ID != l.Last() || all[0].Title != "ap has 500 pods for llama (was 499)" {
+	if all := l.Events(""); len(all) != maxEvents+3 || all[0].ID != l.Last() || all[0].Title != "`ap` has 500 pods for `llama` (was 499)" {
 		t.Errorf("%d events, the newest %+v", len(all), all[0])
 	}
 }

@@ -21,7 +21,7 @@ const (
 	historyStep   = 10 * time.Second
 	historyPoints = 360
 
-	// maxSeries limits the pairs of region and model that have a history, and thereby its memory to about 35 MB.
+	// maxSeries limits the pairs of region and model that have a history, and thereby its memory to about 41 MB.
 	maxSeries = 2048
 
 	// rateWindow is the time constant of the moving averages of request rates.
@@ -47,21 +47,6 @@ type counterKey struct {
 	model regions.ModelName
 }
 
-type counts struct{ requests, errors float64 }
-
-// rate holds exponentially decayed counts and the decayed time over which they were observed.
-type rate struct {
-	counts
-	seconds float64
-}
-
-func (r rate) perSecond() counts {
-	if r.seconds == 0 {
-		return counts{}
-	}
-	return counts{r.requests / r.seconds, r.errors / r.seconds}
-}
-
 // reading is a reported time to first token, and when it last changed.
 type reading struct {
 	ttft    regions.Micros
@@ -75,7 +60,7 @@ type period struct {
 	start                                               int64 // Unix seconds
 	samples, kvSamples                                  uint16
 	slots, inFlight, queued, ttft, kv, requests, errors float32
-	clientTTFT                                          float32
+	clientTTFT, clientRequests, clientErrors            float32
 }
 
 // Recorder turns the agents' statuses into request rates and an hour of history. The zero value is ready to use, and
@@ -116,7 +101,7 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 			key := seriesKey{region.ID, region.Models[i].Name}
 			if more, counted := added[key]; counted {
 				old := r.rates[key]
-				rates[key] = rate{counts{old.requests*decay + more.requests, old.errors*decay + more.errors}, old.seconds*decay + passed.Seconds()}
+				rates[key] = rate{old.times(decay).plus(more), old.seconds*decay + passed.Seconds()}
 			}
 			m := region.Models[i]
 			if o := r.overflows[key].next(cacheFill(&m), now); o != (overflow{}) {
@@ -145,9 +130,9 @@ func (r *Recorder) increasesLocked(s regions.Snapshot, now time.Time) map[series
 		}
 		for _, m := range report.Status.Models {
 			id, key := counterKey{report.Status.Agent, report.Status.Epoch, m.Name}, seriesKey{report.Status.Region, m.Name}
-			current := counts{float64(m.Arrivals), float64(m.Failures)}
+			current := countsOf(&m)
 			if last, known := r.seen[id]; known {
-				added[key] = counts{added[key].requests + max(0, current.requests-last.requests), added[key].errors + max(0, current.errors-last.errors)}
+				added[key] = added[key].plus(current.since(last))
 			}
 			seen[id] = current
 		}
@@ -184,6 +169,8 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 	p.clientTTFT += float32(r.clientTTFTLocked(key, float64(m.TTFT+m.Wait)/1000))
 	p.requests += float32(perSecond.requests)
 	p.errors += float32(perSecond.errors)
+	p.clientRequests += float32(perSecond.clientRequests())
+	p.clientErrors += float32(perSecond.clientErrors())
 	if m.HasKV {
 		p.kvSamples++
 		p.kv += float32(m.KV) / float32(regions.Whole)
@@ -193,7 +180,7 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 // All in place of a region asks for the sum of all regions. The model may then be All too.
 const All = "*"
 
-// sumLocked adds up the requests for a model in all regions. It leaves out slots, because models may share them.
+// sumLocked adds up the clients' requests for a model in all regions. It leaves out slots, because models may share them.
 func (r *Recorder) sumLocked(model regions.ModelName) []period {
 	sums := map[int64]period{}
 	for key, series := range r.series {
@@ -204,7 +191,7 @@ func (r *Recorder) sumLocked(model regions.ModelName) []period {
 			sum, n := sums[p.start], float32(p.samples)
 			sums[p.start] = period{
 				start: p.start, samples: 1, inFlight: sum.inFlight + p.inFlight/n, queued: sum.queued + p.queued/n,
-				requests: sum.requests + p.requests/n, errors: sum.errors + p.errors/n,
+				requests: sum.requests + p.clientRequests/n, errors: sum.errors + p.clientErrors/n,
 			}
 		}
 	}
@@ -249,8 +236,8 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 	}
 	for key, x := range r.rates {
 		if !stale[key.region] {
-			total += x.perSecond().requests
-			byModel[key.model] += x.perSecond().requests
+			total += x.perSecond().clientRequests()
+			byModel[key.model] += x.perSecond().clientRequests()
 		}
 	}
 	spills := sumSpills(s, now)
@@ -263,8 +250,10 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 			m := &region.Models[j]
 			key := seriesKey{regions.ID(region.ID), regions.ModelName(m.Name)}
 			x := r.rates[key].perSecond()
-			requests += x.requests
+			requests += x.clientRequests()
 			m.Rate, m.Errors, m.Spills = round(x.requests), round(x.errors), spills[key]
+			m.SpilledInRate = round(x.spilledIn)
+			m.SpilledInErrors = round(x.spilledInErrors)
 			if r.ttfts[key].isOld(now) {
 				m.TTFT = 0
 			}
@@ -272,8 +261,8 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 			if m.Caches != nil && m.Caches.SizeKnown {
 				m.Caches.Overflowing = r.overflows[key].isLasting()
 			}
-			if m.Rate > 0 { // a decayed rate never reaches zero, but an idle fleet has no shares
-				m.Share = round(x.requests / byModel[key.model])
+			if round(x.clientRequests()) > 0 { // a decayed rate never reaches zero, but an idle fleet has no shares
+				m.Share = round(x.clientRequests() / byModel[key.model])
 			}
 		}
 		if round(requests) > 0 {

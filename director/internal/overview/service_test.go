@@ -32,7 +32,7 @@ func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 	for _, f := range Attention(o, table, in.Cells, nil) {
 		got = append(got, string(f.Severity)+": "+f.Title)
 	}
-	want := []string{"critical: mistral is failing in every region", "warning: eu is failing for llama", "info: ap is slow for llama"}
+	want := []string{"critical: `mistral` is failing in every region", "warning: `eu` is failing for `llama`", "info: `ap` is slow for `llama`"}
 	if !slices.Equal(got, want) {
 		t.Errorf("findings: %q, want %q", got, want)
 	}
@@ -45,7 +45,7 @@ func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 	for _, e := range log.Events("ap") {
 		got = append(got, e.Title)
 	}
-	if want := []string{"ap is no longer slow for llama", "ap is slow for llama"}; !slices.Equal(got, want) || len(log.Events("eu")) != 4 {
+	if want := []string{"`ap` is no longer slow for `llama`", "`ap` is slow for `llama`"}; !slices.Equal(got, want) || len(log.Events("eu")) != 4 {
 		t.Errorf("events: %q, want %q; and %d for eu, want 4", got, want, len(log.Events("eu")))
 	}
 }

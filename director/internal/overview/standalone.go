@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 )
 
 // Standalone returns the overview of an agent outside any fleet, whose annotated status is r. Such an agent has no plan,
@@ -23,15 +24,15 @@ func Standalone(r *adminapi.Region, aliases map[string]string, from *backends.Li
 	for i := range r.Models {
 		m := &r.Models[i]
 		o.Models = append(o.Models, adminapi.Traffic{
-			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued), Rate: m.Rate,
+			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued), Rate: m.Rate, Errors: m.Errors,
 			Regions: []adminapi.Supply{}, Flows: []adminapi.Flow{}, Moves: []adminapi.Move{},
 		})
-		f.addErrors("this gateway", m)
+		f.addErrors(o, r.ID, m)
 		if m.Pods == 0 {
-			f.add(modelUnavailable, adminapi.Critical, scope{model: m.Name, rate: m.Rate}, "No pod can serve "+m.Name)
+			f.add(modelUnavailable, adminapi.Critical, scope{model: m.Name, rate: m.Rate}, "No pod can serve "+mark.Name(m.Name))
 			continue
 		}
-		f.addPool(o, "this gateway", m)
+		f.addPool(o, r.ID, m)
 	}
 	for i := range f {
 		f[i].Region = ""

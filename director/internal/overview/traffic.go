@@ -30,10 +30,11 @@ func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []ad
 
 // Loads is like [Traffic], but leaves out the flows, which take most of its time.
 func Loads(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
-	rates, loads := map[string]float64{}, map[string]float64{}
+	rates, errors, loads := map[string]float64{}, map[string]float64{}, map[string]float64{}
 	for _, r := range all {
 		for _, m := range r.Models {
-			rates[m.Name] += m.Rate
+			rates[m.Name] += max(0, m.Rate-m.SpilledInRate)
+			errors[m.Name] += max(0, m.Errors-m.SpilledInErrors)
 			if r.Heard != "not" { // the requests in a stale status have probably ended
 				loads[m.Name] += float64(m.InFlight) + float64(m.Queued)
 			}
@@ -48,6 +49,7 @@ func Loads(t *director.Table, in *director.Inputs, all []adminapi.Region) []admi
 			capacity += usableCapacity(s, i)
 		}
 		x.Capacity, x.Load = slots(capacity), loads[x.Model]
+		x.Errors = round(errors[x.Model])
 		x.Unlisted = !slices.ContainsFunc(in.Snapshot.Regions(), func(r regions.Region) bool { return r.Model(m) != nil })
 		out = append(out, x)
 	}

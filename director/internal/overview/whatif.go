@@ -137,7 +137,7 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 	out.AddPods = verdict.Load.AddPods
 	out.AddIn = verdict.Load.AddIn
 	if verdict.Outcome == survives.Unproven {
-		out.Unproven = survival.HowToProve
+		out.Unproven = survival.HowToProve(m)
 		switch {
 		case verdict.Load.Outcome == survives.Yes:
 			out.Unproven = survival.HowToRecord

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -54,7 +55,7 @@ func plannedOverload(before, after *director.Table, in *director.Inputs, m regio
 	id := after.Regions[busiest].ID
 	return survives.Finding{
 		Outcome: survives.No,
-		Reason:  fmt.Sprintf("%s would get more requests for %s than it has slots", id, m),
+		Reason:  fmt.Sprintf("%s would get more requests for %s than it has slots", mark.Name(id), mark.Name(m)),
 		AddIn:   string(id),
 		AddPods: PodsFor(in, slots(excess), id, m),
 	}
@@ -88,7 +89,7 @@ func Try(before, after *director.Table, planned []preflight.Strain, in *director
 		switch f := Judge(before, after, in, loads, m).Load; {
 		case f.Outcome == survives.Unproven:
 			out.Strains = slices.DeleteFunc(out.Strains, isOverload)
-			out.Unproven = append(out.Unproven, fmt.Sprintf("it is unproven that the other regions can carry %s at its present load: %s", m, f.Reason))
+			out.Unproven = append(out.Unproven, fmt.Sprintf("it is unproven that the other regions can carry %s at its present load: %s", mark.Name(m), f.Reason))
 		case f.Excess > 0 && !isStrained:
 			const whole = 1_000_000
 			out.Strains = append(out.Strains, preflight.Strain{Region: regions.ID(f.AddIn), Model: m, Planned: whole, Capacity: max(1, regions.MilliSlots(whole*(1-f.Excess)))})

@@ -8,18 +8,23 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/shell"
 	"github.com/rhumb-lb/rhumb/internal/survives"
 	"github.com/rhumb-lb/rhumb/internal/uses"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// HowToProve is the remedy for a verdict that is unproven.
-const HowToProve = "A load test with a key of low priority shows what the pods can carry. To get its commands, run rhumb drill export, then rhumb drill run --size."
+// HowToProve returns the remedy for a verdict that is unproven.
+func HowToProve(m regions.ModelName) string {
+	return "To find what the pods can carry, run rhumb drill load " + shell.Word(string(m)) + "."
+}
 
 // HowToProveCaches is the remedy for a verdict that is unproven because of the caches.
-const HowToProveCaches = "Rhumb proves a cache's size from the engine's hits as conversations fill it. If you know how many tokens one pod keeps, " +
-	"set the model's cache_tokens in the agents' files."
+const HowToProveCaches = "Conversations prove the size of the caches as they fill them, and so does rhumb drill load --caches. " +
+	"If you know how many tokens one pod keeps, set the model's cache_tokens in " + settingsfile.OfAgents + "."
 
 // HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
 const HowToRecord = "Upgrade all agents. What if then needs 7 days of their records; a drill can be exported sooner, with a shorter --since."
@@ -59,10 +64,10 @@ func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.Model
 	c.Running -= chance
 	if len(c.Regions) == 0 {
 		c.Uses = nil // a region in hold-down still serves
-		c.Evidence = append(c.Evidence, survives.Finding{Outcome: survives.Unproven, Reason: "no healthy region would be left for " + c.Model})
+		c.Evidence = append(c.Evidence, survives.Finding{Outcome: survives.Unproven, Reason: "no healthy region would be left for " + mark.Name(c.Model)})
 	}
 	if running-chance > room && c.Running <= room { // rates lag by seconds, so requests that have just arrived must fit too
-		reason := fmt.Sprintf("%.0f requests for %s run or wait now, and the remaining pods have proven %.0f slots", running, m, room)
+		reason := fmt.Sprintf("%.0f requests for %s run or wait now, and the remaining pods have proven %.0f slots", running, mark.Name(m), room)
 		c.Evidence = append(c.Evidence, survives.Finding{Outcome: survives.Unproven, Reason: reason})
 	}
 	return c
@@ -116,7 +121,7 @@ func WithHosts(counted []uses.Use, t *director.Table, in *director.Inputs, m reg
 		if own == nil || own == t.Services[m] || len(h.Only)+len(h.Geographies) == 0 {
 			continue
 		}
-		u := uses.Use{Name: string(m) + "@host-" + h.Label, What: "the host " + h.Label, Model: string(m), Share: float64(in.Demand.Hosts[h.Label]) / 1e6}
+		u := uses.Use{Name: string(m) + "@host-" + h.Label, What: "the host " + mark.Name(h.Label), Model: string(m), Share: float64(in.Demand.Hosts[h.Label]) / 1e6}
 		for i, have := range own.Supply {
 			if have.Tier != director.Absent {
 				u.Regions = append(u.Regions, string(t.Regions[i].ID))

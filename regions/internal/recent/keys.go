@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
-// maxKeys bounds the keys that are noted in one day. An issuer may have any number of subjects.
-const maxKeys = 10_000
+// MaxKeys bounds the keys that are noted in one day. An issuer may have any number of subjects.
+const MaxKeys = 10_000
 
 // Keys notes what a gateway's keys and ledger do not tell about today's use of limits: how often a key was refused,
 // and the limits of a token's subject. The zero value is ready to use, and it is safe for concurrent use.
@@ -31,7 +31,7 @@ func (k *Keys) Note(now time.Time, id string, limits quota.Limits, refused bool)
 	defer k.mu.Unlock()
 	k.advanceLocked(now)
 	key, known := k.byID[id]
-	if !known && len(k.byID) >= maxKeys && (!refused || !k.evictLocked()) {
+	if !known && len(k.byID) >= MaxKeys && (!refused || !k.evictLocked()) {
 		return
 	}
 	if key.Limits = limits; refused {

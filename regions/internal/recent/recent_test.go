@@ -189,7 +189,7 @@ func TestHistogramIsAccurate(t *testing.T) {
 func TestModelsCausesAndKeysAreBounded(t *testing.T) {
 	var l Log
 	var keys Keys
-	for i := range maxKeys + 1 {
+	for i := range MaxKeys + 1 {
 		l.Add(unserved("id", usage.Failed, fmt.Sprint("reason", i), 500), fmt.Sprint("model", i%2000), true)
 		keys.Note(noon, fmt.Sprint("sso:", i), quota.Limits{TokensPerDay: 1}, false)
 	}
@@ -198,7 +198,7 @@ func TestModelsCausesAndKeysAreBounded(t *testing.T) {
 		t.Errorf("got %d models and %d causes, led by %+v", len(got.Models), len(got.Causes), got.Causes[0])
 	}
 	keys.Note(noon, "late", quota.Limits{TokensPerDay: 1}, true)
-	if today := keys.Today(noon); len(today) != maxKeys || today["late"].Refused != 1 || len(keys.Today(noon.Add(12*time.Hour))) > 0 {
+	if today := keys.Today(noon); len(today) != MaxKeys || today["late"].Refused != 1 || len(keys.Today(noon.Add(12*time.Hour))) > 0 {
 		t.Errorf("got %d keys, with %+v", len(today), today["late"])
 	}
 }

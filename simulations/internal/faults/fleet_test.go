@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/requester"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
-	"github.com/rhumb-lb/rhumb/simulations/internal/requester"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tap"
 	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/wan"

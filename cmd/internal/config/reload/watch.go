@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/trouble"
 )
 
@@ -179,12 +180,12 @@ func (w *Watcher) reload() (live []string, err error) {
 	return live, nil
 }
 
-// poll returns a digest of the configuration file and the files it references. If the file is
+// poll returns a digest of the configuration files and the files that they reference. If they are
 // invalid, it uses the references of the running configuration.
 func (w *Watcher) poll() digest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	file := w.digestCache.of(w.path)
+	file := sum([]digest{w.digestCache.of(w.path), w.digestCache.of(settingsfile.Own(w.path))})
 	if w.references.version != file || w.references.files == nil {
 		// Skip file checks: a newly referenced file must be watched even while it is invalid.
 		source := w.source

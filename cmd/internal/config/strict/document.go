@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/overlay"
 	"github.com/rhumb-lb/rhumb/internal/backends"
 	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
 )
@@ -23,6 +24,10 @@ type Document struct {
 	bad      map[string]bool // paths whose value was dropped
 	above    map[string]bool // ancestors of bad paths
 	problems Problems
+
+	ownName string // see [Document.Overlay]
+	own     *yaml.Node
+	implied []string // see [Document.Imply]
 }
 
 // New returns an empty document for the named file and struct type.
@@ -36,6 +41,7 @@ func (d *Document) Decode(data []byte, into map[string]any) error {
 	if p != nil {
 		d.reject(p.Line, "", p.What, p.Remedy) // marks the whole file invalid, so no key is reported missing
 	}
+	root = d.withImplied(overlay.Merge(root, d.own))
 	// A file without a document is valid here; the caller reports the missing keys.
 	if root == nil || !d.node(root, d.shape, "") {
 		return nil
@@ -62,7 +68,7 @@ func (d *Document) Report(p Problem) {
 
 // Fail records a problem at a line of the file.
 func (d *Document) Fail(line int, path, what, remedy string) {
-	d.Report(Problem{Source: d.name, Line: max(line, 1), Path: path, What: what, Remedy: remedy})
+	d.Report(d.At(line, path, what, remedy))
 }
 
 // reject marks path as invalid (see [Document.Taint]), records a problem and returns false.
@@ -155,7 +161,7 @@ func (d *Document) mapping(n *yaml.Node, t reflect.Type, path string) bool {
 		key, value := n.Content[i], n.Content[i+1]
 		typ, known := matchKey(fields, key)
 		if first, duplicate := seen[key.Value]; duplicate {
-			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), fmt.Sprintf("is already set on line %d", first), "keep one of the two")
+			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), fmt.Sprintf("is already set on line %d", first%ownLines), "keep one of the two")
 			continue
 		}
 		seen[key.Value] = key.Line

@@ -17,16 +17,28 @@ import (
 // API is an HTTP API that generates text.
 type API string
 
-// Triton's generate extension and OpenAI's completions, each unstreamed and streamed.
+// Triton's generate extension and OpenAI's completions, each unstreamed and streamed, and OpenAI's chat.
 const (
 	Generate          API = "generate"
 	GenerateStream    API = "generate_stream"
 	Completions       API = "completions"
 	CompletionsStream API = "completions_stream"
+	// ChatStream asks the engine to generate all the request's tokens, even if the model would stop before.
+	ChatStream API = "chat_stream"
 )
 
 // encode returns the path and the body of a request.
 func (api API) encode(q Request) (path, body string) {
+	if q.Body != nil {
+		return q.Path, string(q.Body)
+	}
+	if api == ChatStream {
+		chat, _ := json.Marshal(map[string]any{ // these types always marshal
+			"model": q.Model, "messages": []map[string]string{{"role": "user", "content": q.Prompt}},
+			"max_tokens": q.Tokens, "ignore_eos": true, "stream": true,
+		})
+		return "/v1/chat/completions", string(chat)
+	}
 	if api == Completions || api == CompletionsStream {
 		const format = `{"model":%q,"prompt":%q,"stream":%v,"max_tokens":%d}`
 		return "/v1/completions", fmt.Sprintf(format, q.Model, q.Prompt, api == CompletionsStream, q.Tokens)
@@ -37,9 +49,23 @@ func (api API) encode(q Request) (path, body string) {
 
 // NewHTTP returns a requester that keeps up to idleConns idle connections.
 func NewHTTP(gateway netip.AddrPort, dial DialFunc, api API, idleConns int) Requester {
-	return &httpRequester{base: "http://" + gateway.String(), api: api, http: &http.Client{
-		Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: idleConns},
-	}}
+	return NewHTTPAt("http://"+gateway.String(), &http.Transport{DialContext: dial, MaxIdleConnsPerHost: idleConns}, api)
+}
+
+// NewHTTPAt returns a requester for a base URL.
+func NewHTTPAt(base string, transport *http.Transport, api API) Requester {
+	return &httpRequester{base: base, api: api, http: &http.Client{Transport: transport}}
+}
+
+// StatusError is a response with a status other than 200.
+type StatusError struct {
+	Code         int
+	Reason, Body string
+}
+
+// Error implements error.
+func (e *StatusError) Error() string {
+	return fmt.Sprintf("%d %s (%s): %s", e.Code, http.StatusText(e.Code), e.Reason, e.Body)
 }
 
 type httpRequester struct {
@@ -67,7 +93,11 @@ func (h *httpRequester) Generate(ctx context.Context, q Request) (Response, erro
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(res.Body, 1<<10))
-		return a, fmt.Errorf("%s (%s): %s", res.Status, res.Header.Get(proxy.ReasonHeader), text)
+		return a, &StatusError{Code: res.StatusCode, Reason: res.Header.Get(proxy.ReasonHeader), Body: string(text)}
+	}
+	if isStream := strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream"); q.Body != nil && !isStream {
+		_, err = io.Copy(io.Discard, res.Body) // it may hold tensors of any size
+		return a, err
 	}
 	err = a.readBody(q, res.Body)
 	a.Resumed = res.Trailer.Get(proxy.ResumedHeader)+res.Header.Get(proxy.ResumedHeader) != ""
@@ -81,19 +111,22 @@ func (a *Response) readBody(q Request, body io.Reader) error {
 	for lines.Scan() {
 		data := strings.TrimPrefix(lines.Text(), "data: ")
 		isComment := strings.HasPrefix(data, ":")
-		if data == "" || data == "[DONE]" || isComment {
+		if data == "" || data == "[DONE]" || isComment || strings.HasPrefix(data, "event:") {
 			continue
 		}
 		var event struct {
 			Text    string `json:"text_output"`
-			Choices []struct{ Text string }
-			Error   any // a string from Triton, an object from OpenAI
+			Choices []struct {
+				Text  string
+				Delta struct{ Content string }
+			}
+			Error any // a string from Triton, an object from OpenAI
 		}
 		if err := json.Unmarshal([]byte(data), &event); err != nil {
 			return fmt.Errorf("decode event %q: %w", data, err)
 		}
 		for _, choice := range event.Choices {
-			event.Text += choice.Text
+			event.Text += choice.Text + choice.Delta.Content
 		}
 		a.addEvent(q, event.Text)
 		if event.Error != nil {

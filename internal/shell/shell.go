@@ -27,3 +27,12 @@ func Word(word string) string {
 	}
 	return Quote(word)
 }
+
+// Command joins words, and quotes those that need it.
+func Command(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = Word(word)
+	}
+	return strings.Join(quoted, " ")
+}

@@ -1,5 +1,5 @@
-// Package requester requests generated text over HTTP or gRPC, for tests that compare it with the simulated pod's. It
-// never retries.
+// Package requester requests generated text over HTTP or gRPC, for load tests and for tests that compare it with the
+// simulated pod's. It never retries.
 package requester
 
 import (
@@ -22,6 +22,9 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 type Request struct {
 	Model, Prompt string
 	Tokens        int
+	// Body, if set, is posted to Path in place of a request that has the fields above. Only HTTP requesters can send it.
+	Body []byte
+	Path string
 	// Header holds additional headers, or gRPC metadata.
 	Header map[string]string
 	// OnText, if set, is called whenever text arrives.
