@@ -1,5 +1,5 @@
 // The admin API reports by model name. The page shows each pool of pods, and each loss of pods, only once.
-import { list } from "./format";
+import { markedList } from "./format";
 import type { Finding, Overview } from "./schema";
 
 export const isAlias = ({ aliases = {} }: Overview, name: string): boolean => Object.hasOwn(aliases, name);
@@ -9,14 +9,14 @@ const podKinds = ["model-unavailable", "no-pods", "pods-down"];
 export const isAboutPods = ({ kind = "" }: Finding): boolean => podKinds.includes(kind);
 
 /** Returns the title of a finding about pods without the model's name, with which it ends. */
-const stemOf = ({ title, model = "" }: Finding): string => title.slice(0, title.length - model.length);
+const stemOf = ({ title }: Finding): string => title.replace(/(`[^`]*`|"(\\.|[^"\\])*")$/, "");
 
 /** Combines findings, of which the first is the worst. */
 function merge(findings: Finding[]): Finding {
   const worst = findings[0]!;
   if (findings.length === 1) return worst;
   const [title = "", ...milder] = [...new Set(findings.map(stemOf))].map((stem) =>
-    stem + list(findings.filter((finding) => stemOf(finding) === stem).map(({ model = "" }) => model).sort()));
+    stem + markedList(findings.filter((finding) => stemOf(finding) === stem).map(({ model = "" }) => model).sort()));
   const detail = [...milder.map((text) => `${text}.`), worst.detail].filter(Boolean).join("\n");
   return { ...worst, title, detail, since: findings.map(({ since }) => since).sort()[0] };
 }

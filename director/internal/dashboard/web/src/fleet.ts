@@ -1,4 +1,5 @@
 // Figures that several views derive from the overview.
+import { markedList } from "./format";
 import type { Finding, Model, ModelResilience, Overview, Region, Traffic, UsageRow } from "./schema";
 
 export type Tone = "good" | "warning" | "critical" | "neutral";
@@ -34,9 +35,23 @@ export const modelsOf = (region: Region, name: string): Model[] =>
 export const isServing = (region: Region, models = region.models): boolean =>
   region.state === "ready" && models.some((model) => model.pods_taking > 0 && model.failing !== 1);
 
-/** Returns the utilization of a model in a region or, if the name is empty, of the region's busiest model. */
-export const utilization = (region: Region, name: string): number =>
-  Math.max(0, ...modelsOf(region, name).map((model) => (model.slots > 0 ? loadOf(model) / model.slots : 0)));
+/** Reports whether a model's slots are a guess, because its pods have never been full. */
+export const isGuessed = (model: Model): boolean => model.proven_slots !== undefined;
+
+/** Returns the fraction of a model's slots that are in use, unless that is unknown. */
+export function fillOf(model: Model): number | undefined {
+  if (loadOf(model) === 0 || model.slots === 0) return 0;
+  return isGuessed(model) ? undefined : loadOf(model) / model.slots;
+}
+
+/** Returns the utilization of a model in a region or, if the name is empty, of the region's busiest model. It may be unknown. */
+export function utilization(region: Region, name: string): number | undefined {
+  const fills = modelsOf(region, name).map(fillOf);
+  return isStale(region) || fills.includes(undefined) ? undefined : Math.max(0, ...fills.map(Number));
+}
+
+/** Returns the requests per second that clients send to a region. Those that spill over count where they first arrive. */
+export const clientRate = (model: Model): number => Math.max(0, model.requests_per_second - (model.spilled_in_per_second ?? 0));
 
 /** Summarizes a region's health state and, if it is ready, the state of one model or of all. */
 export function conditionOf(region: Region, name = ""): Condition {
@@ -68,7 +83,7 @@ export function conditionOf(region: Region, name = ""): Condition {
 /** Names the regions whose loss a model would not survive, or says that this is unknown. */
 export function dependence({ needs = [] }: ModelResilience): { label: string; tone: "neutral" | "warning" } {
   if (needs.length === 0) return { label: "Failover unproven", tone: "neutral" };
-  return { label: `Depends on ${needs.length === 1 ? needs[0] : `${needs.length} regions`}`, tone: "warning" };
+  return { label: `Depends on ${needs.length === 1 ? markedList(needs) : `${needs.length} regions`}`, tone: "warning" };
 }
 
 /**

@@ -55,6 +55,17 @@ export function list(items: string[], most = 3): string {
   return conjunction.format(items.length > most ? [...items.slice(0, most - 1), `${items.length - most + 1} more`] : items);
 }
 
+/** Marks a name within a sentence, as the admin API does. */
+export const marked = (name: string): string => (name.includes("`") ? JSON.stringify(name).replaceAll("`", "\\x60") : `\`${name}\``);
+
+export const markedList = (names: string[], most?: number): string => list(names.map(marked), most);
+
+/** Splits a sentence into its text, at even indices, and its marked names. */
+export const splitMarked = (text: string): string[] => text.split(/`([^`\n]+)`/);
+
+/** Returns a sentence without its marks. */
+export const unmarked = (text: string): string => splitMarked(text).join("");
+
 /** Quotes text as one word for a POSIX shell. */
 export const shellWord = (text: string): string =>
   /^[\w@%+:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

@@ -84,7 +84,7 @@ function placeLabels(markers: (Marker & { at: Point })[], radius: number, width:
   const labels: Label[] = [];
   for (const marker of markers) {
     const isGood = marker.tone === "good";
-    const state = isGood ? percent(marker.utilization ?? NaN) : marker.label.toLowerCase();
+    const state = isGood && marker.utilization !== undefined ? percent(marker.utilization) : marker.label.toLowerCase();
     const text = markers.length > crowded && (isGood || width < 500) ? marker.id : `${marker.id} · ${state}`;
     const w = text.length * 6.3 + 14; // an estimate for 11.5px text, which avoids measuring it
     const [x, y] = marker.at;

@@ -1,9 +1,9 @@
 // The page cannot change routing, because overrides need an operator's signature. It shows the commands that do.
 import { useRef, useState } from "preact/hooks";
 import { post, messageOf, savedToken, useResource, withQuery } from "./api";
-import { capitalize, shellWord, time } from "./format";
+import { capitalize, marked, shellWord, time } from "./format";
 import type { ActiveOverride, DemoAction, Preflight, Region } from "./schema";
-import { Card, Notice, Progress, RegionLink, Select } from "./widgets";
+import { Card, Notice, Progress, RegionLink, Select, Text } from "./widgets";
 
 const operatorKey = "rhumb-operator";
 const savedOperator = (): string => localStorage.getItem(operatorKey) ?? "";
@@ -72,7 +72,7 @@ export function OverrideForm({ region, drainStrains }: { region: string; drainSt
   const strains = weight ? preflight.data?.strains : drainStrains;
   const action = weight ? ["weight", region, `${weight}%`] : ["drain", region];
   return (
-    <Card title={`Move traffic away from ${region}`}>
+    <Card title={`Move traffic away from ${marked(region)}`}>
       <div class="body stack">
         <div class="fields">
           <label>Action
@@ -95,7 +95,7 @@ export function OverrideForm({ region, drainStrains }: { region: string; drainSt
           <Notice tone="critical">
             <strong>Pre-flight check failed.</strong> The director rejects this command unless you add <code>--force</code>.
             <ul>
-              {strains.slice(0, 5).map((strain) => <li>{strain}</li>)}
+              {strains.slice(0, 5).map((strain) => <li><Text of={strain} /></li>)}
               {strains.length > 5 && <li>and {strains.length - 5} more</li>}
             </ul>
           </Notice>

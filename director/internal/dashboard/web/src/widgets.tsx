@@ -2,10 +2,13 @@
 import { type ComponentChildren, Fragment, type RefObject } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Resource } from "./api";
-import { type Condition, type Tone, targetUtilization } from "./fleet";
-import { count, decimal, duration, list, percent, sentence } from "./format";
+import { type Condition, type Tone, isGuessed, loadOf, targetUtilization } from "./fleet";
+import { count, decimal, duration, list, percent, sentence, splitMarked } from "./format";
 import { href } from "./route";
-import type { Finding, Overview, Region } from "./schema";
+import type { Finding, Model, Overview, Region } from "./schema";
+
+/** Shows a sentence with its marked names in another typeface. */
+export const Text = ({ of }: { of: string }) => <>{splitMarked(of).map((part, i) => (i % 2 === 0 ? part : <code class="marked">{part}</code>))}</>;
 
 export function Heading(props: { title: ComponentChildren; lead?: ComponentChildren; children?: ComponentChildren }) {
   return (
@@ -24,7 +27,7 @@ export function Card(props: { title: string; lead?: ComponentChildren; aside?: C
   return (
     <section class={`card ${props.class ?? ""}`} aria-labelledby={id}>
       <div class="card-head">
-        <div><h2 id={id}>{props.title}</h2>{props.lead}</div>
+        <div><h2 id={id}><Text of={props.title} /></h2>{props.lead}</div>
         {props.aside && <div class="controls">{props.aside}</div>}
       </div>
       {props.children}
@@ -32,9 +35,12 @@ export function Card(props: { title: string; lead?: ComponentChildren; aside?: C
   );
 }
 
-export const Badge = ({ label, tone }: Condition) => <span class={`badge ${tone}`}>{label}</span>;
+export const Badge = ({ label, tone }: Condition) => <span class={`badge ${tone}`}><Text of={label} /></span>;
 
 export const RegionLink = ({ id }: { id: string }) => <a class="name" href={href("region", { id })}>{id}</a>;
+
+export const UserLink = ({ of, name }: { of: string; name: string }) =>
+  <a class="name key-id" href={href("requests", { key: of, user: name, show: "latest" })}>{name}</a>;
 
 export const KeyLink = ({ id }: { id: string }) => <a class="name key-id" href={href("requests", { key: id, show: "latest" })}>{id}</a>;
 
@@ -96,7 +102,7 @@ export function Warnings({ of = [] }: { of?: string[] }) {
   return of.length === 0 ? null : (
     <div class="warnings">
       <Notice tone="warning">
-        {of.slice(0, most).map((warning) => <div>{sentence(warning)}</div>)}
+        {of.slice(0, most).map((warning) => <div><Text of={sentence(warning)} /></div>)}
         {of.length > most && <div>And {count(of.length - most)} more.</div>}
       </Notice>
     </div>
@@ -110,6 +116,13 @@ export function Bar({ fraction, tone }: { fraction: number; tone: Tone | "accent
     </span>
   );
 }
+
+/** Takes the place of a Meter while the capacity is a guess. */
+export const UnknownSize = ({ load, state = "running" }: { load: number; state?: string }) =>
+  <span class="unknown-size">{decimal(load)} {state}<span class="muted">, size not yet known</span></span>;
+
+export const ModelLoad = ({ model }: { model: Model }) =>
+  isGuessed(model) ? <UnknownSize load={model.in_flight} /> : <Meter load={loadOf(model)} capacity={model.slots} />;
 
 /** Shows load against capacity, both in slots. */
 export function Meter({ load, capacity }: { load: number; capacity: number }) {

@@ -4,10 +4,12 @@ import { readFile } from "node:fs/promises";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, afterEach, before, describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
 import type { Overview, Plan } from "../src/schema";
-import { Daemons, Demo, type Fleet, Standalone, eventually, patience, prompt } from "./fleets";
+import { Daemons, Demo, type Fleet, KeyedDaemons, Standalone, eventually, patience, prompt, regionNames } from "./fleets";
+import { Load, meanOpen } from "./load";
 import { magnify } from "./magnifier";
 
 const desktop = { width: 1280, height: 800 };
@@ -170,6 +172,21 @@ await describe("rhumb serve", () => {
       await page.getByLabel("Key ID").press("Enter");
       await card(`Requests of ${key}`).getByText(expected).first().waitFor();
     }
+  });
+
+  void it("shows no percentage of a size that is a guess", async () => {
+    const overview = await gateway.get<Overview>("overview");
+    Object.assign(overview.regions[0]!.models.find(({ name }) => name === "llama")!, { in_flight: 8, slots: 16, proven_slots: 8 });
+    const body = `event: overview\ndata: ${JSON.stringify(overview)}\n\n`;
+    await page.route("**/api/v1/stream", (route) => route.fulfill({ contentType: "text/event-stream", body }));
+    await tab("Overview").click();
+    await page.reload();
+    await card("Models").getByText("8 running, size not yet known").waitFor();
+    await card("Pods").getByText("0 running, size not yet known").waitFor();
+    assert.doesNotMatch(await page.locator("main").innerText(), /50%|of 16/);
+    await photograph("standalone-unproven");
+    await page.unrouteAll({ behavior: "wait" });
+    await page.getByRole("status").getByText("Live").waitFor();
   });
 
   void it("shows pods, usage and the loss of a pod, and nothing about regions", async () => {
@@ -507,5 +524,93 @@ await describe("separate daemons", () => {
     await tab("Overview").click();
     await rowOf("llama", "eu-west").getByText("Ready").waitFor();
     forgiveFailedRequests();
+  });
+});
+
+await describe("a known load with spillover, retries and two keys", () => {
+  const fleet = new KeyedDaemons();
+  const load = new Load(fleet);
+  before(async () => {
+    await fleet.start();
+    await fleet.breakPod("ap-northeast", 0.1);
+    load.add("alice", "eu-west", 12, "ana");
+    load.add("bob", "ap-northeast", 4);
+    await openPage(fleet);
+    await page.getByLabel("Token").fill(fleet.token);
+    await page.keyboard.press("Enter");
+    await rowOf("llama", "eu-west").waitFor();
+    forgiveFailedRequests();
+  });
+  afterEach(checkNoProblems);
+  after(async () => {
+    await load.stop();
+    await closePage(fleet);
+  });
+
+  /** Returns the overview's figures by name. */
+  async function readFigures(): Promise<Record<string, number>> {
+    const numberIn = (text: string, pattern: RegExp) => Number(pattern.exec(text)?.[1]);
+    const stats = await page.locator(".stats").innerText();
+    const summary = await card("llama").locator(".card-head").innerText();
+    const figures: Record<string, number> = {
+      "rate": numberIn(stats, /Requests\/s\s+([\d.]+)/),
+      "error share": numberIn(stats, /Errors\s+<?(\d+)%/),
+      "model's rate": numberIn(summary, /([\d.]+) requests\/s/),
+      "open": numberIn(summary, /(\d+) of \d+ slots/),
+    };
+    const headings = await card("llama").getByRole("columnheader").allInnerTexts();
+    for (const region of regionNames) {
+      const cells = await rowOf("llama", region).getByRole("cell").allInnerTexts();
+      const cell = (heading: string) => cells[headings.indexOf(heading)] ?? "";
+      figures[`${region} running`] = numberIn(cell("Load"), /([\d.]+) of 8/) - Number(cell("Queue"));
+      figures[`${region} share`] = numberIn(cell("Share"), /(\d+)%/);
+      figures[`${region} errors`] = Number(cell("Errors/s"));
+    }
+    return figures;
+  }
+
+  function countFigures(from: number, to: number): Record<string, number> {
+    const calls = load.calls.filter(({ sent }) => sent >= from && sent < to);
+    const perSecond = (count: number) => (1000 * count) / (to - from);
+    const figures: Record<string, number> = {
+      "rate": perSecond(calls.length),
+      "error share": (100 * calls.filter(({ isFailed }) => isFailed).length) / calls.length,
+      "model's rate": perSecond(calls.length),
+      "open": meanOpen(load.calls, "sent", from, to),
+    };
+    for (const region of regionNames) {
+      const own = calls.filter(({ sentTo }) => sentTo === region);
+      figures[`${region} running`] = meanOpen(load.calls.filter(({ servedIn }) => servedIn === region), "started", from, to);
+      figures[`${region} share`] = (100 * own.length) / calls.length;
+      figures[`${region} errors`] = perSecond(own.filter(({ isFailed }) => isFailed).length);
+    }
+    return figures;
+  }
+
+  void it("every rate, count and share on the overview is within a tenth of the clients' own", async (test) => {
+    const rounding = 0.5;
+    await eventually(async () => {
+      const from = Date.now();
+      const readings: Record<string, number>[] = [];
+      for (; Date.now() < from + 10_000; await sleep(250)) readings.push(await readFigures());
+      const counted = Object.entries(countFigures(from, Date.now()));
+      const rows = counted.map(([name, want]) => ({ name, want, shown: readings.reduce((total, reading) => total + reading[name]!, 0) / readings.length }));
+      const spilled = load.calls.filter(({ sent, sentTo, servedIn }) => sent >= from && servedIn && servedIn !== sentTo);
+      assert.ok(spilled.length > 30, "too few requests have spilled over for double counting to show");
+      assert.deepEqual(rows.filter(({ want, shown }) => !(Math.abs(shown - want) <= Math.max(want / 10, rounding))), []);
+      test.diagnostic(rows.map(({ name, want, shown }) => `${name}: ${shown.toFixed(1)} for ${want.toFixed(1)}`).join("; "));
+    });
+    await photograph("3-overview-spillover");
+    await tab("Requests").click();
+    await card("Errors by cause").getByRole("row").filter({ hasText: /Retried.*ap-northeast/ }).first().waitFor();
+  });
+
+  void it("a key's user leads from the usage to that user's requests", async () => {
+    await page.goto(`${fleet.url}#/usage?by=user`);
+    await page.getByRole("row", { name: /^bob No user/ }).waitFor();
+    await page.getByRole("row", { name: /^alice ana [1-9]/ }).getByRole("link", { name: "ana" }).click();
+    const rows = card("Requests of alice, user ana").getByRole("row");
+    await rows.filter({ hasText: "ana" }).first().getByRole("link").first().click();
+    await page.getByRole("definition").filter({ hasText: /^ana$/ }).first().waitFor();
   });
 });

@@ -163,6 +163,8 @@ export class Standalone extends Fleet {
 export class Daemons extends Fleet {
   override token = "read-only-token";
   protected override env = { RHUMB_TOKEN_FILE: "admin.token" };
+  /** Settings of each agent, besides those that all such fleets have. */
+  protected agentSettings: object = {};
   private director?: ChildProcess;
   private readonly streams = new AbortController();
 
@@ -178,6 +180,7 @@ export class Daemons extends Fleet {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     await this.shell(`rhumb keygen fleet; rhumb keygen gossip; rhumb keygen director ns1; rhumb keygen operator operator
       echo full-token > admin.token; echo ${this.token} > read.token`);
+    await this.prepare();
     const host = `${net}.0.1`;
     await writeFile(join(this.dir, "ns1.yaml"), JSON.stringify({
       ...this.common("ns1", host),
@@ -190,6 +193,8 @@ export class Daemons extends Fleet {
     await this.ready();
   }
 
+  protected prepare = (): Promise<void> => Promise.resolve();
+
   private async startRegion(region: string, location: { lat: number; lon: number }): Promise<void> {
     const host = this.gateway(region);
     const models = region === "us-east" ? ["llama", "mistral"] : ["llama"];
@@ -201,6 +206,7 @@ export class Daemons extends Fleet {
         models: models.map((name) => ({ name, slots: 8 })),
         routes: [{ name: "chat", model: "llama" }],
         discovery: [{ type: "static", pods: [{ name: "pod", http: `${host}:8000` }] }],
+        ...this.agentSettings,
       },
     }));
     start(["pod", "--listen", `${host}:8000`, "--metrics-listen", `${host}:8002`, "--grpc", `${host}:8001`, "--openai", `${host}:9000`,
@@ -216,9 +222,9 @@ export class Daemons extends Fleet {
     await kill(this.director!);
   }
 
-  /** Makes a region's pod fail every request, while it still passes its health checks. */
-  async breakPod(region: string): Promise<void> {
-    const response = await fetch(`http://${this.gateway(region)}:8009/faults`, { method: "PUT", body: JSON.stringify({ error_permille: 1000 }) });
+  /** Makes a region's pod fail a share of its requests, while it still passes its health checks. */
+  async breakPod(region: string, share = 1): Promise<void> {
+    const response = await fetch(`http://${this.gateway(region)}:8009/faults`, { method: "PUT", body: JSON.stringify({ error_permille: 1000 * share }) });
     if (!response.ok) throw new Error(await response.text());
   }
 
@@ -234,5 +240,17 @@ export class Daemons extends Fleet {
   override async stop(): Promise<void> {
     this.streams.abort();
     await super.stop();
+  }
+}
+
+/** Separate daemons with the keys alice and bob. */
+export class KeyedDaemons extends Daemons {
+  protected override agentSettings = { auth: { keys_file: "keys.yaml", pepper_file: "pepper" } };
+
+  protected override prepare = (): Promise<void> =>
+    this.shell("rhumb keys create alice --keys keys.yaml --user-from header:X-User > alice.token; rhumb keys create bob --keys keys.yaml > bob.token");
+
+  async tokenOf(key: string): Promise<string> {
+    return (await readFile(join(this.dir, `${key}.token`), "utf8")).trim();
   }
 }

@@ -1,11 +1,11 @@
 // State changes, overrides and reloads, as this director saw them.
 import { useState } from "preact/hooks";
 import { useResource } from "../api";
-import { time } from "../format";
+import { time, unmarked } from "../format";
 import { ActiveOverrides } from "../overrides";
 import { type ViewProps, href } from "../route";
 import type { Event } from "../schema";
-import { Empty, Heading, Icon, Progress, Search, Select, matches, toneOf, useLimit } from "../widgets";
+import { Empty, Heading, Icon, Progress, Search, Select, Text, matches, toneOf, useLimit } from "../widgets";
 
 export function EventList({ events, limit }: { events: Event[]; limit: number }) {
   const [shown, more] = useLimit(events, limit);
@@ -17,8 +17,8 @@ export function EventList({ events, limit }: { events: Event[]; limit: number })
             <time class="muted" dateTime={event.time} title={event.time}>{time(event.time, true)}</time>
             <Icon tone={toneOf(event.severity)} />
             <div>
-              {event.region ? <a href={href("region", { id: event.region })}>{event.title}</a> : event.title}
-              {event.detail && <p class="muted">{event.detail}</p>}
+              {event.region ? <a href={href("region", { id: event.region })}><Text of={event.title} /></a> : <Text of={event.title} />}
+              {event.detail && <p class="muted"><Text of={event.detail} /></p>}
             </div>
           </li>
         ))}
@@ -43,7 +43,7 @@ export function EventsView({ overview, eventVersion }: ViewProps) {
       <Progress of={events} />
       {events.data && (
         <div class="card">
-          <EventList limit={25} events={events.data.filter((event) => (!kind || event.kind === kind) && matches(filter, event.title, event.detail))} />
+          <EventList limit={25} events={events.data.filter((event) => (!kind || event.kind === kind) && matches(filter, unmarked(`${event.title} ${event.detail ?? ""}`)))} />
         </div>
       )}
     </>

@@ -2,10 +2,10 @@
 import { useResource, withQuery } from "../api";
 import { isAboutPods } from "../condense";
 import { problemsOf } from "../fleet";
-import { duration, plural, time } from "../format";
+import { duration, plural, time, unmarked } from "../format";
 import { href } from "../route";
 import type { Finding, Overview, Verdicts } from "../schema";
-import { Card, Icon, toneOf, useLimit } from "../widgets";
+import { Card, Icon, Text, toneOf, useLimit } from "../widgets";
 
 const findingLimit = 5;
 const podLimit = 3;
@@ -25,7 +25,7 @@ function Background({ finding: { since, runbook, title }, now }: { finding: Find
   return (
     <p class="background muted">
       {since && <time dateTime={since}>Since {time(since)} ({duration(1000 * seconds)})</time>}
-      {entry && <a href={href("runbook", { id: entry })} aria-label={`Runbook for: ${title}`}>Runbook</a>}
+      {entry && <a href={href("runbook", { id: entry })} aria-label={`Runbook for: ${unmarked(title)}`}>Runbook</a>}
     </p>
   );
 }
@@ -59,13 +59,14 @@ export function Attention({ overview, region }: { overview: Overview; region?: s
           const place = overview.standalone ? overview.regions[0]?.id : finding.region;
           // Naming pods takes a query to their agents, so the rest of a long list leaves that to the region's view.
           const namesPods = isAboutPods(finding) && i < findingLimit;
+          const title = <Text of={finding.title} />;
           return (
             <li>
               <Icon tone={toneOf(finding.severity)} />
               <div class="grow">
-                <strong>{finding.region && !region ? <a href={href("region", { id: finding.region })}>{finding.title}</a> : finding.title}</strong>
+                <strong>{finding.region && !region ? <a href={href("region", { id: finding.region })}>{title}</a> : title}</strong>
                 {place && namesPods && <PodsDown region={place} />}
-                {finding.detail && <p class={detailClass(finding)}>{finding.detail}</p>}
+                {finding.detail && <p class={detailClass(finding)}><Text of={finding.detail} /></p>}
               </div>
               <Background finding={finding} now={overview.time} />
             </li>

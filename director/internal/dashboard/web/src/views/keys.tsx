@@ -6,7 +6,7 @@ import { date, dayBefore, list, plural } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { KeylistKey, KeylistList, UsageKeyLimits, UsageLimits } from "../schema";
 import { Badge, Card, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
-import { Teams, limitColumns, limitNames, limitsOf } from "./limits";
+import { RefusedUsers, Teams, limitColumns, limitNames, limitsOf } from "./limits";
 
 /** A key with today's use of its limits, which is known for the fullest 500. */
 type Row = KeylistKey & { use?: UsageKeyLimits };
@@ -79,6 +79,7 @@ export function KeysView({ overview, params }: ViewProps) {
       <Warnings of={warnings} />
       {unlisted > 0 && <Warnings of={[`this list lacks ${plural(unlisted, "key")}; rhumb keys list shows all`]} />}
       <Teams teams={(limits.data?.teams ?? []).filter(({ team }) => matches(filter, team ?? ""))} now={overview.time} />
+      <RefusedUsers users={(limits.data?.users ?? []).filter(({ key, user }) => matches(filter, key, user))} />
       {keys.data && (
         <Card title={plural(rows.length, "key")} aside={rows.length > 0 && <button onClick={() => exportKeys(rows, today)}>Export CSV</button>}>
           {rows.length === 0 ? (

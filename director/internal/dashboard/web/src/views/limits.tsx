@@ -1,7 +1,7 @@
-// The limits of keys and teams, and their use.
+// The limits of keys, teams and users, and their use.
 import { count, date, missing, plural, shortCount } from "../format";
 import type { UsageKeyLimits } from "../schema";
-import { Bar, Card, type Column, Table } from "../widgets";
+import { Bar, Card, type Column, KeyLink, Table, UserLink } from "../widgets";
 
 /** A key or team. Its limits are in the units of a keys file. */
 export interface Limited { limits?: Record<string, number>; use?: UsageKeyLimits }
@@ -54,6 +54,20 @@ export function Teams({ teams, now }: { teams: UsageKeyLimits[]; now: string }) 
   return (
     <Card title={plural(rows.length, "team")} aside={<span class="muted">Monthly limits start again on {date(nextMonth)}</span>}>
       <Table label="Teams" rows={rows} id={({ name }) => name} limit={10} columns={[["Team", ({ name }) => name], ...limitColumns(rows)]} />
+    </Card>
+  );
+}
+
+/** Lists the users that have exceeded a limit today. */
+export function RefusedUsers({ users }: { users: UsageKeyLimits[] }) {
+  if (users.length === 0) return null;
+  const rows = users.map((use) => ({ key: use.key, name: use.user ?? "", limits: limitsOf(use), use }));
+  return (
+    <Card title={`${plural(rows.length, "user")} refused today`}>
+      <Table label="Refused users" rows={rows} id={({ key, name }) => JSON.stringify([key, name])} limit={10} columns={[
+        ["User", ({ key, name }) => <><UserLink of={key} name={name} /> <span class="muted">of</span> <KeyLink id={key} /></>],
+        ...limitColumns(rows),
+      ]} />
     </Card>
   );
 }

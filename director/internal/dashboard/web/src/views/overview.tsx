@@ -1,17 +1,29 @@
 // The first view: what needs attention, the map, the last hour, and a table per model.
 import { useState } from "preact/hooks";
-import { conditionOf, dependence, isServing, isStale, loadOf, modelsOf, problemsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
-import { count, decimal, duration, list, missing, percent, plural, time } from "../format";
+import { conditionOf, dependence, fillOf, isGuessed, isServing, isStale, modelsOf, problemsOf, reroutesOf, sum, utilization, worstFirst } from "../fleet";
+import { count, decimal, duration, markedList, missing, percent, plural, time } from "../format";
 import { type Spillover, WorldMap, mergeFlows } from "../map";
 import { DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Model, Overview, Region, RetiredModel, Traffic } from "../schema";
-import { Aliases, Badge, Card, type Column, Heading, Icon, Meter, NoStatus, RegionLink, Select, Table, optionsOf, toneOf } from "../widgets";
+import { Aliases, Badge, Card, type Column, Heading, Icon, ModelLoad, NoStatus, RegionLink, Select, Table, Text, optionsOf, toneOf } from "../widgets";
 import { BusyModels } from "./busy";
 import { Attention } from "./findings";
 import { Versions } from "./members";
 import { Providers } from "./providers";
 import { FleetHour } from "./trends";
+
+/** Shows how full the fullest pods are. If the size of busy pods is unknown, it shows the running requests instead. */
+function Busiest({ overview }: { overview: Overview }) {
+  const pools = overview.regions.filter((region) => !isStale(region)).flatMap((region) => region.models).filter((model) => !model.follows);
+  const fills = pools.map(fillOf);
+  const isKnown = !fills.includes(undefined) || fills.some((fill = 0) => fill >= 1);
+  return isKnown ? (
+    <div><dt>Busiest {overview.standalone ? "model" : "region"}</dt><dd>{percent(Math.max(0, ...fills.map((fill = 0) => fill)))} <span class="muted">full</span></dd></div>
+  ) : (
+    <div><dt>Running</dt><dd>{count(sum(pools, (model) => model.in_flight))}</dd></div>
+  );
+}
 
 export function Headline({ overview }: { overview: Overview }) {
   const { regions, models, attention } = overview;
@@ -20,21 +32,19 @@ export function Headline({ overview }: { overview: Overview }) {
   const ready = regions.filter((region) => isServing(region)).length;
   let title = ready === regions.length ? "All regions are serving" : `${ready} of ${plural(regions.length, "region")} serving`;
   if (overview.standalone) title = regions[0]?.state === "ready" ? `Serving ${plural(models.length, "model")}` : "Draining";
-  if (problems[0]) title = problems[0].kind === "region-lost" && lost.length > 1 ? `${list(lost)} are lost` : problems[0].title;
+  if (problems[0]) title = problems[0].kind === "region-lost" && lost.length > 1 ? `${markedList(lost)} are lost` : problems[0].title;
   // Some warnings are whole paragraphs, which belong in the list and not in the headline.
   if (title.length > 70) title = `${plural(problems.length, "problem")} to look at`;
 
-  const served = regions.flatMap((region) => region.models);
   const rate = sum(models, (model) => model.requests_per_second);
-  const errors = sum(served, (model) => model.errors_per_second);
-  const peak = Math.max(0, ...regions.filter((region) => !isStale(region)).map((region) => utilization(region, "")));
+  const errors = sum(models, (model) => model.errors_per_second ?? 0);
   return (
-    <Heading title={<><Icon tone={problems[0] ? toneOf(problems[0].severity) : "good"} /><span aria-live="polite">{title}</span></>}>
+    <Heading title={<><Icon tone={problems[0] ? toneOf(problems[0].severity) : "good"} /><span aria-live="polite"><Text of={title} /></span></>}>
       <dl class="stats">
         {!overview.standalone && <div><dt>Regions serving</dt><dd>{ready} <span class="muted">of {regions.length}</span></dd></div>}
         <div><dt>Requests/s</dt><dd>{decimal(rate)}</dd></div>
         <div><dt>Errors</dt><dd>{rate > 0 ? percent(Math.min(1, errors / rate)) : missing}</dd></div>
-        <div><dt>Busiest {overview.standalone ? "model" : "region"}</dt><dd>{percent(peak)} <span class="muted">full</span></dd></div>
+        <Busiest overview={overview} />
       </dl>
     </Heading>
   );
@@ -64,9 +74,9 @@ export function Rerouting({ region, models }: { region: Region; models: Traffic[
   const spills = isStale(region) ? [] : statuses.flatMap((model) => model.spillover ?? []);
   return (
     <>
-      {to.length > 0 && <div>{isServing(region, statuses) ? "Overflows to" : "Clients go to"} {list(to, 2)}</div>}
-      {from.length > 0 && <div>Takes clients from {list(from, 2)}</div>}
-      {spills.length > 0 && <div>Spills {plural(sum(spills, (spill) => spill.in_flight), "request")} to {list([...new Set(spills.map((spill) => spill.region))], 2)}</div>}
+      {to.length > 0 && <div>{isServing(region, statuses) ? "Overflows to" : "Clients go to"} <Text of={markedList(to, 2)} /></div>}
+      {from.length > 0 && <div>Takes clients from <Text of={markedList(from, 2)} /></div>}
+      {spills.length > 0 && <div>Spills {plural(sum(spills, (spill) => spill.in_flight), "request")} to <Text of={markedList([...new Set(spills.map((spill) => spill.region))], 2)} /></div>}
     </>
   );
 }
@@ -97,9 +107,7 @@ const heldBackColumn: Column<Pool> = ["Held back", ifFresh(({ caches }) => (cach
 
 export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
   ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
-  ["Load", ({ region, model }) => isStale(region)
-    ? <NoStatus region={region} />
-    : <Meter load={loadOf(model)} capacity={model.slots} />, "load"],
+  ["Load", ({ region, model }) => (isStale(region) ? <NoStatus region={region} /> : <ModelLoad model={model} />), "load"],
   ["Pods", ifFresh(podsInRotation), "number wide"],
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
   ["TTFT", ifFresh((model) => (model.client_ttft_ms ? duration(model.client_ttft_ms) : missing)), "number wide"],
@@ -126,10 +134,11 @@ function Availability({ overview, traffic }: { overview: Overview; traffic: Traf
 function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffic }) {
   const pools = worstFirst(overview, traffic.model).flatMap((region) =>
     modelsOf(region, traffic.model).map((model): Pool => ({ region, model, traffic })));
+  const load = pools.some(({ model }) => isGuessed(model)) ? `${count(traffic.load)} in progress` : `${count(traffic.load)} of ${count(traffic.capacity)} slots`;
   return (
     <Card title={traffic.model} lead={<Aliases overview={overview} model={traffic.model} />} aside={
       <>
-        <span class="muted">{count(traffic.load)} of {count(traffic.capacity)} slots · {decimal(traffic.requests_per_second)} requests/s</span>
+        <span class="muted">{load} · {decimal(traffic.requests_per_second)} requests/s</span>
         <Availability overview={overview} traffic={traffic} />
       </>
     }>
@@ -147,7 +156,7 @@ function Retired({ models }: { models: RetiredModel[] }) {
         ["Retired", ({ since, owner }) => `${time(since, true)} by ${owner}`],
         ["Reason", ({ reason }) => reason, "wide"],
         ["Left to do", ({ regions, expires }) => (regions
-          ? `Remove it from ${list(regions)} by ${time(expires, true)}, or it returns.`
+          ? <Text of={`Remove it from ${markedList(regions)} by ${time(expires, true)}, or it returns.`} />
           : <span class="muted">Nothing</span>), "detours wide below"],
       ]} />
     </Card>
@@ -169,7 +178,7 @@ export function OverviewView({ overview, params }: ViewProps) {
   const unlocated = isEstimate ? "Clients estimated from population" : "Clients' locations are unknown";
   const markers = worstFirst(overview, model)
     .filter((region) => !model || modelsOf(region, model).length > 0)
-    .map((region) => ({ ...region, ...conditionOf(region, model), utilization: isStale(region) ? undefined : utilization(region, model) }));
+    .map((region) => ({ ...region, ...conditionOf(region, model), utilization: utilization(region, model) }));
   return (
     <>
       <Headline overview={overview} />

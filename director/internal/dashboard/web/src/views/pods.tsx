@@ -4,7 +4,7 @@ import { useResource, withQuery } from "../api";
 import type { Tone } from "../fleet";
 import { capitalize, count, missing, percent, sentence } from "../format";
 import type { Pod, Verdicts } from "../schema";
-import { Badge, Card, Empty, Meter, Progress, Search, Table, Warnings, matches } from "../widgets";
+import { Badge, Card, Empty, Meter, Progress, Search, Table, UnknownSize, Warnings, matches } from "../widgets";
 
 /** The verdicts, worst first. */
 const verdictTones: Record<string, Tone> = {
@@ -13,6 +13,11 @@ const verdictTones: Record<string, Tone> = {
 
 /** Ranks pods that get no requests first. A pod keeps its row when it becomes full. */
 const rank = ({ verdict }: Pod): number => Object.keys(verdictTones).indexOf(verdict === "full" ? "serving" : verdict);
+
+function PodLoad({ pod }: { pod: Pod }) {
+  if (pod.slots === 0 || pod.verdict === "dead") return <>{missing}</>;
+  return pod.unproven ? <UnknownSize load={pod.in_flight} /> : <Meter load={pod.in_flight} capacity={pod.slots} />;
+}
 
 const podLimit = 12;
 
@@ -29,7 +34,7 @@ export function Pods({ region }: { region: string }) {
         <Table label="Pods" rows={rows} id={(pod) => `${pod.id} ${pod.model}`} limit={podLimit} columns={[
           ["Pod", (pod) => <><strong>{pod.id}</strong><div class="muted">{[pod.model, pod.engine].filter(Boolean).join(" on ")}</div></>, "first"],
           ["State", (pod) => <Badge label={capitalize(pod.verdict.replace("-", " "))} tone={verdictTones[pod.verdict] ?? "warning"} />, "state"],
-          ["Load", (pod) => (pod.slots > 0 && pod.verdict !== "dead" ? <Meter load={pod.in_flight} capacity={pod.slots} /> : missing), "load"],
+          ["Load", (pod) => <PodLoad pod={pod} />, "load"],
           ["KV cache", (pod) => (pod.kv_cache === undefined ? missing : percent(pod.kv_cache)), "number wide"],
           ["Served", (pod) => count(pod.served), "number wide"],
           ["Failed", (pod) => count(pod.failed), "number wide"],

@@ -1,12 +1,12 @@
 // One region: its models, pods, addresses, history and events.
 import { useResource, withQuery } from "../api";
 import { Chart, type ChartSpec, lastHour } from "../chart";
-import { type Tone, conditionOf, isStale } from "../fleet";
-import { capitalize, count, decimal, duration, missing, percent, sentence } from "../format";
+import { type Tone, conditionOf, isGuessed, isStale, modelsOf } from "../fleet";
+import { capitalize, count, decimal, duration, marked, missing, percent, sentence } from "../format";
 import { ActiveOverrides, DemoControls } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Event, History, Model, PodCounts, Point, Region, UsageActivity } from "../schema";
-import { Badge, Card, type Column, Empty, Heading, Progress, Select, Table, optionsOf } from "../widgets";
+import { Badge, Card, type Column, Empty, Heading, Progress, Select, Table, Text, optionsOf } from "../widgets";
 import { BusyModels } from "./busy";
 import { EventList } from "./events";
 import { Attention } from "./findings";
@@ -14,11 +14,12 @@ import { type Pool, modelColumn, poolColumns } from "./overview";
 import { Pods } from "./pods";
 import { Causes } from "./requests";
 
-const charts: ChartSpec<Point>[] = [
-  { title: "Load", format: decimal, minTop: 4, lines: [
-    { label: "Running", color: "--accent", value: (point) => point.in_flight },
-    { label: "Slots", color: "--muted", value: (point) => point.slots, isLimit: true },
-  ] },
+const running = { label: "Running", color: "--accent", value: (point: Point) => point.in_flight } as const;
+const slots = { label: "Slots", color: "--muted", value: (point: Point) => point.slots, isLimit: true } as const;
+const loadChart: ChartSpec<Point> = { title: "Load", format: decimal, minTop: 4, lines: [running, slots] };
+const loadOfUnknownSize: ChartSpec<Point> = { ...loadChart, lines: [running] };
+
+const otherCharts: ChartSpec<Point>[] = [
   { title: "Queue", format: decimal, minTop: 4, lines: [{ label: "Waiting", color: "--accent", value: (point) => point.queued }] },
   { title: "KV cache use", format: percent, minTop: 1, absence: "No pod has reported this.", lines: [{ label: "Mean of pods", color: "--accent", value: (point) => point.kv_cache }] },
   { title: "Time to first token", format: duration, minTop: 50, lines: [
@@ -32,12 +33,13 @@ const charts: ChartSpec<Point>[] = [
 export function LastHour({ region, model, now, onModel }: { region: Region; model: string; now: string; onModel: (name: string) => void }) {
   const history = useResource<History>(withQuery("history", { region: region.id, model }), { every: 5000 });
   const { data } = history;
+  const charts = [modelsOf(region, model).some(isGuessed) ? loadOfUnknownSize : loadChart, ...otherCharts];
   return (
     <Card title="Last hour" aside={
       <Select label="Model" value={model} options={optionsOf(region.models.map(({ name }) => name))} onChange={onModel} />
     }>
       <Progress of={history} />
-      {data?.points.length === 0 && <Empty>There are no samples of {model} from the last hour.</Empty>}
+      {data?.points.length === 0 && <Empty><Text of={`There are no samples of ${marked(model)} from the last hour.`} /></Empty>}
       {data && data.points.length > 0 && <div class="charts">{charts.map((spec) => <Chart spec={spec} series={lastHour(data, now)} />)}</div>}
     </Card>
   );

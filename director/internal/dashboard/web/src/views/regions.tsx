@@ -1,17 +1,17 @@
 // The list of all regions.
 import { useState } from "preact/hooks";
-import { conditionOf, isStale, loadOf, sum, worstFirst } from "../fleet";
+import { clientRate, conditionOf, isStale, loadOf, sum, worstFirst } from "../fleet";
 import { count, decimal, missing, percent } from "../format";
 import type { ViewProps } from "../route";
 import type { Model, Region } from "../schema";
-import { Badge, Empty, Heading, Meter, NoStatus, RegionLink, Search, Table, matches } from "../widgets";
+import { Badge, Empty, Heading, ModelLoad, NoStatus, RegionLink, Search, Table, matches } from "../widgets";
 import { Rerouting } from "./overview";
 
 function BusiestModel({ region }: { region: Region }) {
   if (isStale(region)) return <NoStatus region={region} />;
   const fraction = (model: Model) => loadOf(model) / Math.max(model.slots, 1);
   const [busiest] = region.models.toSorted((a, b) => fraction(b) - fraction(a));
-  return busiest ? <Meter load={loadOf(busiest)} capacity={busiest.slots} /> : <>{missing}</>;
+  return busiest ? <ModelLoad model={busiest} /> : <>{missing}</>;
 }
 
 export function RegionsView({ overview }: ViewProps) {
@@ -32,7 +32,7 @@ export function RegionsView({ overview }: ViewProps) {
             ["State", (region) => <Badge {...conditionOf(region)} />, "state"],
             ["Load", (region) => <BusiestModel region={region} />, "load"],
             ["Queue", total(count, (model) => model.queued), "number wide"],
-            ["Requests/s", total(decimal, (model) => model.requests_per_second), "number wide"],
+            ["Requests/s", total(decimal, clientRate), "number wide"],
             ["Share", (region) => (isStale(region) ? missing : percent(region.traffic_share)), "number wide"],
             ["Models", (region) => <div class="clipped" title={names(region).join(", ")}>{names(region).join(", ")}</div>, "detours models wide"],
             ["Rerouting", (region) => <Rerouting region={region} models={overview.models} />, "detours wide below"],

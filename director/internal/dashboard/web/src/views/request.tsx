@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
 import type { Tone } from "../fleet";
-import { capitalize, count, duration, missing, percent, time } from "../format";
+import { capitalize, count, duration, marked, missing, percent, time } from "../format";
 import { href } from "../route";
 import type { UsageRequest, UsageRequests, UsageStep } from "../schema";
 import { Badge, Card, Empty, Heading, Progress, Table, Warnings } from "../widgets";
@@ -57,6 +57,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
   const facts: [string, string | false | undefined][] = [
     ["Model", request.model + (request.requested_model === request.model ? "" : `, requested as ${request.requested_model}`)],
     ["Key", request.key],
+    ["User", request.user],
     ["Client", request.client],
     ["Route", request.route],
     ["Ended", time(request.time)],
@@ -68,9 +69,9 @@ function RecordCard({ request }: { request: UsageRequest }) {
     ["gRPC status", request.grpc_status],
     ["Trace ID", request.trace_id],
   ];
-  const place = request.agent ? `Accepted in ${request.region}` : "At the gateway";
+  const place = request.agent ? `Accepted in ${marked(request.region)}` : "At the gateway";
   return (
-    <Card title={request.spilled_from ? `Spilled over from ${request.spilled_from} to ${request.region}` : place} aside={<span><Outcome {...request} /></span>}>
+    <Card title={request.spilled_from ? `Spilled over from ${marked(request.spilled_from)} to ${marked(request.region)}` : place} aside={<span><Outcome {...request} /></span>}>
       <dl class="facts body">{facts.map(([name, value]) => value && <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
       <Table label="Steps" rows={request.steps} id={(step) => String(request.steps.indexOf(step))} columns={[
         ["Step", (step) => stepKinds[step.kind]?.[0] ?? step.kind, "first"],

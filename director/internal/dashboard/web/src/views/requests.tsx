@@ -1,10 +1,10 @@
 // Recent requests: latency percentiles, errors by cause, and lists that lead to single requests.
 import { useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
-import { count, duration, missing, percent, time } from "../format";
+import { count, duration, marked, missing, percent, time } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageActivity, UsageLatency, UsageModelActivity, UsageRequest, UsageRequests } from "../schema";
-import { Card, type Column, Empty, Heading, KeyLink, type Option, Progress, RegionLink, Select, Table, Warnings, optionsOf } from "../widgets";
+import { Card, type Column, Empty, Heading, KeyLink, type Option, Progress, RegionLink, Select, Table, UserLink, Warnings, optionsOf } from "../widgets";
 import { Outcome, RequestLink, RequestView, destination } from "./request";
 
 const periods: Option[] = [["5", "Last 5 minutes"], ["15", "Last 15 minutes"], ["60", "Last hour"]];
@@ -90,30 +90,35 @@ function Lookup() {
 function Recent({ overview, params }: ViewProps) {
   const minutes = periods.find(([value]) => value === params.minutes)?.[0] ?? "15";
   const show = lists.find(([value]) => value === params.show)?.[0] ?? "slowest";
-  const { region = "", model = "", key = "" } = params;
-  const change = (name: string) => (value: string) => navigate("requests", { minutes, show, region, model, key, [name]: value });
+  const { region = "", model = "", key = "", user = "" } = params;
+  const change = (name: string) => (value: string) => navigate("requests", { minutes, show, region, model, key, user, [name]: value });
   const activity = useResource<UsageActivity>(withQuery("activity", { minutes, region, model }), refresh);
-  const list = useResource<UsageRequests>(withQuery("requests", { show, region, model, key }), refresh);
+  const list = useResource<UsageRequests>(withQuery("requests", { show, region, model, key, user }), refresh);
   const isFleet = !overview.standalone;
+  const hasUsers = list.data?.requests.some((row) => row.user) === true;
+  const userColumn: Column<UsageRequest>[] = hasUsers ? [["User", (row) => (row.user ? <UserLink of={row.key ?? ""} name={row.user} /> : missing), "wide"]] : [];
+  const sender = [key && marked(key), user && `user ${marked(user)}`].filter(Boolean).join(", ");
   return (
     <>
       <Heading title="Requests" lead={isFleet && "By the region that accepted the client."}>
         {isFleet && <Select label="Region" value={region} options={[["", "All regions"], ...optionsOf(overview.regions.map(({ id }) => id))]} onChange={change("region")} />}
         <Select label="Model" value={model} options={[["", "All models"], ...optionsOf(overview.models.map((traffic) => traffic.model))]} onChange={change("model")} />
         <Search key={key} label="Key ID" action="Filter" value={key} onSubmit={change("key")} />
+        {(hasUsers || user) && <Search key={`user ${user}`} label="User" action="Filter by user" value={user} onSubmit={change("user")} />}
         <Select label="Period" value={minutes} options={periods} onChange={change("minutes")} />
         <Lookup />
       </Heading>
       <Progress of={activity} />
       <Warnings of={activity.data?.warnings} />
-      {activity.data && !key && <><Latency activity={activity.data} byRegion={isFleet} /><Causes activity={activity.data} byRegion={isFleet} /></>}
-      <Card title={key ? `Requests of ${key}` : "Recent requests"} aside={<Select label="List" value={show} options={lists} onChange={change("show")} />}>
+      {activity.data && !sender && <><Latency activity={activity.data} byRegion={isFleet} /><Causes activity={activity.data} byRegion={isFleet} /></>}
+      <Card title={sender ? `Requests of ${sender}` : "Recent requests"} aside={<Select label="List" value={show} options={lists} onChange={change("show")} />}>
         <Progress of={list} />
         {list.data && (list.data.requests.length === 0 ? <Empty>No recent request matches.</Empty> : (
           <Table label="Recent requests" rows={list.data.requests} id={(row) => `${row.request_id} ${row.agent} ${row.time}`} limit={10} columns={[
             ["ID", (row) => <><RequestLink id={row.request_id} />{row.key && <div class="narrow-block muted key-id">{row.key}</div>}</>],
             ["Ended", (row) => time(row.time), "wide"],
             ["Key", (row) => row.key || missing, "wide"],
+            ...userColumn,
             ["Model", (row) => row.model || missing, "wide"],
             ...regionColumn<UsageRequest>(isFleet, "wide"),
             ["Sent to", (row) => destination({ ...row, region: row.spilled_to }) ?? missing, "wide"],

@@ -6,15 +6,15 @@ import { sum, tokensOf as tokens } from "../fleet";
 import { capitalize, count, dayBefore, percent, plural, shortCount } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageReport, UsageRow } from "../schema";
-import { Bar, Card, type Column, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
+import { Bar, Card, type Column, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, UserLink, Warnings, matches } from "../widgets";
 import { UsageOverTime } from "./trends";
 
 const recentDays: Option[] = [["1", "Today"], ["7", "Last 7 days"], ["30", "Last 30 days"]];
 
-type Group = "team" | "key" | "model" | "region" | "day";
+type Group = "team" | "key" | "user" | "model" | "region" | "day";
 /** The columns of each grouping, by its name in the address. */
 const groupings = new Map<string, Group[]>([
-  ["model", ["key", "model"]], ["region", ["key", "region"]], ["day", ["key", "day"]], ["none", ["key"]],
+  ["model", ["key", "model"]], ["region", ["key", "region"]], ["day", ["key", "day"]], ["user", ["key", "user"]], ["none", ["key"]],
   ["team", ["team"]], ["team-key", ["team", "key"]], ["team-model", ["team", "model"]],
 ]);
 
@@ -54,6 +54,7 @@ function exportUsage({ since, until, warnings }: UsageReport, groups: Group[], r
 const groupColumn = (group: Group): Column<UsageRow> => [capitalize(group), (row) => {
   const name = row[group];
   if (!name) return <span class="muted">No {group}</span>;
+  if (group === "user") return <UserLink of={row.key ?? ""} name={name} />;
   return group === "key" ? <KeyLink id={name} /> : name;
 }];
 
@@ -95,7 +96,7 @@ export function UsageView({ overview, params }: ViewProps) {
           aside={rows.length > 0 && <button onClick={() => exportUsage(usage.data!, groups, rows, hasCost)}>Export CSV</button>}
           lead={estimated > 0.0005 * total && <span class="muted">{percent(estimated / total)} of the tokens are estimated</span>}>
           {rows.length === 0 ? <Empty>No requests match.</Empty> : (
-            <Table label="Usage" rows={rows} id={(row) => JSON.stringify([row.team, row.key, row.model, row.region, row.day])} limit={50} columns={[
+            <Table label="Usage" rows={rows} id={(row) => JSON.stringify([row.team, row.key, row.user, row.model, row.region, row.day])} limit={50} columns={[
               ...groups.map(groupColumn),
               ["Requests", (row) => <Total n={row.requests} />, "number"],
               ["Input", (row) => count(row.input_tokens), "number wide"],

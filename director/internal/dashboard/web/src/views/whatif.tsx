@@ -1,18 +1,27 @@
 // Shows the plan without one region, and whether each model survives the loss of any region.
 import { useResource, withQuery } from "../api";
 import { isAlias } from "../condense";
-import { conditionOf, dependence, sum } from "../fleet";
-import { count, decimal, list, missing, percent, plural, time } from "../format";
+import { conditionOf, dependence, isGuessed, modelsOf, sum } from "../fleet";
+import { count, decimal, list, marked, markedList, missing, percent, plural, time } from "../format";
 import { type Marker, WorldMap } from "../map";
 import { ActiveOverrides, OverrideForm } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Loss, ModelWhatIf, Overview, Shift, WhatIf } from "../schema";
-import { Badge, Card, Empty, Heading, Meter, Notice, Progress, RegionLink, Select, Table, optionsOf } from "../widgets";
+import { Badge, Card, Empty, Heading, Meter, Notice, Progress, RegionLink, Select, Table, Text, UnknownSize, optionsOf } from "../widgets";
 
 function remedy(loss: Loss): string {
   if (!loss.add_pods) return "";
-  return `Add ${plural(loss.add_pods, "pod")} in ${loss.add_in ?? "another region"}`;
+  return `Add ${plural(loss.add_pods, "pod")} in ${loss.add_in ? marked(loss.add_in) : "another region"}`;
 }
+
+/** Returns the regions in which a model's slots are a guess. */
+const guessedRegions = ({ regions }: Overview, model: string): string[] =>
+  regions.filter((region) => modelsOf(region, model).some(isGuessed)).map(({ id }) => id);
+
+const isGuessedAfter = (overview: Overview, model: string, loss: Loss): boolean => guessedRegions(overview, model).some((id) => id !== loss.region);
+
+const PlannedLoad = (props: { load: number; capacity: number; isGuess: boolean }) =>
+  props.isGuess ? <UnknownSize load={props.load} state="planned" /> : <Meter load={props.load} capacity={props.capacity} />;
 
 function ResilienceTable({ overview }: { overview: Overview }) {
   const { resilience } = overview;
@@ -26,8 +35,10 @@ function ResilienceTable({ overview }: { overview: Overview }) {
             return result.worst ? <Badge {...dependence(result)} /> : <Badge label="Unavailable now" tone="critical" />;
           }],
           ["Worst loss", ({ model, worst }) => (worst ? <a class="name" href={href("whatif", { region: worst.region, model })}>{worst.region}</a> : missing), "wide"],
-          ["Load after that loss", ({ worst }) => (worst && !worst.unavailable ? <Meter load={worst.load} capacity={worst.capacity} /> : "No region left"), "load wide"],
-          ["Missing replicas", ({ worst }) => worst && remedy(worst), "wide below"],
+          ["Load after that loss", ({ model, worst }) => (worst && !worst.unavailable
+            ? <PlannedLoad load={worst.load} capacity={worst.capacity} isGuess={isGuessedAfter(overview, model, worst)} />
+            : "No region left"), "load wide"],
+          ["Missing replicas", ({ worst }) => worst && <Text of={remedy(worst)} />, "wide below"],
         ]} />
       )}
     </Card>
@@ -41,6 +52,7 @@ function markersOf(overview: Overview, without: string, result: ModelWhatIf): Ma
     if (!shift) return [];
     if (region.id === without) return [{ ...region, label: "Out", tone: "critical" }];
     if (shift.capacity === 0) return [{ ...region, ...conditionOf(region, result.model) }];
+    if (modelsOf(region, result.model).some(isGuessed)) return [{ ...region, label: "Size unknown", tone: "neutral" }];
     const utilization = shift.after / shift.capacity;
     return [shift.overloaded ? { ...region, utilization, label: percent(utilization), tone: "warning" } : { ...region, utilization, label: "Ready", tone: "good" }];
   }).sort((a, b) => Number(b.id === without) - Number(a.id === without) || Number(a.tone === "good") - Number(b.tone === "good"));
@@ -49,49 +61,50 @@ function markersOf(overview: Overview, without: string, result: ModelWhatIf): Ma
 const change = (shift: Shift): number => shift.after - shift.before;
 const isChanged = (shift: Shift): boolean => Math.abs(change(shift)) >= 0.05;
 
-function Verdict({ result }: { result: ModelWhatIf }) {
-  const { loss, model } = result;
+function Verdict({ overview, result }: { overview: Overview; result: ModelWhatIf }) {
+  const { loss } = result;
+  const model = marked(result.model);
+  const guessed = guessedRegions(overview, result.model);
   const moves = result.moves.filter((move) => move.from === loss.region);
   // A region that only takes overflow is no client's nearest, so it has no moves. Name the regions that gain load instead.
   const gains = result.regions.filter((shift) => isChanged(shift) && change(shift) > 0).map((shift) => ({ to: shift.region, share: change(shift) }));
   const targets = moves.length > 0 ? moves : gains.sort((a, b) => b.share - a.share);
   const indirect = gains.filter((gain) => !targets.some(({ to }) => to === gain.to)).map(({ to }) => to);
   const moved = sum(targets, (move) => move.share);
-  const destinations = targets.map((move) => (targets.length > 1 ? `${move.to} (${percent(move.share / moved)})` : move.to));
-  const overloaded = result.regions.filter((shift) => shift.overloaded).map((shift) => shift.region);
+  const destinations = targets.map((move) => (targets.length > 1 ? `${marked(move.to)} (${percent(move.share / moved)})` : marked(move.to)));
+  const overloaded = result.regions.filter((shift) => shift.overloaded && !guessed.includes(shift.region)).map((shift) => shift.region);
   if (loss.unavailable) {
-    const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${loss.region}` : model;
-    return <Notice tone="critical"><strong>No region would be left for {stranded}.</strong> {remedy(loss)}.</Notice>;
+    const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${marked(loss.region)}` : model;
+    return <Notice tone="critical"><strong><Text of={`No region would be left for ${stranded}.`} /></strong> <Text of={remedy(loss)} />.</Notice>;
   }
-  const failure = overloaded.length > 0 ? `${list(overloaded)} would be overloaded.` : `The other regions cannot carry ${model}.`;
+  const failure = overloaded.length > 0 ? `${markedList(overloaded)} would be overloaded.` : `The other regions cannot carry ${model}.`;
   const proven = loss.survives ? { tone: "good", title: `The other regions can carry ${model}.` } as const : { tone: "critical", title: failure } as const;
   const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that the other regions can carry ${model}.` } as const : proven;
-  return (
-    <Notice tone={tone}>
-      <strong>{title}</strong>
-      {!loss.survives && loss.reason && ` Reason: ${loss.reason}.`}
-      {destinations.length > 0 && ` The clients of ${loss.region} would go to ${list(destinations)}.`}
-      {indirect.length > 0 && ` Other clients would move to ${list(indirect)}.`}
-      {` The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`}
-      {loss.unproven && ` ${loss.unproven}`}
-      {remedy(loss) && ` ${remedy(loss)}.`}
-      {loss.basis && ` ${loss.basis}`}
-    </Notice>
-  );
+  const details = [
+    !loss.survives && loss.reason && `Reason: ${loss.reason}.`,
+    destinations.length > 0 && `The clients of ${marked(loss.region)} would go to ${list(destinations)}.`,
+    indirect.length > 0 && `Other clients would move to ${markedList(indirect)}.`,
+    !isGuessedAfter(overview, result.model, loss) && `The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`,
+    loss.unproven,
+    remedy(loss) && `${remedy(loss)}.`,
+    loss.basis,
+  ];
+  return <Notice tone={tone}><strong><Text of={title} /></strong> <Text of={details.filter(Boolean).join(" ")} /></Notice>;
 }
 
 function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: WhatIf; model?: string }) {
   const models = whatIf.models.filter((x) => !isAlias(overview, x.model));
   const result = models.find((x) => x.model === model) ?? models.find((x) => !x.loss.survives) ?? models[0];
-  if (!result) return <Notice tone="neutral">{whatIf.region} has no models, so its loss would change nothing.</Notice>;
+  if (!result) return <Notice tone="neutral"><Text of={`${marked(whatIf.region)} has no models, so its loss would change nothing.`} /></Notice>;
+  const guessed = guessedRegions(overview, result.model);
   const isOut = (shift: Shift) => shift.region === whatIf.region;
   const rows = result.regions.toSorted((a, b) => Number(isOut(b)) - Number(isOut(a)) || Number(isChanged(b)) - Number(isChanged(a)) || change(b) - change(a));
   return (
-    <Card title={`Without ${whatIf.region}`} aside={
+    <Card title={`Without ${marked(whatIf.region)}`} aside={
       <Select label="Model" value={result.model} onChange={(name) => navigate("whatif", { region: whatIf.region, model: name })}
         options={models.map((x) => [x.model, x.loss.survives ? x.model : `${x.model} (${x.loss.unproven ? "unproven" : "at risk"})`])} />
     }>
-      <div class="body"><Verdict result={result} /></div>
+      <div class="body"><Verdict overview={overview} result={result} /></div>
       <div class="outcome">
         <WorldMap markers={markersOf(overview, whatIf.region, result)} flows={result.flows} />
         <div>
@@ -99,7 +112,9 @@ function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: What
             ["Region", (shift) => <RegionLink id={shift.region} />],
             ["Planned now", (shift) => decimal(shift.before), "number wide"],
             ["Change", (shift) => (!isChanged(shift) ? <span class="muted">0</span> : `${change(shift) > 0 ? "+" : "−"}${decimal(Math.abs(change(shift)))}`), "number"],
-            ["Load after", (shift) => (shift.capacity > 0 ? <Meter load={shift.after} capacity={shift.capacity} /> : <span class="muted">Out of service</span>), "detours"],
+            ["Load after", (shift) => (shift.capacity > 0
+              ? <PlannedLoad load={shift.after} capacity={shift.capacity} isGuess={guessed.includes(shift.region)} />
+              : <span class="muted">Out of service</span>), "detours"],
           ]} />
         </div>
       </div>

@@ -1,0 +1,59 @@
+// Sends a steady load, and counts it as its clients see it.
+import { setTimeout as sleep } from "node:timers/promises";
+import type { KeyedDaemons } from "./fleets";
+
+/** One request. It ran on a pod of servedIn from started until ended, which is unknown while it is open. */
+export interface Call {
+  sentTo: string;
+  servedIn?: string;
+  sent: number;
+  started?: number;
+  ended?: number;
+  isFailed?: boolean;
+}
+
+export class Load {
+  readonly calls: Call[] = [];
+  private readonly senders: Promise<void>[] = [];
+  private isStopped = false;
+
+  constructor(private readonly fleet: KeyedDaemons) {}
+
+  /** Sends requests of a key to one region at a fixed rate. */
+  add(key: string, region: string, perSecond: number, user = ""): void {
+    this.senders.push(this.send(key, region, perSecond, user));
+  }
+
+  private async send(key: string, region: string, perSecond: number, user: string): Promise<void> {
+    const headers = { "Authorization": `Bearer ${await this.fleet.tokenOf(key)}`, "X-User": user };
+    const open: Promise<void>[] = [];
+    for (let due = Date.now(); !this.isStopped; due += 1000 / perSecond) {
+      await sleep(Math.max(0, due - Date.now()));
+      open.push(this.call(region, headers));
+    }
+    await Promise.all(open);
+  }
+
+  private async call(sentTo: string, headers: Record<string, string>): Promise<void> {
+    const call: Call = { sentTo, sent: Date.now() };
+    this.calls.push(call);
+    const response = await fetch(`http://${this.fleet.gateway(sentTo)}:8080/v2/models/llama/generate_stream`, {
+      method: "POST", headers, body: JSON.stringify({ text_input: "hi", parameters: { stream: true, max_tokens: 25 } }),
+    });
+    call.started = Date.now();
+    call.servedIn = response.headers.get("Rhumb-Region") ?? undefined;
+    call.isFailed = (await response.text()).includes('"error"') || !response.ok;
+    call.ended = Date.now();
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await Promise.all(this.senders);
+  }
+}
+
+/** Returns how many of the calls were open on average between two times, counting each from the given one of its moments. */
+export function meanOpen(calls: Call[], since: "sent" | "started", from: number, to: number): number {
+  const overlap = (call: Call) => Math.max(0, Math.min(call.ended ?? to, to) - Math.max(call[since] ?? to, from));
+  return calls.reduce((total, call) => total + overlap(call), 0) / (to - from);
+}
