@@ -7,6 +7,7 @@ from pathlib import Path
 from harness.fleet import ROOT, open_fleet
 from harness.steps import Steps
 from suites.admission.context import long_context
+from suites.admission.drill_load import drill_load
 from suites.admission.grpc_caches import grpc_caches
 from suites.admission.on_demand import burst, loading
 from suites.admission.priority import priority
@@ -14,7 +15,7 @@ from suites.admission.shared_prompt import shared_prompt
 
 STEPS = {
     step.__name__.replace("_", "-"): step
-    for step in (long_context, priority, grpc_caches, burst, loading, shared_prompt)
+    for step in (long_context, drill_load, priority, grpc_caches, burst, loading, shared_prompt)
 }
 
 

@@ -39,9 +39,9 @@ class Clients:
         self.routes: dict[tuple[str, str], tuple[float, str]] = {}  # expiry and gateway, by source address and model
         self.waits: dict[float, float] = {}  # by arrival; infinite if the request failed
 
-    def send(self, address: str, body: dict[str, Any], source: str = "", key: str = "") -> float:
+    def send(self, address: str, body: dict[str, Any], source: str = "") -> float:
         """Returns when the first output arrived, or infinity."""
-        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {key or self.fleet.key}"}
+        headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.fleet.key}"}
         with contextlib.suppress(OSError, http.client.HTTPException), connect(address, source) as connection:
             connection.request("POST", self.engine.path, json.dumps(body), headers)
             response = connection.getresponse()
@@ -97,7 +97,7 @@ class Clients:
                 stop.set()
                 arrivals.result()
 
-    def saturate(self, addresses: Sequence[str], seconds: float, key: str = "") -> float:
+    def saturate(self, addresses: Sequence[str], seconds: float) -> float:
         """Keeps one request open at each address, and returns how many end in a second."""
         began = time.time()
 
@@ -107,7 +107,7 @@ class Clients:
                 body = self.engine.body(self.rng)
                 if "model" in body:  # not every pod has an adapter
                     body["model"] = self.engine.model
-                served += self.send(address, body, key=key) < math.inf
+                served += self.send(address, body) < math.inf
             return served / (time.time() - began)
 
         with ThreadPoolExecutor(max_workers=len(addresses)) as pool:

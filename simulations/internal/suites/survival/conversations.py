@@ -5,7 +5,7 @@ import contextlib
 from pathlib import Path
 
 from benchmarks.arguments import positive_number
-from harness.fleet import ROOT, Failure, open_fleet
+from harness.fleet import ROOT, open_fleet
 from harness.steps import Steps
 from suites.caches import conversations
 from suites.caches.clients import WARM_UP_SECONDS, Load
@@ -13,6 +13,7 @@ from suites.caches.engine import REGION_TOKENS
 from suites.caches.sites import POD_COUNTS
 from suites.survival.conversations_operator import Operator
 from suites.survival.conversations_site import Objective, Site
+from suites.survival.scenario import advised_commands, require
 
 TRUTHS = {0.5: "survives", 0.85: "fails"}  # by fill; the loss raises it by half
 PEAK_END = WARM_UP_SECONDS + 160
@@ -20,12 +21,6 @@ FILL_TOLERANCE = 0.15
 # At their usual speed the pods run out of throughput at about the same load as out of memory, which would hide
 # whether a verdict counts memory.
 POD_SPEED = 2
-
-
-def require(holds: bool, detail: str) -> str:
-    if not holds:
-        raise Failure(detail)
-    return detail
 
 
 class Scenario:
@@ -67,7 +62,7 @@ class Scenario:
             self.require_verdicts(self.truth)
             return "the verdicts were definite without a load test"
         steps = self.answer.get("advice", [])
-        commands = [command for advice in steps for command in advice.get("commands", [])]
+        commands = advised_commands(self.answer)
         advises_size = any("cache_tokens" in advice["text"] for advice in steps)
         require(bool(commands) or advises_size, "the verdict is unproven, and the report advises no step")
         began = self.site.clients.now()

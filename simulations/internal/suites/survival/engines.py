@@ -20,11 +20,16 @@ class Engine:
     slots: int  # which Rhumb is not told
     pods: tuple[int, ...]
     has_adapters: bool = False
+    # The flags that make the chats of rhumb drill load like the body. Without them, it gets a body from a file.
+    load_flags: tuple[str, ...] = ()
 
 
 def chat(rng: random.Random) -> dict[str, Any]:
     messages = [{"role": "user", "content": " ".join(rng.choices(("red", "green", "blue"), k=rng.randint(5, 30)))}]
     return {"model": "chat", "messages": messages, "max_tokens": rng.randint(30, 70), "stream": True}
+
+
+CHAT_FLAGS = ("--prompt-tokens", "18", "--output-tokens", "50")
 
 
 def short_completion(rng: random.Random) -> dict[str, Any]:
@@ -53,7 +58,7 @@ def start_llama(fleet: Fleet, name: str, host: str) -> dict[str, Any]:
 
 
 ENGINES: dict[str, Engine] = {
-    "stand-in": Engine("chat", "/v1/chat/completions", chat, start_stand_in, slots=8, pods=(3, 2, 2)),
+    "stand-in": Engine("chat", "/v1/chat/completions", chat, start_stand_in, 8, pods=(3, 2, 2), load_flags=CHAT_FLAGS),
     "llama-server": Engine("chat", "/v1/completions", short_completion, start_llama, slots=4, pods=(1, 1, 1)),
     "triton": Engine("slow", "/v2/models/slow/infer", tensor, start_triton, slots=2, pods=(1, 1, 1)),
 }

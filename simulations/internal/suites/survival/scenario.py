@@ -1,7 +1,10 @@
 """The steps for one kind of pod at one load."""
 
 import json
+import math
+import random
 import re
+import statistics
 import time
 from typing import Any
 
@@ -12,7 +15,8 @@ from suites.survival.site import REGIONS, Site
 
 PEAK_SECONDS = 68
 QUIET_SECONDS = 12
-LOAD_TEST_SECONDS = 20
+THROUGHPUT_TOLERANCE = 0.15
+USERS_SHARE = 1 / 3  # of all pods' throughput, during a load test
 # A loss is judged by the requests that arrive in this period after it, in seconds.
 MOVED, JUDGED = 35, 80
 SEEDS = 9  # one run's backlog varies by a quarter
@@ -27,6 +31,11 @@ def require(holds: bool, detail: str) -> str:
     return detail
 
 
+def advised_commands(answer: dict[str, Any]) -> list[str]:
+    """Returns the commands of a report's advice, each with the answer to its question."""
+    return [f"{command} --yes" for advice in answer.get("advice", []) for command in advice.get("commands", [])]
+
+
 class Scenario:
     def __init__(self, fleet: Fleet, engine: Engine, share: float) -> None:
         self.site = Site(fleet, engine)
@@ -39,7 +48,8 @@ class Scenario:
         self.first_peak = ""
         survivors = [(region, n) for region in REGIONS[1:] for n in range(len(self.site.pods[region]))]
         pods = [f"{self.site.host(region, 10 + n)}:{POD_PORT}" for region, n in survivors]
-        self.rate = share * self.clients.saturate(pods * max(2, engine.slots), seconds=10)
+        self.throughput = self.clients.saturate(pods * max(2, engine.slots), seconds=10)  # of the survivors
+        self.rate = share * self.throughput
 
     def export(self) -> str:
         """Exports the drill, and returns its rate and objective."""
@@ -81,12 +91,24 @@ class Scenario:
         return require({what_if, sized} <= {self.truth, "unproven"}, detail)
 
     def prove(self) -> str:
-        """After a load test of low priority, the verdict is definite and the peak is unchanged."""
-        gateways = [self.site.gateway(region) for region, pods in self.site.pods.items() for _ in pods]
-        with self.site.low_key() as key:
-            self.clients.saturate(gateways * 2 * self.site.engine.slots, LOAD_TEST_SECONDS, key)
+        """A load test finds the pods' throughput, and fails no user. The verdict is then definite, for the same peak."""
+        engine = self.site.engine
+        mean = engine.body(random.Random(0))
+        if "max_tokens" in mean:
+            mean["max_tokens"] = round(statistics.mean(engine.body(self.clients.rng)["max_tokens"] for _ in range(999)))
+        (self.folder / "request.json").write_text(json.dumps(mean))
+        flags = engine.load_flags or ("--body", "request.json")
+        began = time.time()
+        with self.clients.sending(USERS_SHARE * self.throughput * sum(engine.pods) / sum(engine.pods[1:])):
+            time.sleep(QUIET_SECONDS)
+            result = json.loads(self.site.run("rhumb", "drill", "load", engine.model, *flags, "--yes", "-o", "json"))
+        waits = self.clients.between(began, time.time())
+        measured = sum(found["requests_per_second"] for found in result["regions"] if found["region"] in REGIONS[1:])
+        detail = f"{measured:.1f} requests/s, and {self.throughput:.1f} directly; "
+        detail += f"{waits.count(math.inf)} of {len(waits)} users' requests failed, p99 {percentile(waits, 99):.2f} s; "
+        require(abs(measured / self.throughput - 1) <= THROUGHPUT_TOLERANCE and math.inf not in waits, detail)
         time.sleep(QUIET_SECONDS)
-        return self.settle_close_call() + self.require_proof()
+        return detail + self.settle_close_call() + self.require_proof()
 
     def settle_close_call(self) -> str:
         """Adds pods if the report advises that. Few small pods can queue by chance, even far below their throughput."""

@@ -1,9 +1,8 @@
 """Three untuned regions and a director, with the commands of their operator."""
 
-import contextlib
 import os
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json
@@ -81,18 +80,6 @@ class Site:
         """Runs rhumb drill. A simulation yields the CPU to the fleets that are being timed."""
         nice = () if "--target" in args else ("nice", "-n", "19")
         return self.run(*nice, "rhumb", "drill", *args, highest_status=EXIT_FAILED)
-
-    @contextlib.contextmanager
-    def low_key(self) -> Iterator[str]:
-        """Yields the token of a new key of low priority, which must not reach the log."""
-        command = ["rhumb", "keys", "create", "load-test", "--priority", "low"]
-        done = subprocess.run(
-            command, cwd=self.fleet.folder, env=self.environment, capture_output=True, text=True, check=False
-        )
-        if done.returncode:
-            raise Failure(f"rhumb keys create: {done.stderr}")
-        yield done.stdout.strip()
-        self.run("rhumb", "keys", "revoke", "load-test")
 
     def what_if(self, region: str = REGIONS[0], model: str = "") -> str:
         models = get_json(f"http://{self.admin}/api/v1/whatif?region={region}")["models"]

@@ -7,8 +7,8 @@ from typing import Any
 
 from harness.fleet import POD_PORT, Fleet
 from suites.survival.clients import percentile
-from suites.survival.engines import Engine, chat
-from suites.survival.scenario import Scenario, require
+from suites.survival.engines import CHAT_FLAGS, Engine, chat
+from suites.survival.scenario import Scenario, advised_commands, require
 from suites.survival.site import REGIONS
 
 PODS = (4, 1, 2)
@@ -30,7 +30,7 @@ class UnlikeScenario(Scenario):
     def __init__(self, fleet: Fleet, share: float) -> None:
         self.copies = {FIRST_COPY}
         slots = max(SLOTS.values())
-        engine = Engine("chat", "/v1/chat/completions", chat_or_adapter, self.start_pod, slots, PODS, has_adapters=True)
+        engine = Engine("chat", "/v1/chat/completions", chat_or_adapter, self.start_pod, slots, PODS, True, CHAT_FLAGS)
         super().__init__(fleet, engine, share)
         fleet.wait_for_routes(ADAPTER, len(self.copies))
         self.flags = ("--accept", ADAPTER)
@@ -55,7 +55,7 @@ class UnlikeScenario(Scenario):
         """The report's own commands make the verdict definite, while users are served within the objective."""
         if self.answer["verdict"] != "unproven":
             return f"the peak left no need for advice; {super().prove()}"
-        script = "\n".join(line for advice in self.answer.get("advice", []) for line in advice.get("commands", []))
+        script = "\n".join(advised_commands(self.answer))
         require(bool(script), "the verdict is unproven, and its advice has no command")
         began = time.time()
         with self.clients.sending(OFF_PEAK_SHARE * self.rate):
