@@ -17,7 +17,7 @@ type onProgress struct {
 }
 
 func (w *onProgress) Write(line []byte) (int, error) {
-	if do := w.do; do != nil && strings.Contains(string(line), "requests open") {
+	if do := w.do; do != nil && strings.Contains(string(line), "open requests") {
 		w.do = nil
 		do()
 	}

@@ -145,7 +145,7 @@ func (r *run) progress(own tally) string {
 		}
 	}
 	if r.course.stage == fillingCaches {
-		return fmt.Sprintf("%d tokens proven, %d requests served", cached, own.served)
+		return fmt.Sprintf("proven tokens %d, served requests %d", cached, own.served)
 	}
-	return fmt.Sprintf("%d requests open, %.0f slots proven, %d requests served", r.clients.size(), proven, own.served)
+	return fmt.Sprintf("open requests %d, proven slots %.0f, served requests %d", r.clients.size(), proven, own.served)
 }

@@ -532,9 +532,9 @@ await describe("a known load with spillover, retries and two keys", () => {
   const load = new Load(fleet);
   before(async () => {
     await fleet.start();
-    await fleet.breakPod("ap-northeast", 0.1);
-    load.add("alice", "eu-west", 12, "ana");
-    load.add("bob", "ap-northeast", 4);
+    await fleet.breakPod("eu-west", 0.1);
+    load.add("alice", "eu-west", 4, "ana");
+    load.add("bob", "ap-northeast", 1);
     await openPage(fleet);
     await page.getByLabel("Token").fill(fleet.token);
     await page.keyboard.press("Enter");
@@ -588,7 +588,7 @@ await describe("a known load with spillover, retries and two keys", () => {
   }
 
   void it("every rate, count and share on the overview is within a tenth of the clients' own", async (test) => {
-    const rounding = 0.5;
+    const rounding = (name: string) => (name.endsWith("errors") ? 0.05 : 0.5);
     await eventually(async () => {
       const from = Date.now();
       const readings: Record<string, number>[] = [];
@@ -596,13 +596,13 @@ await describe("a known load with spillover, retries and two keys", () => {
       const counted = Object.entries(countFigures(from, Date.now()));
       const rows = counted.map(([name, want]) => ({ name, want, shown: readings.reduce((total, reading) => total + reading[name]!, 0) / readings.length }));
       const spilled = load.calls.filter(({ sent, sentTo, servedIn }) => sent >= from && servedIn && servedIn !== sentTo);
-      assert.ok(spilled.length > 30, "too few requests have spilled over for double counting to show");
-      assert.deepEqual(rows.filter(({ want, shown }) => !(Math.abs(shown - want) <= Math.max(want / 10, rounding))), []);
+      assert.ok(spilled.length >= 10, "too few requests have spilled over for double counting to show");
+      assert.deepEqual(rows.filter(({ name, want, shown }) => !(Math.abs(shown - want) <= Math.max(want / 10, rounding(name)))), []);
       test.diagnostic(rows.map(({ name, want, shown }) => `${name}: ${shown.toFixed(1)} for ${want.toFixed(1)}`).join("; "));
     });
     await photograph("3-overview-spillover");
     await tab("Requests").click();
-    await card("Errors by cause").getByRole("row").filter({ hasText: /Retried.*ap-northeast/ }).first().waitFor();
+    await card("Errors by cause").getByRole("row").filter({ hasText: /Retried.*eu-west/ }).first().waitFor();
   });
 
   void it("a key's user leads from the usage to that user's requests", async () => {

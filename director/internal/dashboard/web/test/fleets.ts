@@ -245,7 +245,7 @@ export class Daemons extends Fleet {
 
 /** Separate daemons with the keys alice and bob. */
 export class KeyedDaemons extends Daemons {
-  protected override agentSettings = { auth: { keys_file: "keys.yaml", pepper_file: "pepper" } };
+  protected override agentSettings = { auth: { mode: "keys", keys_file: "keys.yaml", pepper_file: "pepper" } };
 
   protected override prepare = (): Promise<void> =>
     this.shell("rhumb keys create alice --keys keys.yaml --user-from header:X-User > alice.token; rhumb keys create bob --keys keys.yaml > bob.token");

@@ -12,6 +12,9 @@ export interface Call {
   isFailed?: boolean;
 }
 
+/** Responses last some seconds, so that statuses, which come once a second, see a steady count. */
+const tokens = 90;
+
 export class Load {
   readonly calls: Call[] = [];
   private readonly senders: Promise<void>[] = [];
@@ -38,7 +41,7 @@ export class Load {
     const call: Call = { sentTo, sent: Date.now() };
     this.calls.push(call);
     const response = await fetch(`http://${this.fleet.gateway(sentTo)}:8080/v2/models/llama/generate_stream`, {
-      method: "POST", headers, body: JSON.stringify({ text_input: "hi", parameters: { stream: true, max_tokens: 25 } }),
+      method: "POST", headers, body: JSON.stringify({ text_input: "hi", parameters: { stream: true, max_tokens: tokens } }),
     });
     call.started = Date.now();
     call.servedIn = response.headers.get("Rhumb-Region") ?? undefined;
