@@ -152,7 +152,9 @@ func (l *lane) fillCaches(now time.Time, m *adminapi.Model) (isDone bool) {
 	}
 	l.clients = max(1, m.Pods)
 	l.conversations = firstPerPod*m.Pods + 2*int(caches.ProvenTokens)/conversationTokens
-	return l.noteProof(now, float64(caches.ProvenTokens)) >= cachePatience || caches.SizeKnown && !caches.Unproven
+	stalled := l.noteProof(now, float64(caches.ProvenTokens))
+	isProven := caches.SizeKnown && !caches.Unproven // but the caches may hold more than they report
+	return stalled >= cachePatience || isProven && stalled >= cachePatience/4
 }
 
 // noteProof returns for how long the proof has not clearly grown.

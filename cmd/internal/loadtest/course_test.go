@@ -101,7 +101,10 @@ func TestConversationsGrowWithTheProvenCache(t *testing.T) {
 		t.Errorf("%s with %d conversations", c.stage, len(talks.turns))
 	}
 	m.Caches.Unproven = false
-	if c.step(start, map[string]*adminapi.Model{"eu": m}, tally{}, false); c.stage != findingSlots {
+	if c.step(start, map[string]*adminapi.Model{"eu": m}, tally{}, false); c.stage != fillingCaches {
+		t.Error("the reported size ends the stage, although the proof still grows")
+	}
+	if c.step(start.Add(time.Minute), map[string]*adminapi.Model{"eu": m}, tally{}, false); c.stage != findingSlots {
 		t.Errorf("still %s", c.stage)
 	}
 }

@@ -17,6 +17,7 @@ PEAK_SECONDS = 68
 QUIET_SECONDS = 12
 THROUGHPUT_TOLERANCE = 0.15
 USERS_SHARE = 1 / 3  # of all pods' throughput, during a load test
+BELOW_PEAK = 0.85  # or else those users would be a new peak
 # A loss is judged by the requests that arrive in this period after it, in seconds.
 MOVED, JUDGED = 35, 80
 SEEDS = 9  # one run's backlog varies by a quarter
@@ -99,7 +100,8 @@ class Scenario:
         (self.folder / "request.json").write_text(json.dumps(mean))
         flags = engine.load_flags or ("--body", "request.json")
         began = time.time()
-        with self.clients.sending(USERS_SHARE * self.throughput * sum(engine.pods) / sum(engine.pods[1:])):
+        capacity = self.throughput * sum(engine.pods) / sum(engine.pods[1:])
+        with self.clients.sending(min(USERS_SHARE * capacity, BELOW_PEAK * self.rate)):
             time.sleep(QUIET_SECONDS)
             result = json.loads(self.site.run("rhumb", "drill", "load", engine.model, *flags, "--yes", "-o", "json"))
         waits = self.clients.between(began, time.time())

@@ -589,6 +589,7 @@ await describe("a known load with spillover, retries and two keys", () => {
 
   void it("every rate, count and share on the overview is within a tenth of the clients' own", async (test) => {
     const rounding = (name: string) => (name.endsWith("errors") ? 0.05 : 0.5);
+    await eventually(() => Promise.resolve(assert.ok(load.calls.length >= 40, "the load is not steady yet")));
     await eventually(async () => {
       const from = Date.now();
       const readings: Record<string, number>[] = [];
