@@ -98,10 +98,10 @@ linters:
               desc: only its network coordinates are used, in gossip/mesh; other packages use regions.Trip
         grpc:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**"]
+          files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**", "!**/internal/requester/grpc.go"]
           deny:
             - pkg: google.golang.org/grpc
-              desc: requests are forwarded as HTTP/2; only regions/triton speaks gRPC itself, and simulations as clients do
+              desc: requests are forwarded as HTTP/2; only regions/triton speaks gRPC itself, and simulations and their load generator as clients do
         tokens:
           list-mode: lax
           files: ["!**/regions/gateway/issuer/**", "!**/regions/internal/issuertest/**"]

@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
 	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/settingsfile"
 )
 
 func newCheck() *cobra.Command {
@@ -48,6 +49,9 @@ keys or routes do not load.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v := checkResult{File: args[0]}
+			if generated, isOwn := settingsfile.Generated(v.File); isOwn && !home.IsAbsent(v.File) && !home.IsAbsent(generated) {
+				v.File = generated // own settings are only a part of a configuration
+			}
 			src.Warn = func(p config.Problem) { v.Warnings = append(v.Warnings, p) }
 			if len(backends) > 0 {
 				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))

@@ -46,6 +46,19 @@ func TestCheckConfigFiles(t *testing.T) {
 }
 
 // TestCheckDelegation covers invalid arguments and a zone without name servers.
+func TestAnOwnFileIsCheckedWithItsGeneratedFile(t *testing.T) {
+	f := configtest.New(t, time.Now())
+	generated := f.Write("agent.yaml", strings.Replace(keyedAgentConfig, "127.0.0.1:0", "127.0.0.1:7946", 1))
+	own := f.Write("agent.own.yaml", "agent: {learn_slots: false}\n")
+	if code, stdout, stderr := rhumb(t, "check", "config", own, "--skip-files"); code != exitOK || stdout != generated+": ok (agent)\n" {
+		t.Errorf("exit %d, %q, %q", code, stdout, stderr)
+	}
+	f.Write("agent.own.yaml", "agent: {learn_slot: false}\n")
+	if code, _, stderr := rhumb(t, "check", "config", own, "--skip-files"); code != exitUsage || !strings.Contains(stderr, own+":1: agent.learn_slot") {
+		t.Errorf("with a typo: exit %d, %q", code, stderr)
+	}
+}
+
 func TestCheckDelegation(t *testing.T) {
 	closed := closedAddr(t)
 	for _, test := range []struct {

@@ -26,6 +26,7 @@ type drillLoad struct {
 	loadtest.Options
 	keys              keyTarget
 	bodyFile, keyFile string
+	ownToken          string // the content of keyFile
 	confirmed         bool
 }
 
@@ -62,10 +63,15 @@ Exits with 1 if the test stops early, or if the verdict stays unproven.`,
 	return cmd
 }
 
-// complete checks the flags, and reads the request.
+// complete checks the flags, and reads the key and the request.
 func (d *drillLoad) complete(cmd *cobra.Command, model string) (err error) {
 	const maxBody, maxTokens = 64 << 20, 1 << 24
 	d.Model = model
+	if d.keyFile != "" {
+		if d.ownToken, err = userfile.ReadLine(d.keyFile); err != nil {
+			return fmt.Errorf("--key-file: %w", err)
+		}
+	}
 	r := &d.Requests
 	given := cmd.Flags().Changed
 	switch {
@@ -125,14 +131,10 @@ func (d *drillLoad) run(cmd *cobra.Command, c *adminclient.Client, args []string
 // lock out the users of a gateway that needs none.
 func (d *drillLoad) withToken(cmd *cobra.Command, plan *loadtest.Plan, env *loadtest.Environment, use func(token string) error) error {
 	if d.keyFile != "" {
-		token, err := userfile.ReadLine(d.keyFile)
-		if err == nil {
-			err = plan.CheckKey(cmd.Context(), env, token)
-		}
-		if err != nil {
+		if err := plan.CheckKey(cmd.Context(), env, d.ownToken); err != nil {
 			return badInput{fmt.Errorf("--key-file: %w", err)}
 		}
-		return use(token)
+		return use(d.ownToken)
 	}
 	if err := use(""); !errors.Is(err, loadtest.ErrNeedsKey) {
 		return err
@@ -145,7 +147,7 @@ func (d *drillLoad) withToken(cmd *cobra.Command, plan *loadtest.Plan, env *load
 		})
 	})(cmd, nil)
 	if !hasKey {
-		return fmt.Errorf("%w: %w; to use a key of your own, pass --key-file", loadtest.ErrNeedsKey, err)
+		return fmt.Errorf("%w; pass one of your own with --key-file, because this command could not create one:\n%w", loadtest.ErrNeedsKey, err)
 	}
 	return err
 }
@@ -172,10 +174,14 @@ func runLoadTest(cmd *cobra.Command, plan *loadtest.Plan, env *loadtest.Environm
 	return errors.Join(show(cmd, result), err)
 }
 
-// trustPrivateCA returns a configuration that also trusts the private CA beside the fleet's certificate, or else another one.
-// It returns nil if there is neither.
+// trustPrivateCA returns a configuration that also trusts the fleet's private CA, or else another one. It returns nil if there is neither.
+// The private CA is beside the fleet's certificate on an operator's machine, and among the member's files on a joined machine.
 func trustPrivateCA(fleetCert, other string) (*tls.Config, error) {
-	ca := filepath.Join(filepath.Dir(fleetCert), filepath.Base(scaffold.CAFile))
+	name := filepath.Base(scaffold.CAFile)
+	ca := filepath.Join(filepath.Dir(fleetCert), name)
+	if member, err := home.MemberDir(); err == nil && home.IsAbsent(ca) && other == "" {
+		ca = filepath.Join(member, name)
+	}
 	if home.IsAbsent(ca) {
 		ca = other
 	}

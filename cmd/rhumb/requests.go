@@ -56,6 +56,9 @@ none has the ID.`,
 			return errNoUserFilter
 		}
 		cmd.PrintErr(terminalWarnings(found.Warnings))
+		if params.Has("user") && len(found.Requests) == 0 {
+			cmd.PrintErrln(howToKnowUsers)
+		}
 		switch {
 		case len(args) == 0:
 			return show(cmd, requestList(found))
@@ -85,6 +88,8 @@ func addFilterFlags(cmd *cobra.Command, names ...string) {
 
 // errOldDaemon is the error for a daemon that lacks the routes about pods and recent requests.
 var errOldDaemon = errors.New("the daemon at the admin address is too old to report pods and recent requests; upgrade it")
+
+const howToKnowUsers = "note: a key's users are recorded only after rhumb keys limit KEY --user-from says where requests name them"
 
 var errNoUserFilter = errors.New("the daemon at the admin address is too old to filter by user; upgrade it, or omit --user")
 

@@ -77,6 +77,9 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 			return errNoUserFilter
 		}
 		fmt.Fprint(cmd.ErrOrStderr(), formatWarnings(table.Warnings))
+		if q.User != "" && len(table.Rows) == 0 {
+			cmd.PrintErrln(howToKnowUsers)
+		}
 		for _, text := range table.Corrections {
 			cmd.PrintErrln("note:", printable(text))
 		}

@@ -65,6 +65,9 @@ type StatusError struct {
 
 // Error implements error.
 func (e *StatusError) Error() string {
+	if e.Reason == "" {
+		return fmt.Sprintf("%d %s: %s", e.Code, http.StatusText(e.Code), e.Body)
+	}
 	return fmt.Sprintf("%d %s (%s): %s", e.Code, http.StatusText(e.Code), e.Reason, e.Body)
 }
 

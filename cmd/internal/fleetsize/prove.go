@@ -29,7 +29,7 @@ func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []answer.Advi
 	if lacksCacheProof {
 		add("The caches of %s have not proven enough room. Conversations prove their size as they fill them, and so does " +
 			"rhumb drill load --caches, which evicts users' prompts. If you know how many tokens one pod keeps, set the model's " +
-			"cache_tokens in " + settingsfile.OfAgents + ". Then export again.")
+			"cache_tokens in " + settingsfile.OfModels + ". Then export again.")
 	}
 	return steps
 }

@@ -2,11 +2,13 @@ package loadtest
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,13 +23,16 @@ const (
 	// keyLifetime is how long the key outlives a process that is killed. It is extended every renewEvery.
 	keyLifetime = time.Minute
 	renewEvery  = keyLifetime / 4
+	// randomLetters tell apart the keys of tests that start in the same second.
+	randomLetters = 4
 )
 
 // WithKey calls use with the token of a new key, and then revokes that key. The key serves only the tested model, and lists no hosted
 // provider. Its token is never shown or stored.
 func (p *Plan) WithKey(ctx context.Context, s access.Store, use func(token string) error) (err error) {
 	now := time.Now()
-	k := keyring.Key{ID: "load-test-" + now.UTC().Format("20060102-150405"), Expires: now.Add(keyLifetime)}
+	id := "load-test-" + now.UTC().Format("20060102-150405-") + strings.ToLower(rand.Text()[:randomLetters])
+	k := keyring.Key{ID: id, Class: regions.ClassLow, Expires: now.Add(keyLifetime)}
 	k.Models = []regions.ModelName{regions.ModelName(p.Model)}
 	if p.isPartial {
 		for _, region := range p.Regions {

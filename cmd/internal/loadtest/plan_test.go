@@ -131,6 +131,28 @@ func TestTheWorstLossIsTheVerdict(t *testing.T) {
 	}
 }
 
+func TestThroughputAfterALossNeedsEveryRegionsRate(t *testing.T) {
+	all := []Region{{Region: "eu", Rate: new(1.5)}, {Region: "us", Rate: new(4.0)}, {Region: "tokyo", Rate: new(2.0)}}
+	if got, _ := throughputAfterLoss(all); !strings.HasPrefix(got, "Without `us`, the other regions completed 3.5 ") {
+		t.Errorf("got %q", got)
+	}
+	for _, partial := range [][]Region{all[:1], append(all, Region{Region: "unmeasured"})} {
+		if got, isKnown := throughputAfterLoss(partial); isKnown {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
+func TestAnEarlyInterruptBlamesNoGateway(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	clients := newCrowd(&Plan{gateways: []gateway{{url: "http://127.0.0.1:1"}}}, &Environment{})
+	defer clients.close()
+	if _, err := clients.tryEach(ctx); !errors.Is(err, errInterrupted) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestThroughputIsALowerBoundIfAPodRestarts(t *testing.T) {
 	a, b, c := podID{"eu", "a"}, podID{"us", "b"}, podID{"us", "c"}
 	w := window{

@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,7 +129,25 @@ func (r *Result) judgeLosses(ctx context.Context, admin Admin) error {
 		}
 	}
 	r.Verdict, r.Reasons = verdictOf(r.Model, losses)
+	if rest, isKnown := throughputAfterLoss(r.Regions); isKnown && len(r.Regions) == len(losses) {
+		r.Reasons = append(r.Reasons, rest)
+	}
 	return nil
+}
+
+// throughputAfterLoss says what the regions completed without the fastest one. Unlike the verdict, it does not depend on the present load.
+func throughputAfterLoss(all []Region) (sentence string, isKnown bool) {
+	if len(all) <= 1 || slices.ContainsFunc(all, func(r Region) bool { return r.Rate == nil }) {
+		return "", false
+	}
+	fastest := slices.MaxFunc(all, func(a, b Region) int { return cmp.Compare(*a.Rate, *b.Rate) })
+	var rest float64
+	for _, r := range all {
+		if r.Region != fastest.Region {
+			rest += *r.Rate
+		}
+	}
+	return fmt.Sprintf("Without %s, the other regions completed %.1f such requests a second in this test.", mark.Name(fastest.Region), rest), true
 }
 
 func verdictOf(model string, losses []adminapi.Loss) (verdict string, reasons []string) {

@@ -20,6 +20,8 @@ const readEvery = time.Second
 // ErrNeedsKey means that a gateway has refused a request without a key.
 var ErrNeedsKey = errors.New("the gateways need a key")
 
+var errInterrupted = errors.New("the test was interrupted")
+
 // Admin reads an admin API.
 type Admin interface {
 	Get(ctx context.Context, path string, out any) error
@@ -57,7 +59,7 @@ func (p *Plan) Run(ctx context.Context, e *Environment, token string) (*Result, 
 	stop()
 	result := r.result(before)
 	if ctx.Err() != nil {
-		return result, errors.New("the test was interrupted")
+		return result, errInterrupted
 	}
 	if stopped != nil {
 		stopped = fmt.Errorf("the test stopped early: %w", stopped)
@@ -82,10 +84,13 @@ func (c *crowd) tryEach(ctx context.Context) (longest time.Duration, err error) 
 		err := c.send(ctx, i, func() { firstToken() })
 		refusal, isRefusal := errors.AsType[*requester.StatusError](err)
 		switch {
+		case ctx.Err() != nil:
+			return 0, errInterrupted
 		case isRefusal && refusal.Code == http.StatusUnauthorized && c.token == "":
 			return 0, ErrNeedsKey
 		case isRefusal && c.plan.Requests.Body == nil:
-			return 0, fmt.Errorf("a chat request to %s failed: %w; for a model without chat, pass a typical request with --body", g.url, err)
+			return 0, fmt.Errorf("a chat request to %s failed: %w; "+
+				"check that --prompt-tokens and --output-tokens fit the model, or for a model without chat, pass a typical request with --body", g.url, err)
 		case isRefusal:
 			return 0, fmt.Errorf("a request to %s%s failed: %w; check --body and --path", g.url, c.plan.Requests.Path, err)
 		case err != nil:

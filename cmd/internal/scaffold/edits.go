@@ -1,13 +1,10 @@
 package scaffold
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/overlay"
 	"github.com/rhumb-lb/rhumb/internal/settingsfile"
@@ -112,12 +109,6 @@ func ownSettings(originalText, editedText, updateText []byte, isOriginalCertain 
 	if !isExact || overlay.Hides(own, original, update) || !isOriginalCertain && !onlyAdds {
 		return nil, false
 	}
-	b := bytes.NewBufferString(ownHeader)
-	if own == nil {
-		return b.Bytes(), true
-	}
-	e := yaml.NewEncoder(b)
-	e.SetIndent(2)
-	err := errors.Join(e.Encode(own), e.Close())
-	return b.Bytes(), err == nil
+	settings, err := overlay.Format(own)
+	return []byte(ownHeader + settings), err == nil
 }

@@ -191,7 +191,7 @@ func describeQueue(m *adminapi.Model) string {
 		return fmt.Sprintf("%s, and a new one waits about %.1f s.", holds, m.Wait/1000)
 	}
 	return fmt.Sprintf("%s, or about %.0f s of work.\n", holds, m.Wait/1000) +
-		"If they are from interactive users, queue_order: newest in agent.models keeps most of them fast. Set it in " + settingsfile.OfAgents + "."
+		"If they are from interactive users, queue_order: newest keeps most of them fast. Set it in " + settingsfile.OfModels + "."
 }
 
 func (f *findings) addErrors(o *adminapi.Overview, region string, m *adminapi.Model) {

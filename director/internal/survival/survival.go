@@ -24,7 +24,7 @@ func HowToProve(m regions.ModelName) string {
 
 // HowToProveCaches is the remedy for a verdict that is unproven because of the caches.
 const HowToProveCaches = "Conversations prove the size of the caches as they fill them, and so does rhumb drill load --caches. " +
-	"If you know how many tokens one pod keeps, set the model's cache_tokens in " + settingsfile.OfAgents + "."
+	"If you know how many tokens one pod keeps, set the model's cache_tokens in " + settingsfile.OfModels + "."
 
 // HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
 const HowToRecord = "Upgrade all agents. What if then needs 7 days of their records; a drill can be exported sooner, with a shorter --since."
@@ -164,5 +164,6 @@ func Basis(loads Loads, m regions.ModelName) string {
 	if rate := loads[m].PeakRate; rate > 0 {
 		peak = fmt.Sprintf("the recorded peak (%.1f in the last 7 days)", rate)
 	}
-	return fmt.Sprintf("This verdict is for the present load of %.1f requests a second. A drill judges %s, and also simulates latency.", loads[m].Rate, peak)
+	return fmt.Sprintf("This verdict is for the present load of %.1f requests a second. A drill from rhumb drill export judges %s, "+
+		"and also simulates latency.", loads[m].Rate, peak)
 }

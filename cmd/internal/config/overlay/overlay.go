@@ -5,7 +5,9 @@
 package overlay
 
 import (
+	"errors"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -24,6 +26,18 @@ func Merge(base, own *yaml.Node) *yaml.Node {
 	default:
 		return own
 	}
+}
+
+// Format returns settings as YAML text, which is empty for nil.
+func Format(settings *yaml.Node) (string, error) {
+	if settings == nil {
+		return "", nil
+	}
+	var text strings.Builder
+	e := yaml.NewEncoder(&text)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(settings), e.Close())
+	return text.String(), err
 }
 
 // mergeMappings keeps a key that own has twice, so that the schema check reports it.

@@ -92,7 +92,7 @@ class Scenario:
         return require({what_if, sized} <= {self.truth, "unproven"}, detail)
 
     def prove(self) -> str:
-        """A load test finds the pods' throughput, and fails no user. The verdict is then definite, for the same peak."""
+        """A load test finds the pods' throughput, and fails no user. The verdict for the same peak is then definite."""
         engine = self.site.engine
         mean = engine.body(random.Random(0))
         if "max_tokens" in mean:
