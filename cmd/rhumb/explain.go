@@ -103,7 +103,7 @@ func (e *explanation) String() string {
 		fmt.Fprintf(&b, "traffic from this location is split into 256 buckets; this client is in bucket %d\n", e.Bucket)
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tTTFT\tSLOWER BY\tREQUESTS\tSLOTS\tSHARE\tREASON")
+	fmt.Fprintln(w, "REGION\tSTATE\tRTT\tSOURCE\tWAIT\tTTFT\tSLOWER BY\tREQUESTS\tASSUMED SLOTS\tSHARE\tREASON")
 	for _, c := range e.Candidates {
 		share := 100 * float64(e.Shares[c.Region]) / 256 // percentage of this cell's clients; Shares counts 256ths
 		state := c.State

@@ -26,7 +26,7 @@ class Step:
         lines = iter(output.splitlines())
         for want in self.expected:
             pattern = ".*".join(re.escape(part) for part in " ".join(want.split()).split("…"))
-            matches = re.compile(re.sub(r"\d+", r"\\d+", pattern)).fullmatch
+            matches = re.compile(re.sub(r"\d+(\\\.\d+)?", r"\\d+(\\.\\d+)?", pattern)).fullmatch
             if not any(matches(" ".join(line.split())) for line in lines):
                 return want
         return None

@@ -90,7 +90,7 @@ class Client:
 
 
 def start_fleet(fleet: Fleet) -> Machines:
-    """Starts a fleet of one machine whose certificate also covers the existing name."""
+    """Starts a fleet of one machine whose certificate, from the user's own issuer, also covers the existing name."""
     machines = Machines(fleet)
     machines.directors = {"us-east": "ns1"}
     machines.start_pod("us-east", 8000, "llama")
@@ -98,11 +98,15 @@ def start_fleet(fleet: Fleet) -> Machines:
     home = machines.terminals["us-east"].home
     shell(f"""
         cd {home}
+        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key -out ca.crt \
+          -subj /CN=issuer -addext keyUsage=keyCertSign
         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key -out tls.crt \
-          -CA fleet/keys/tls-ca.crt -CAkey fleet/keys/tls-ca.key -subj /CN={NAME} -addext basicConstraints=CA:false \
+          -CA ca.crt -CAkey ca.key -subj /CN={NAME} -addext basicConstraints=CA:false \
           -addext 'subjectAltName=DNS:{NAME},DNS:{ZONE},DNS:*.{ZONE},DNS:*.region.{ZONE},DNS:*.route.{ZONE}'
-        cp fleet/keys/tls-ca.crt ca.crt
+        tee -a fleet/keys/tls-ca.crt .local/state/rhumb/member/tls-ca.crt <ca.crt >/dev/null
         cp tls.crt tls.key .local/state/rhumb/member""")
+    fleet.kill("us-east-rhumb")  # a change of the trusted CAs needs a restart
+    machines.start("us-east")
     eventually(fleet, lambda: machines.send(MACHINES["us-east"], NAME, "none", "llama"))
     return machines
 

@@ -38,6 +38,8 @@ class Recipes:
         eventually(machines.fleet, lambda: self.rhumb("routes", "set", "chat", "llama-1"))
         self.token = self.rhumb("keys", "create", "client")
         self.team_token = self.rhumb("keys", "create", "team-a")
+        machines.terminals["us-east"].run(Step("", "export CURL_CA_BUNDLE=fleet/keys/tls-ca.crt"))
+        machines.terminals["us-east"].run(Step("", "KEY=$(rhumb keys create reader)"))
         eventually(machines.fleet, lambda: expect("the first request", self.chat().status, 200))
         self.slow_id = self.chat(SLOW_PROMPT).getheader("X-Request-Id", "")
         self.placeholders = {"ID": self.slow_id}
@@ -92,6 +94,7 @@ class Recipes:
             "Add a region": lambda _: respond(["tokyo"], token, "chat", (200, "llama-2")),
             "Drain for maintenance": lambda _: self.machines.wait_until_ready([*FIRST_REGIONS, "tokyo"]),
             "Remove a region": lambda _: self.expect_gone("tokyo"),
+            "Read your own key": lambda out: expect("the key", re.findall(r'"id":"(\w+)"', out), ["reader"]),
             "Revoke a key": lambda _: respond(FIRST_REGIONS, self.team_token, "chat", (401, "chat")),
             "Find a slow request": lambda out: expect("the slowest", re.findall(r"\w{32}", out)[:1], [self.slow_id]),
         }
