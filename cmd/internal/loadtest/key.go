@@ -28,11 +28,11 @@ const (
 )
 
 // WithKey calls use with the token of a new key, and then revokes that key. The key serves only the tested model, and lists no hosted
-// provider. Its token is never shown or stored.
+// provider. Its token is never shown or stored. It allows normal priority, without which its requests could not use the reserve.
 func (p *Plan) WithKey(ctx context.Context, s access.Store, use func(token string) error) (err error) {
 	now := time.Now()
 	id := "load-test-" + now.UTC().Format("20060102-150405-") + strings.ToLower(rand.Text()[:randomLetters])
-	k := keyring.Key{ID: id, Class: regions.ClassLow, Expires: now.Add(keyLifetime)}
+	k := keyring.Key{ID: id, Expires: now.Add(keyLifetime)}
 	k.Models = []regions.ModelName{regions.ModelName(p.Model)}
 	if p.isPartial {
 		for _, region := range p.Regions {

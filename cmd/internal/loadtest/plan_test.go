@@ -91,7 +91,7 @@ func TestTheKeyIsNarrowExpiresAndIsRevokedAfterAnInterrupt(t *testing.T) {
 	defer interrupt()
 	err = p.WithKey(ctx, s, func(string) error {
 		keys, err := s.Keys(ctx, time.Now().Add(keyLifetime+time.Second))
-		if err != nil || len(keys) != 1 || fmt.Sprint(keys[0].State, keys[0].Models, keys[0].Regions, keys[0].Providers) != "expired[big] [eu] []" {
+		if err != nil || len(keys) != 1 || fmt.Sprint(keys[0].State, keys[0].Models, keys[0].Regions, keys[0].Providers, keys[0].Priority) != "expired[big] [eu] []normal" {
 			t.Errorf("a minute after a kill, the keys would be %+v, %v", keys, err)
 		}
 		interrupt()

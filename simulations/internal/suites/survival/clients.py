@@ -1,5 +1,6 @@
 """Clients in many networks, which ask the director for their region and time their own requests."""
 
+import collections
 import contextlib
 import http.client
 import itertools
@@ -18,6 +19,7 @@ from suites.survival.site import Site
 NETWORKS = 60
 TIMEOUT_SECONDS = 30
 PERIOD_SECONDS = 10
+START_LAGS = [n / 20 for n in range(60)]  # seconds from the start of a command to that of its clock
 
 
 def percentile(values: Sequence[float], percent: int) -> float:
@@ -69,6 +71,15 @@ class Clients:
 
     def between(self, start: float, end: float) -> list[float]:
         return [wait for arrived, wait in self.waits.items() if start <= arrived < end]
+
+    def find_start(self, earliest: float, counts: Sequence[int]) -> float:
+        """Returns when another observer began to count the requests of each second."""
+
+        def mismatch(start: float) -> int:
+            own = collections.Counter(math.floor(arrived - start) for arrived in self.waits)
+            return sum(abs(own[second] - count) for second, count in enumerate(counts) if count)
+
+        return min((earliest + lag for lag in START_LAGS), key=mismatch)
 
     def arrival_times(self, rate: float) -> Iterator[float]:
         """Yields random times with an exact count per period, so that an overload's backlog is not left to chance."""

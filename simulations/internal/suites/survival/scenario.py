@@ -136,6 +136,7 @@ class Scenario:
             began = time.time()
             verdict, runs = self.recorded("--target", self.site.admin, "--as", "alice", "--yes", "--html", "proof.html")
         (run,) = runs
+        began = self.clients.find_start(began, [second["requests"] for second in run["seconds"]])
         seconds = max(n + 1 for n, second in enumerate(run["seconds"]) if second["requests"])
         own = percentile(self.clients.between(began + int(self.exported(r"warm: (\d+)s")), began + seconds), 99)
         seen = run["totals"]["p99"] / 1e9
