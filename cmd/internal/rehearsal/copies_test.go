@@ -207,6 +207,18 @@ func TestNoDrainClaimsNoResult(t *testing.T) {
 	}
 }
 
+func TestARefusedDrainStillCountsTheRunningRequests(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		f := &fakeFleet{forecast: forecastOf(adminapi.GameDay{Overloads: []string{"eu is full"}})}
+		f.always = func(_ int, r *usage.Request) { r.Took = usage.Duration(3 * time.Second) }
+		result, _, err := f.run(t)
+		lastSecond := result.Events[len(result.Events)-1].At/time.Second - 1
+		if got := result.Seconds[lastSecond].Requests; !errors.Is(err, errOverload) || got != 10 {
+			t.Errorf("error %v, and %d of the 10 requests that arrived in second %d", err, got, lastSecond)
+		}
+	})
+}
+
 func TestBoundKeys(t *testing.T) {
 	all := []adminapi.Region{{ID: "us", Geographies: []string{"usa", "west"}}, {ID: "eu", Geographies: []string{"west"}}}
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)

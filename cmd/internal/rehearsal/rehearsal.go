@@ -78,7 +78,7 @@ func Run(ctx context.Context, fleet Fleet, operator string, o gameday.Options) (
 		err = errors.Join(alarm, err)
 	}
 	w.ended = time.Since(w.began)
-	if len(overrides.applied) > 0 && !errors.Is(err, errBlind) {
+	if !errors.Is(err, errBlind) {
 		o.Say("waiting for the last requests")
 		w.linger(ctx)
 	}
