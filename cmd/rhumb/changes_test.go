@@ -93,7 +93,7 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("keys import elsewhere/keys.yaml", exitUsage, "another pepper")
 	run("routes remove chat", exitOK, "applied in eu")
 	run("changes resign", exitOK, "signed 6 keys and routes again")
-	run("keys list", exitOK, "default active never all all normal rate=500 operator operator taem revoked")
+	run("keys list", exitOK, "default active never all all normal rate=500 changed by operator taem revoked")
 	run("changes", exitOK, "eu/agent-1 applied")
 
 	run("restore early.zip --dir restored", exitOK, "applied in eu")

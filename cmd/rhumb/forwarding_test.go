@@ -163,7 +163,7 @@ func TestLastCopyServesThroughAnUpgrade(t *testing.T) {
 		if r := c.run(c.first(), "drain eu --force --reason upgrade --wait 3s"); r.code == exitOK || !strings.Contains(r.stderr, "no other region serves big") {
 			c.t.Errorf("the drain does not name the last copy: %v", r)
 		}
-		if r := c.run(c.first(), "status"); !strings.Contains(r.stdout, "warning: Only drained regions serve big") {
+		if r := c.run(c.first(), "status"); !strings.Contains(r.stdout, "warning: Only drained regions serve `big`") {
 			c.t.Errorf("rhumb status: %v", r)
 		}
 		began := time.Now()

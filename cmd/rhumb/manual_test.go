@@ -27,8 +27,8 @@ import (
 
 var (
 	manualYAML = regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
-	// otherFormat matches the examples for LiteLLM, Prometheus and Helm, drills, keys files and a key's own settings.
-	otherFormat = regexp.MustCompile(`(?m)^(model_list|scrape_configs|autoscaling|timeline|keys|team):`)
+	// otherFormat matches the examples for LiteLLM, Prometheus, Helm and GitHub Actions, drills, keys files and a key's own settings.
+	otherFormat = regexp.MustCompile(`(?m)^(model_list|scrape_configs|autoscaling|jobs|timeline|keys|team):`)
 	// fleetSection matches the examples that are incomplete outside a fleet.
 	fleetSection = regexp.MustCompile(`(?m)^(zone|director|gossip|fleet):`)
 	remoteHost   = regexp.MustCompile(`^https?://[^/]+|^[\w.-]+:\d+$`)
