@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/requester"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 const (
@@ -67,7 +68,7 @@ func (c *crowd) follow(ctx context.Context, decided *course, period time.Duratio
 }
 
 func (c *crowd) runClient(ctx context.Context, lane int, pause time.Duration) {
-	for sleep(ctx, pause) {
+	for wakeup.Sleep(ctx, pause) {
 		began := time.Now()
 		err := c.send(ctx, lane, nil)
 		if ctx.Err() != nil {
@@ -79,15 +80,6 @@ func (c *crowd) runClient(ctx context.Context, lane int, pause time.Duration) {
 			pause = pauseAfterFailure
 		}
 	}
-}
-
-// sleep reports whether ctx has outlasted a period.
-func sleep(ctx context.Context, period time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(period):
-	}
-	return ctx.Err() == nil
 }
 
 // send makes one request. onEvent may be nil.

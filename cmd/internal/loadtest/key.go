@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/keylist"
 	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -46,7 +47,7 @@ func (p *Plan) WithKey(ctx context.Context, s access.Store, use func(token strin
 	renewing, stopRenewing := context.WithCancel(ctx)
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
-		for sleep(renewing, renewEvery) {
+		for wakeup.Sleep(renewing, renewEvery) {
 			_, _ = access.ExpireKey(renewing, s, k.ID, time.Now().Add(keyLifetime)) // if the key expires, the test stops and says why
 		}
 	})

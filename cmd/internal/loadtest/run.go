@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/mark"
 	"github.com/rhumb-lb/rhumb/internal/requester"
+	"github.com/rhumb-lb/rhumb/internal/wakeup"
 )
 
 // readEvery is the interval at which agents report their load.
@@ -114,7 +115,7 @@ type run struct {
 
 // steer adjusts the load until the test is finished or must stop.
 func (r *run) steer(ctx context.Context) error {
-	for sleep(ctx, readEvery) {
+	for wakeup.Sleep(ctx, readEvery) {
 		models, err := r.plan.read(ctx, r.env.Admin)
 		if err != nil {
 			return err
