@@ -98,13 +98,13 @@ linters:
               desc: only its network coordinates are used, in gossip/mesh; other packages use regions.Trip
         grpc:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**", "!**/internal/requester/grpc.go"]
+          files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**", "!**/internal/sizing/requester/grpc.go"]
           deny:
             - pkg: google.golang.org/grpc
               desc: requests are forwarded as HTTP/2; only regions/triton speaks gRPC itself, and simulations and their load generator as clients do
         tokens:
           list-mode: lax
-          files: ["!**/regions/gateway/issuer/**", "!**/regions/internal/issuertest/**"]
+          files: ["!**/regions/gateway/issuer/**", "!**/regions/internal/tenants/issuertest/**"]
           deny:
             - pkg: github.com/coreos/go-oidc
               desc: JSON Web Tokens are verified in regions/gateway/issuer; other packages see a keyring.Key
@@ -122,10 +122,10 @@ linters:
               desc: GeoIP databases are made in director/geo
         tracing:
           list-mode: lax
-          files: ["!**/regions/internal/tracing/**"]
+          files: ["!**/regions/internal/telemetry/tracing/**"]
           deny:
             - pkg: go.opentelemetry.io
-              desc: spans are made in regions/internal/tracing; the gateway sees its Tracer interface
+              desc: spans are made in regions/internal/telemetry/tracing; the gateway sees its Tracer interface
         cli:
           list-mode: lax
           files: ["!**/cmd/rhumb/**"]
@@ -136,10 +136,10 @@ linters:
               desc: the command line stays in cmd/rhumb
         exposition:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/triton/*.go", "!**/regions/internal/engine/*.go", "!**/simulations/attrition/*.go"]
+          files: ["$all", "!$test", "!**/regions/triton/*.go", "!**/regions/internal/engines/engine/*.go", "!**/simulations/attrition/*.go"]
           deny:
             - pkg: github.com/prometheus/common
-              desc: only regions/triton, regions/internal/engine and drills parse metrics
+              desc: only regions/triton, regions/internal/engines/engine and drills parse metrics
         tests:
           list-mode: lax
           files: ["$all", "!$test", "!**/gossip/gossiptest/**"]
@@ -150,16 +150,16 @@ linters:
               desc: for tests only
         frames:
           list-mode: lax
-          files: ["$all", "!**/simulations/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/internal/unary/**"]
+          files: ["$all", "!**/simulations/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/internal/transport/grpcunary/**"]
           deny:
             - pkg: golang.org/x/net/http2
-              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/internal/unary is the one exception
+              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/internal/transport/grpcunary is the one exception
         kernel:
           list-mode: lax
-          files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go", "!**/regions/internal/jsontext/*_amd64.go"]
+          files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go", "!**/regions/internal/formats/jsontext/*_amd64.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: only simulations/wan, regions/clients, regions/internal/jsontext and dnsserver/datagram need it; use syscall elsewhere
+              desc: only simulations/wan, regions/clients, regions/internal/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]

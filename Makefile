@@ -486,12 +486,12 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 
 # The race detector runs only on packages that start goroutines, as CONCURRENT finds. Of those it skips the ones in
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
-# without it. Single tests opt out with racetest.SkipSlow.
+# without it. Single tests opt out with slowtest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |\.Go\(|AfterFunc|httptest\.New[A-Za-z]*Server
 NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan|internal/scorecard))$$
 # make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
 # and as a fleet in simulations/world.
-RACE_LATER := /(cmd/rhumb|cmd/internal/scaffold|simulations/.*)$$
+RACE_LATER := /(cmd/rhumb|cmd/internal/install/scaffold|simulations/.*)$$
 # The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
 RACE_ORDER := ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)|$(RACE_LATER)' | \
@@ -512,7 +512,7 @@ race: build $(if $(RESULTS),$(TESTLOG)) ## run the concurrent tests under the ra
 
 .PHONY: race-all
 race-all: ## like race, with the slow tests that it skips; run it before a release
-	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|"sync|goleak|httptest|virtualtime|racetest'
+	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|"sync|goleak|httptest|virtualtime|slowtest'
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz
@@ -564,7 +564,7 @@ compat-api: $(APICHECK)
 .PHONY: compat
 compat: compat-api ## check compatibility with every release
 	go test -count=1 ./cmd/internal/compat
-	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/usagefile ./regions/internal/accounts ./cmd/internal/autotls
+	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/tenants/usagefile ./regions/internal/tenants/accounts ./cmd/internal/daemon/autotls
 
 .PHONY: tidy
 tidy: ## format the code and tidy the modules

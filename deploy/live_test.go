@@ -27,7 +27,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -278,7 +278,7 @@ func (c *cluster) checkRegions(at string) {
 // TestLive starts the daemons from the manifests and checks their probes, gossip membership and
 // autoscaling metrics.
 func TestLive(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	w := load(t)
 	w.rhumb = regionstest.Binary(t)
 	var found problems

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/sizing"
-	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -145,7 +144,7 @@ type modelLoad struct {
 	service  *Service
 	regions  []regions.Region
 	speed    relativeSpeed
-	demand   sizing.Demand
+	demand   regionloss.Demand
 	home     []float64 // load that the region would get with unlimited pods
 	capacity []float64 // 0 if the region is lost, drained or failing
 	limit    []float64 // like capacity, but proven; unlimited while the pods have never been full
@@ -181,7 +180,7 @@ func newContextLoad(t *Table, in *Inputs, m regions.ModelName, isFading bool) (*
 	s := t.Services[m]
 	l := emptyLoad(t, in, s, slices.Repeat(relativeSpeed{regions.Whole}, len(s.Supply)))
 	for i, status := range currentStatuses(t, in, m) {
-		room := survives.UsableCache * float64(status.CacheTokens) / tokensPerUnit
+		room := regionloss.UsableCache * float64(status.CacheTokens) / tokensPerUnit
 		if status.CacheTokens == 0 && status.Pods.Taking() > 0 {
 			room = total // the other regions must not grow to make up for a size that is only unknown
 		}

@@ -20,8 +20,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 

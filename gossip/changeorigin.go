@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
-	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
 
 // guardedFleet is a cluster whose members require the fleet's changes, as daemons do.

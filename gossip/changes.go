@@ -11,10 +11,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/fleetchange"
-	"github.com/rhumb-lb/rhumb/internal/fleetstage"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -191,7 +191,7 @@ func (n *Node) loadChanges() {
 		return l, err
 	})
 	if err != nil {
-		trouble.Abandoned(n.log, "the changes to keys and routes", err)
+		diagnostics.Abandoned(n.log, "the changes to keys and routes", err)
 		n.log.Warn("changes to keys and routes will not be saved until a restart, because their file could not be read", "file", file.Path, "err", err)
 		return
 	}
@@ -219,7 +219,7 @@ func (n *Node) saveChanges() {
 		return
 	}
 	err := s.disk.Do(func() error { return s.file.Save(set) })
-	trouble.Wrote(n.log, "the changes to keys and routes", err)
+	diagnostics.Wrote(n.log, "the changes to keys and routes", err)
 	if failedBefore := s.unsaved.Swap(err != nil && set.Len() > 0); err != nil && !failedBefore {
 		n.log.Warn("failed to save the changes to keys and routes; retrying", "file", s.file.Path, "err", err)
 	}

@@ -9,13 +9,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func skipUnderRace(t *testing.T) {
 	t.Helper()
-	racetest.SkipSlow(t, "it repeats for many members what shorter tests do with a few")
+	slowtest.SkipSlow(t, "it repeats for many members what shorter tests do with a few")
 }
 
 // fleetOf24 is 3 directors and an agent in each of 21 regions, 50 ms apart.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // DNSChallenge is the TXT record of an ACME DNS-01 challenge (RFC 8555 section 8.4).

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 const (
@@ -130,7 +130,7 @@ func installKeys(have *memberlist.Keyring, want [][]byte) {
 	}
 }
 
-var keysUnsaved = trouble.Problem{Kind: trouble.Output, Title: "Cannot write the gossip keys", Remedy: "Update gossip.key_file before the next restart."}
+var keysUnsaved = diagnostics.Problem{Kind: diagnostics.Output, Title: "Cannot write the gossip keys", Remedy: "Update gossip.key_file before the next restart."}
 
 // saveKeyFile writes the key file if it differs from the keyring. A file that cannot be written may lag
 // behind during a rotation, so that is logged only if a restart with the file would cut this member off.
@@ -138,7 +138,7 @@ func (t *keyManager) saveKeyFile(now time.Time) {
 	held, kept := t.keys.Ring(), t.keys.Kept()
 	if slices.Equal(kept, held.IDs()) {
 		t.saveFailedAt, t.warned = time.Time{}, false
-		trouble.Set(t.log, keysUnsaved.Title, keysUnsaved, nil)
+		diagnostics.Set(t.log, keysUnsaved.Title, keysUnsaved, nil)
 		return
 	}
 	if !t.saveFailedAt.IsZero() && now.Sub(t.saveFailedAt) < keySaveRetry {
@@ -149,7 +149,7 @@ func (t *keyManager) saveKeyFile(now time.Time) {
 			_, accepted := held.Find(kept[0])
 			if usable := accepted && slices.Contains(kept, held[0].ID()); !usable && !t.warned {
 				t.warned = true
-				trouble.Set(t.log, keysUnsaved.Title, keysUnsaved, err)
+				diagnostics.Set(t.log, keysUnsaved.Title, keysUnsaved, err)
 				t.log.Warn("failed to save gossip keys; update gossip.key_file before restarting this process", "keys", held, "err", err)
 			}
 			t.saveFailedAt = now

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
-	"github.com/rhumb-lb/rhumb/internal/operatorport"
+	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
 )
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members

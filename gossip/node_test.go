@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -19,7 +19,7 @@ func oneWay(d time.Duration) func(from, to netip.AddrPort) time.Duration {
 }
 
 func TestAgeOfStatusWithLoss(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(50 * time.Millisecond))
 		directors := []*proc{w.add("d1", nil), w.add("d2", nil)}

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )

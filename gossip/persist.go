@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 )
 
 // Memory is the node state that is persisted across restarts. Times are wall-clock times.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -54,7 +54,7 @@ func (p *proc) podLoadsFrom(t *testing.T, origin string) (loads []uint32, age ti
 
 // Pod loads go only to agents of the same region, and only directly.
 func TestPodLoadsStayInRegion(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(10 * time.Millisecond))
 		d, a, b, us := w.add("d1", nil), w.agent("eu-west/a"), w.agent("eu-west/b"), w.agent("us-east/a")

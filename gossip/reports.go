@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 const (
@@ -19,13 +19,13 @@ const (
 
 // reportLoop sends this member's report to the directors until ctx is canceled.
 func (n *Node) reportLoop(ctx context.Context) {
-	if trouble.Of(n.log).Version == "" {
+	if diagnostics.Of(n.log).Version == "" {
 		return // the node is not part of a daemon
 	}
 	var sent []byte
 	var sentAt time.Time
 	for range wakeup.Every(ctx, time.Second) {
-		payload := trouble.Of(n.log).Encode()
+		payload := diagnostics.Of(n.log).Encode()
 		if bytes.Equal(payload, sent) && time.Since(sentAt) < reportResend {
 			continue
 		}
@@ -38,12 +38,12 @@ func (n *Node) reportLoop(ctx context.Context) {
 
 // Reports returns the version and problems of each member that is alive or has failed, sorted by name. They are
 // current only on a director.
-func (n *Node) Reports() (all []trouble.Member) {
+func (n *Node) Reports() (all []diagnostics.Member) {
 	for _, m := range n.Members() {
 		if m.State != MemberAlive && m.State != MemberDead {
 			continue
 		}
-		x := trouble.Member{Name: m.Name, Role: string(m.Role), Region: string(m.Region), Down: m.State == MemberDead, Report: n.reportOf(&m)}
+		x := diagnostics.Member{Name: m.Name, Role: string(m.Role), Region: string(m.Region), Down: m.State == MemberDead, Report: n.reportOf(&m)}
 		if x.Down {
 			x.Problems = nil
 		}
@@ -54,15 +54,15 @@ func (n *Node) Reports() (all []trouble.Member) {
 
 // reportOf ignores the report of an earlier process, because a member may have gone back to a release that sends none.
 // Every release sends its keyring status when it starts.
-func (n *Node) reportOf(m *Member) trouble.Report {
+func (n *Node) reportOf(m *Member) diagnostics.Report {
 	if m.Name == n.opts.Name {
-		return trouble.Of(n.log)
+		return diagnostics.Of(n.log)
 	}
 	epoch, _ := n.store.versionOf(recordKey{role: m.Role.certRole(), kind: wire.Kind_KEYS, origin: m.Name})
 	if r := n.store.get(recordKey{role: m.Role.certRole(), kind: wire.Kind_RECORD, origin: m.Name, key: reportKey}); r != nil && r.epoch >= epoch {
-		if report := payloadOf(r.raw, trouble.Decode); report != nil {
+		if report := payloadOf(r.raw, diagnostics.Decode); report != nil {
 			return *report
 		}
 	}
-	return trouble.Report{}
+	return diagnostics.Report{}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // revocationFanout is the number of peers to which each member forwards a new revocation list. With

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/view"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 const (

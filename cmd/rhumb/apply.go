@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/userfile"

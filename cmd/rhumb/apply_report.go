@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 )
 
 // applyReport is the output of rhumb apply.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 

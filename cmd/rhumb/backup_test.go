@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 

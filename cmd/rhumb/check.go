@@ -11,14 +11,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 )
 
 func newCheck() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/smoketest"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/smoketest"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
-	"github.com/rhumb-lb/rhumb/internal/loopback"
+	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 )
 
 // TestCheckConfigFiles verifies that referenced files are checked unless --skip-files is set, and

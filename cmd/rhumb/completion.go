@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
-	"github.com/rhumb-lb/rhumb/internal/shell"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
 
 // completionTimeout is how long a shell waits for names.

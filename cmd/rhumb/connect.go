@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"

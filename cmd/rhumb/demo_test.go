@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
 
 func TestDemoCommands(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	l := layout.Layout{Net: layout.Random().Net, Port: 28080}
 	at := []string{"demo", "--net", l.Net.String(), "--port", "28080"}
 	ctx, stop := context.WithCancel(context.Background())

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/userfile"

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/fleetdrill"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillexport"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -52,7 +52,7 @@ keys, and warns about what it had to assume.`,
 		if err := fetchLastHour(cmd.Context(), c, fleet); err != nil {
 			return err
 		}
-		drill, warnings, err := fleetdrill.Write(fleet)
+		drill, warnings, err := drillexport.Write(fleet)
 		if err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ keys, and warns about what it had to assume.`,
 }
 
 // fetchFleetWithout is like fetchFleetLayout, and fails unless the daemon has applied the exclusion.
-func fetchFleetWithout(ctx context.Context, c *adminclient.Client, since time.Time, without exportExclusion) (*fleetdrill.Fleet, error) {
+func fetchFleetWithout(ctx context.Context, c *adminclient.Client, since time.Time, without exportExclusion) (*drillexport.Fleet, error) {
 	query, err := without.query(time.Now())
 	if err != nil {
 		return nil, err
@@ -80,8 +80,8 @@ func fetchFleetWithout(ctx context.Context, c *adminclient.Client, since time.Ti
 }
 
 // fetchFleetLayout reads a fleet's regions, members, TTL and peaks.
-func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Time, peakQuery url.Values) (*fleetdrill.Fleet, error) {
-	f := &fleetdrill.Fleet{Since: since, Histories: map[string]adminapi.History{}, Requests: map[string][]usage.Request{}}
+func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Time, peakQuery url.Values) (*drillexport.Fleet, error) {
+	f := &drillexport.Fleet{Since: since, Histories: map[string]adminapi.History{}, Requests: map[string][]usage.Request{}}
 	if err := c.Get(ctx, "/api/v1/overview", &f.Overview); err != nil || f.Overview.Standalone {
 		return f, err
 	}
@@ -98,7 +98,7 @@ func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Tim
 }
 
 // fetchLastHour adds the history and the latest requests of each model that has no recorded peak.
-func fetchLastHour(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fleet) error {
+func fetchLastHour(ctx context.Context, c *adminclient.Client, f *drillexport.Fleet) error {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(8)
@@ -117,7 +117,7 @@ func fetchLastHour(ctx context.Context, c *adminclient.Client, f *fleetdrill.Fle
 		for _, r := range f.Overview.Regions {
 			g.Go(func() error {
 				var sample usage.Requests
-				query := url.Values{"region": {r.ID}, "model": {m.Model}, "adapters": {"true"}, "limit": {strconv.Itoa(records.MaxListed)}}
+				query := url.Values{"region": {r.ID}, "model": {m.Model}, "adapters": {"true"}, "limit": {strconv.Itoa(requestrecords.MaxListed)}}
 				if err := c.Get(ctx, "/api/v1/requests?"+query.Encode(), &sample); err != nil {
 					sample.Warnings = []string{"the lengths of requests are unknown: " + describeOldDaemon(err).Error()}
 				}

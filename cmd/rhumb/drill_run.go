@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
-	"github.com/rhumb-lb/rhumb/cmd/internal/fleetsize"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/fleetsize"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
@@ -46,7 +46,7 @@ type drillRun struct {
 
 	findsSize bool
 	accept    []string
-	answer    *answer.Answer // opens the report; may be nil
+	answer    *drillverdict.Answer // opens the report; may be nil
 }
 
 func newDrillRun() *cobra.Command {

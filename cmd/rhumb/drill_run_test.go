@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 // With -o json, stdout must contain nothing but JSON.
 func TestDrillRunAsJSON(t *testing.T) {
-	racetest.SkipSlow(t, "it runs whole drills, each in one goroutine")
+	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	code, stdout, stderr := rhumb(t, "drill", "run", "director-loss", "-o", "json")
 	var runs []struct {
 		Drill string `json:"drill"`

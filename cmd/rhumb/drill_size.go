@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/fleetsize"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/fleetsize"
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations/hunt"
 )
 
 func TestDrillFuzz(t *testing.T) {
-	racetest.SkipSlow(t, "it runs whole drills, each in one goroutine")
+	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	code, stdout, stderr := rhumb(t, "drill", "fuzz", "--for", "0", "--drills", "2", "--seed", "51", "-o", "json")
 	var report hunt.Report
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/accessfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
 func newExport() *cobra.Command {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
@@ -22,7 +22,7 @@ import (
 
 // withRemotePods runs a test on a fleet with one more region for each pod.
 func withRemotePods(t *testing.T, pods unlikePods, test func(c *comparison, near entrance)) {
-	racetest.SkipSlow(t, "TestFleetEqualsOneServer runs the same fleet")
+	slowtest.SkipSlow(t, "TestFleetEqualsOneServer runs the same fleet")
 	prepareLifecycles(t)
 	_ = os.Unsetenv("RHUMB_AGENT_LINGER") // which prepareLifecycles restores
 	virtualtime.Test(t, func(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/answer"
-	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/rehearsal"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 	"github.com/rhumb-lb/rhumb/simulations/report"
@@ -97,7 +97,7 @@ func dryRun(cmd *cobra.Command, fleet rehearsal.Fleet, d *simulations.Drill) err
 			}
 		}
 		for _, c := range predicted.LastCopies(f.Region) {
-			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (%s)", c.Region, c.What, answer.AcceptFlag(c.Name)))
+			out = append(out, fmt.Sprintf("  would not be tested: only %s serves %s (%s)", c.Region, c.What, drillverdict.AcceptFlag(c.Name)))
 		}
 		for _, s := range predicted.Unproven {
 			out = append(out, "  "+s)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/rehearsal"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 	"github.com/rhumb-lb/rhumb/regions/userfile"

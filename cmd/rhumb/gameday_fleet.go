@@ -13,13 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/rehearsal"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/rehearsal"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/today"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/usage"

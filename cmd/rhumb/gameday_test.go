@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"

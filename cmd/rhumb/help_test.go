@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
 // exampleCall matches the arguments of rhumb in an example, up to the shell's next operator.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/shell"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
 
 // initResult is the output of rhumb init.

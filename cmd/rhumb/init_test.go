@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -39,7 +39,7 @@ func runDaemon(t *testing.T, daemon, dir, at string, settings ...string) {
 // TestInitThenCheckFleet starts a director and an agent from the generated files, and sends a request through
 // both.
 func TestInitThenCheckFleet(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Setenv(home.Variable, t.TempDir())
 	a := layout.Random().Net.Addr().As4()
 	address := func(host byte) string { return netip.AddrFrom4([4]byte{a[0], a[1], 8, host}).String() }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 )
 
 // expectAllListed fails on a stored file that [home.Installation.Files] does not list.
@@ -28,7 +28,7 @@ func (i *testInstallation) expectAllListed() {
 	}
 	for file := range i.storedFiles() {
 		if !slices.Contains(listed, absolute(file)) && !strings.HasPrefix(file, home.DefaultFleetDir+"/") {
-			i.t.Errorf("%s is stored, but a backup would not know it; add it to cmd/internal/home/files.go", file)
+			i.t.Errorf("%s is stored, but a backup would not know it; add it to cmd/internal/install/home/files.go", file)
 		}
 	}
 }

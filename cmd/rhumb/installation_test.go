@@ -22,8 +22,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 const (
@@ -249,7 +249,7 @@ func savedState(file string) (names []string) {
 // TestInstallationTable records what each command does to each kind of installation. With -update it rewrites the table.
 // Each row must also store only listed files, and survive the loss of everything but its backup.
 func TestInstallationTable(t *testing.T) {
-	racetest.SkipSlow(t, "it runs many commands that shorter tests cover")
+	slowtest.SkipSlow(t, "it runs many commands that shorter tests cover")
 	file := absolute("testdata/installations.txt")
 	var table strings.Builder
 	table.WriteString("# Command, exit code, target and changed files. To rewrite: go test ./cmd/rhumb -run TestInstallationTable -update\n")

@@ -17,13 +17,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/backup"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/invite"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/invite"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/shell"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 

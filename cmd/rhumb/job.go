@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/credential"
-	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/credential"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/credential"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/credential"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
 // asJob runs a function with a credential, on a machine that has no files of the fleet.

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -62,7 +62,7 @@ func mustRun(t *testing.T, want string, args ...string) {
 
 // TestJoinRunRenewRevoke follows one machine, which is both region and director, through its life.
 func TestJoinRunRenewRevoke(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Chdir(t.TempDir())
 	t.Setenv(home.Variable, "home")
 	a := layout.Random().Net.Addr().As4()

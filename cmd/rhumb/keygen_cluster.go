@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/kubesecret"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/kubesecret"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 )
 
 type clusterKeyFlags struct{ endpoint, dir, secret string }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/fleetstore"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/operatorport"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
@@ -166,7 +166,7 @@ func (l *lifecycle) revokeThroughOthers(id string) commandResult {
 }
 
 func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
-	racetest.SkipSlow(t, "TestKeyLifecycle runs the same fleet")
+	slowtest.SkipSlow(t, "TestKeyLifecycle runs the same fleet")
 	prepareLifecycles(t)
 	// Without a director, the command cannot know that the first machine's gateway is down too.
 	for director, wantCode := range map[string]int{"ns2": exitOK, "": exitFailed} {

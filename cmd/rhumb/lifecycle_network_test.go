@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 

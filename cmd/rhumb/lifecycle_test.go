@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 var (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
-	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
 func main() {

@@ -20,8 +20,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -37,7 +37,7 @@ var (
 // TestManualExamplesKeepKeys adds each configuration example to the file of a running gateway. Its key must still work,
 // and still be required, after a reload and after a restart. A fleet's examples are only reloaded, and may be rejected.
 func TestManualExamplesKeepKeys(t *testing.T) {
-	racetest.SkipSlow(t, "it runs many commands that shorter tests cover")
+	slowtest.SkipSlow(t, "it runs many commands that shorter tests cover")
 	examples := manualExamples(t)
 	if len(examples) < 15 {
 		t.Fatalf("found only %d examples", len(examples))

@@ -25,7 +25,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/discovery"

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 var (
@@ -51,7 +51,7 @@ var podsStates = []podsState{podsFull, podsDrained, podsAtZero, podsRemoved}
 //	go test ./cmd/rhumb -run TestFleetEqualsOneServer -oneserver.first 100 -oneserver.seeds 1000 -timeout 1h
 func TestFleetEqualsOneServer(t *testing.T) {
 	prepareLifecycles(t)
-	seeds := seedtest.Count(*oneServerSeeds)
+	seeds := slowtest.Seeds(*oneServerSeeds)
 	if virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = max(1, seeds/12)
 	}

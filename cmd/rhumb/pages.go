@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
-	"github.com/rhumb-lb/rhumb/internal/localname"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
+	"github.com/rhumb-lb/rhumb/internal/net/localname"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 )
 

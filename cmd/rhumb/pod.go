@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 

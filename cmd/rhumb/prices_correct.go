@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/repricing"
-	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 )
 
 // correctionFlags are the flags with which rhumb prices set corrects the past.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/handover"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
 func newRestart() *cobra.Command {

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -70,7 +70,7 @@ func grpcSender(t *testing.T, base, token string) func() error {
 }
 
 func TestRestartsUnderLoadLoseNothing(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	o, model := tritontest.DefaultOptions(), tritontest.DefaultModel("m")
 	model.InterToken, model.Flavour, model.Coupled = 20*time.Millisecond, tritontest.TRTLLM, true
 	o.Models = append(o.Models, model)

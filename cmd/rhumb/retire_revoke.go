@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 const (
@@ -127,7 +127,7 @@ func formatLeftOut(pods []backends.LeftOut) string {
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
 var detailedKinds = []string{
 	"overloaded", "fleet-overloaded", "cache-overflow", "pod-errors",
-	trouble.Config, trouble.Discovery, trouble.Output, trouble.Billing, trouble.Other,
+	diagnostics.Config, diagnostics.Discovery, diagnostics.Output, diagnostics.Billing, diagnostics.Other,
 }
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.
@@ -210,7 +210,7 @@ that long after a change. -o json prints the full views.`,
 			var overview adminapi.Overview
 			_ = c.Get(cmd.Context(), overviewPath, &overview) // agents and older directors do not have this route
 			for i, m := range s.Members {
-				if j := slices.IndexFunc(overview.Members, func(x trouble.Member) bool { return x.Name == m.Name }); j >= 0 {
+				if j := slices.IndexFunc(overview.Members, func(x diagnostics.Member) bool { return x.Name == m.Name }); j >= 0 {
 					s.Members[i].Report = overview.Members[j].Report
 				}
 			}
@@ -227,7 +227,7 @@ type fleetStatus struct {
 		Addr  string    `json:"addr"`
 		State string    `json:"state"`
 		Since time.Time `json:"since"`
-		trouble.Report
+		diagnostics.Report
 	} `json:"members"`
 	Views []operator.View `json:"views"`
 }

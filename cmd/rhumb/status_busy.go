@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 )
 
 // formatBusy returns a table of the keys and users that hold and wait for each busy model. It says how to cap each model's first
@@ -31,7 +31,7 @@ func formatBusy(o *adminapi.Overview) string {
 				rows = append(rows, []any{b.Model, k.ID + ", user " + u.Name, u.Running, u.Queued})
 			}
 		}
-		if b.Others != (pressure.Requests{}) {
+		if b.Others != (overload.Requests{}) {
 			rows = append(rows, []any{b.Model, "(others)", b.Others.Running, b.Others.Queued})
 		}
 		if b.Cap != "" {

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 )
 
 func TestStatusListsTheKeysOfBusyModels(t *testing.T) {
-	h := pressure.Holders{Keys: []pressure.Key{{ID: "job", Requests: pressure.Requests{Running: 7, Queued: 90}}}, Others: pressure.Requests{Running: 1}}
-	h.Users = []pressure.User{{Key: "job", Name: "ana", Requests: pressure.Requests{Running: 6, Queued: 90}}}
-	got := formatBusy(&adminapi.Overview{Busy: []pressure.Busy{
+	h := overload.Holders{Keys: []overload.Key{{ID: "job", Requests: overload.Requests{Running: 7, Queued: 90}}}, Others: overload.Requests{Running: 1}}
+	h.Users = []overload.User{{Key: "job", Name: "ana", Requests: overload.Requests{Running: 6, Queued: 90}}}
+	got := formatBusy(&adminapi.Overview{Busy: []overload.Busy{
 		{Model: "chat", Holders: h, Advice: "To cap job", Cap: "command", Warnings: []string{"agent a is old"}}, {Model: "chat", Region: "eu", Holders: h},
 	}})
 	const want = `

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/shell"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
 
 // This file has the notes below the table of regions. Each ends with a line break.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

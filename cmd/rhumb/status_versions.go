@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // formatVersions returns a line for each version that members run. It names the members only if they differ.
-func formatVersions(members []trouble.Member) string {
+func formatVersions(members []diagnostics.Member) string {
 	names := map[string][]string{}
 	for _, m := range members {
 		if !m.Down {

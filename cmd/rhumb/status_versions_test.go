@@ -3,12 +3,12 @@ package main
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 func TestVersionsNameMembersOnlyIfTheyDiffer(t *testing.T) {
-	current := trouble.Report{Version: "1.0"}
-	members := []trouble.Member{{Name: "ns1", Report: current}, {Name: "eu/a", Report: current}, {Name: "us/a", Down: true}}
+	current := diagnostics.Report{Version: "1.0"}
+	members := []diagnostics.Member{{Name: "ns1", Report: current}, {Name: "eu/a", Report: current}, {Name: "us/a", Down: true}}
 	if got := formatVersions(members); got != "version 1.0\n" {
 		t.Errorf("got %q", got)
 	}

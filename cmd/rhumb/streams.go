@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 )
 
 // queueStreams makes a daemon independent of the readers of its standard output and error: a blocked reader

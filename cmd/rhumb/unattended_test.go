@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // withTutorialFleet runs a test on three joined machines in virtual time. Only the last has no director.

@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/usagesum"
-	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/usagesum"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

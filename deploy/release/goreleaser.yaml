@@ -17,8 +17,8 @@ builds:
     flags: [-trimpath]
     ldflags:
       - -s -w
-      - -X github.com/rhumb-lb/rhumb/cmd/internal/telemetry.releaseVersion=v{{ .Version }}
-      - -X github.com/rhumb-lb/rhumb/cmd/internal/telemetry.releaseRevision={{ .Env.REVISION }}
+      - -X github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry.releaseVersion=v{{ .Version }}
+      - -X github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry.releaseRevision={{ .Env.REVISION }}
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
 
 archives:

@@ -3,9 +3,9 @@ package adminapi
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 )
 
 // Overview is the response to GET /api/v1/overview, and the data of each event of GET /api/v1/stream.
@@ -33,9 +33,9 @@ type Overview struct {
 	// LeftOut has each agent's pods that get no requests, with the reason, from a few seconds ago.
 	LeftOut []backends.LeftOut `json:"left_out,omitempty"`
 	// Busy has the keys that hold and wait for each model that is full in a region, from a few seconds ago.
-	Busy []pressure.Busy `json:"busy,omitempty"`
+	Busy []overload.Busy `json:"busy,omitempty"`
 	// Members are the daemons, with their versions. Their problems are also in Attention.
-	Members []trouble.Member `json:"members,omitempty"`
+	Members []diagnostics.Member `json:"members,omitempty"`
 	// NameServers are those of the zone, as this director serves it.
 	NameServers []NameServer `json:"name_servers,omitempty"`
 	// Resilience is computed in the background while clients read the overview. It is absent until the first result is

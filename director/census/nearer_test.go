@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -78,7 +78,7 @@ func TestTrials(t *testing.T) {
 // TestTrialShareIsBounded checks that at most a sixteenth of networks are on trial, that all batches are scanned, and
 // that results persist.
 func TestTrialShareIsBounded(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	t.Parallel()
 	const cells, each = 100, 200
 	c := New()

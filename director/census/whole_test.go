@@ -12,8 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
@@ -203,14 +202,14 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 // TestIncrementalSumMatchesFull compares incremental and full aggregation under agent churn, shared networks, decay, expiry
 // and map changes.
 func TestIncrementalSumMatchesFull(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	t.Parallel()
 	agents := []struct {
 		name   string
 		region regions.ID
 	}{{"eu/a", "eu"}, {"eu/b", "eu"}, {"us/a", "us"}, {"ap/a", "ap"}}
 	steps := []time.Duration{0, 5 * time.Second, 5 * time.Second, time.Minute, time.Hour, 25 * time.Hour, -time.Second}
-	for seed := range seedtest.Count(40) {
+	for seed := range slowtest.Seeds(40) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		c, all, now, by := New(), whole{agents: map[string]*teller{}, since: map[pair]time.Time{}}, noon, home
 		for step := range 60 {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -163,7 +163,7 @@ func (j *Journal) close() error {
 // flush writes the buffers. It counts a failure, and logs when failures begin and end.
 func (j *Journal) flush() {
 	err := j.disk.Do(j.write)
-	trouble.Wrote(j.log, "the decision journal", err)
+	diagnostics.Wrote(j.log, "the decision journal", err)
 	if err != nil {
 		j.failed()
 	}

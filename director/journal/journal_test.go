@@ -18,8 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
@@ -50,7 +50,7 @@ func stop(t *testing.T, j *journal.Journal) {
 // TestReplayMatchesDrill records a failure drill with three directors and checks that each replayed decision has the same
 // ID and candidates.
 func TestReplayMatchesDrill(t *testing.T) {
-	racetest.SkipSlow(t, "it runs whole drills, each in one goroutine")
+	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	t.Parallel()
 	d, err := drills.Load("everything-at-once")
 	if err != nil {
@@ -61,7 +61,7 @@ func TestReplayMatchesDrill(t *testing.T) {
 
 // TestReplayWithExploration replays a drill with exploration traffic.
 func TestReplayWithExploration(t *testing.T) {
-	racetest.SkipSlow(t, "it runs whole drills, each in one goroutine")
+	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	t.Parallel()
 	d, err := simulations.Parse(t.Name(), []byte(`
 for: 3m

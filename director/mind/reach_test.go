@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 )
@@ -129,7 +129,7 @@ func checkMeasuredRTTWins(t *testing.T, units int) {
 // TestMeasurementsDoNotCauseFlapping checks that measurements move a country at most once, or there and back if the new
 // region proves farther than estimated.
 func TestMeasurementsDoNotCauseFlapping(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	sydney := regions.Location{Lat: -33_000_000, Lon: 147_000_000} // Australia's population centroid
 	cells := []regions.Cell{
 		{ID: "AU", Location: sydney, Known: true, Weight: 100},

@@ -26,7 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"

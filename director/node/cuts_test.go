@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -22,7 +22,7 @@ var whole = flag.Bool("whole", false, "cut directors off in every way for every 
 // TestCuts checks that each side of a partition stays stable, and that five seconds after healing all directors
 // agree on statuses, plans and overrides. A drain wins over a concurrent removal.
 func TestCuts(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, how := range []struct {
 		name   string
 		oneWay bool

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/renewal"
+	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
-	"github.com/rhumb-lb/rhumb/internal/renewal"
+	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )

@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
 	"github.com/rhumb-lb/rhumb/director/preflight"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -114,8 +114,8 @@ func (n *Node) reportLeftOut(w *routingState) {
 	if names := w.view.Index().LeftOut(); len(names) > 0 {
 		tooMany = fmt.Errorf("the fleet holds %d adapters and idle models; only their own regions serve %s", roster.MaxFleetNames, roster.Summary(names))
 	}
-	trouble.Set(n.log, "fleet names", trouble.Problem{
-		Kind: trouble.Other, Title: "The fleet has too many names", Remedy: "Unload adapters or models, or split the fleet.",
+	diagnostics.Set(n.log, "fleet names", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "The fleet has too many names", Remedy: "Unload adapters or models, or split the fleet.",
 	}, tooMany)
 
 	var unsent error
@@ -125,7 +125,7 @@ func (n *Node) reportLeftOut(w *routingState) {
 				p.ID, spillfeed.EarlierReleaseRows, len(w.table.Services)-1)
 		}
 	}
-	trouble.Set(n.log, "earlier release", trouble.Problem{
-		Kind: trouble.Other, Title: "A region cannot spill over all models", Remedy: "Upgrade its agents.",
+	diagnostics.Set(n.log, "earlier release", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "A region cannot spill over all models", Remedy: "Upgrade its agents.",
 	}, unsent)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

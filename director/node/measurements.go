@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -118,7 +118,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 }
 
 // trackPlaces makes the sweeper delete the DNS counters of regions that have left the plan.
-func (n *Node) trackPlaces(sweeper *series.Sweeper, answers series.Vec) {
+func (n *Node) trackPlaces(sweeper *metricseries.Sweeper, answers metricseries.Vec) {
 	sweeper.Define("place", func(name string) bool { return n.loop.state.Load().table.Place(regions.ID(name)) != nil })
 	sweeper.Track(answers)
 }

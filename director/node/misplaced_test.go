@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -22,7 +22,7 @@ import (
 // TestMislocatedNetworkIsRelocated checks that an Oregon network that GeoIP puts in Australia is relocated for
 // good, that no other network moves, and that a false report moves nothing.
 func TestMislocatedNetworkIsRelocated(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	earth, err := geo.Default()
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

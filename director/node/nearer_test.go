@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -109,7 +109,7 @@ var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, r
 // TestNetworksRerouteWithinCountry checks that US networks in California move to Oregon, also over IPv6, and stay after agents drop
 // their data. In New York only slow links are tried, once.
 func TestNetworksRerouteWithinCountry(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	type end struct {
 		at    regions.ID
 		moves int
@@ -148,7 +148,7 @@ func TestNetworksRerouteWithinCountry(t *testing.T) {
 
 // TestNetworkReroutingUnderDisruption has 10 networks in California and 30 in New York, and counts those that go west.
 func TestNetworkReroutingUnderDisruption(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	order := func(u *users, o override.Override, long time.Duration) {
 		o.Owner, o.Reason, o.At, o.Expires = "alice", "a test", override.Next(u.now, 0), u.now.Add(long)
 		u.issued = []override.Override{o}

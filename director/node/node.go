@@ -31,12 +31,12 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/hairpin"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/repricing"
-	"github.com/rhumb-lb/rhumb/internal/series"
-	"github.com/rhumb-lb/rhumb/internal/totals"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
@@ -172,7 +172,7 @@ func (n *Node) assemble() error {
 	if n.dns, err = dnsserver.New(n.dnsOptions(o)); err != nil {
 		return err
 	}
-	n.trackPlaces(series.SweeperOf(o.Registry), n.dns.AnswerCounts())
+	n.trackPlaces(metricseries.SweeperOf(o.Registry), n.dns.AnswerCounts())
 	handler, err := n.redirector(o)
 	if err != nil {
 		return err
@@ -258,7 +258,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.followRetirements(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })
-	g.Go(func() error { return series.SweeperOf(n.opts.Registry).Run(parts, n.opts.Now) })
+	g.Go(func() error { return metricseries.SweeperOf(n.opts.Registry).Run(parts, n.opts.Now) })
 	for _, l := range n.secure {
 		g.Go(func() error { n.dns.ServeTLS(parts, l); return nil })
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
-	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"

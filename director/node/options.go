@@ -28,8 +28,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
@@ -179,7 +179,7 @@ func (o *Options) complete() error {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	o.Logger = trouble.Attach(o.Logger, "")
+	o.Logger = diagnostics.Attach(o.Logger, "")
 	if o.Registry == nil {
 		o.Registry = prometheus.NewRegistry()
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/lastcopy"
-	"github.com/rhumb-lb/rhumb/director/internal/survival"
+	"github.com/rhumb-lb/rhumb/director/internal/whatif"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -70,10 +70,10 @@ func (n *Node) predictOverloads(o *override.Override) []preflight.Strain {
 }
 
 // tryOverrides returns the plan with new overrides, and its overloads.
-func (n *Node) tryOverrides(in *director.Inputs, all ...override.Override) (*director.Table, survival.Check) {
+func (n *Node) tryOverrides(in *director.Inputs, all ...override.Override) (*director.Table, whatif.Check) {
 	base := preflight.NewBaseline(*in, n.opts.Now())
 	after, planned := base.Try(all...)
-	return after, survival.Try(base.Table, after, planned, in, n.peaks.figures().loads)
+	return after, whatif.Try(base.Table, after, planned, in, n.peaks.figures().loads)
 }
 
 // preflight predicts the combined effect of drains and weights.

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/dashboard"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/override"
@@ -141,7 +141,7 @@ func (n *Node) ReloadFailed(err error) { n.dashboard.reloaded(n.log, n.opts.Now(
 // reloaded records the result of a reload as an event, and among the problems of the daemon that log belongs to.
 func (d *dashboardState) reloaded(log *slog.Logger, now time.Time, err error) {
 	d.events.Reloaded(now, err)
-	trouble.Reloaded(log, err)
+	diagnostics.Reloaded(log, err)
 }
 
 // adminHistory serves ?region=ID&model=NAME.

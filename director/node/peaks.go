@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/director/internal/survival"
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/records"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/director/internal/whatif"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -34,7 +34,7 @@ type peakState struct {
 
 // loadFigures is the result of one sample.
 type loadFigures struct {
-	loads      survival.Loads
+	loads      whatif.Loads
 	shortfalls map[regions.ModelName]float64
 }
 
@@ -83,7 +83,7 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 	}
 	figures := loadFigures{book.Loads(), map[regions.ModelName]float64{}}
 	for _, m := range w.table.Models() {
-		figures.shortfalls[m] = survival.Shortfall(w.table, &w.inputs, figures.loads, m)
+		figures.shortfalls[m] = whatif.Shortfall(w.table, &w.inputs, figures.loads, m)
 	}
 	n.peaks.latest.Store(&figures)
 	isPeak := book.NotePeaks(now, func(m regions.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
@@ -110,7 +110,7 @@ func (n *Node) latestRequests(ctx context.Context, s regions.Snapshot, model reg
 	var queries sync.WaitGroup
 	for i, r := range s.Regions() {
 		queries.Go(func() {
-			latest := n.usage.Requests(ctx, usage.Filter{Region: string(r.ID), Model: string(model), Limit: records.MaxListed, Minutes: 1, Adapters: true})
+			latest := n.usage.Requests(ctx, usage.Filter{Region: string(r.ID), Model: string(model), Limit: requestrecords.MaxListed, Minutes: 1, Adapters: true})
 			if len(latest.Warnings) <= lost[r.ID] {
 				all[i] = latest.Requests
 			}
@@ -144,7 +144,7 @@ func (n *Node) savePeaks() int {
 	if err == nil {
 		err = atomicfile.Save(n.opts.StateFile+peaks.Suffix, data, 0o600)
 	}
-	trouble.Wrote(n.log, "the daily peaks", err)
+	diagnostics.Wrote(n.log, "the daily peaks", err)
 	return len(data)
 }
 
@@ -164,7 +164,7 @@ func (n *Node) adminPeaks(r *http.Request) (any, error) {
 	out := n.peaks.book.ReportWithout(since, exclusion)
 	out.Warnings = append(out.Warnings, unread...)
 	for _, m := range out.Models {
-		out.Uses = survival.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))
+		out.Uses = whatif.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))
 	}
 	return out, nil
 }

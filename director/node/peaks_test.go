@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 )
 
 func TestUnreadablePeaksAreKept(t *testing.T) {

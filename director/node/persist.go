@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // The state (30 KB for three regions) is written every saveEvery whether or not it changed, which keeps the work

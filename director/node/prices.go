@@ -8,10 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/repricing"
-	"github.com/rhumb-lb/rhumb/internal/totals"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // fleetPrices follows the prices and corrections among the fleet's changes.
@@ -65,7 +65,7 @@ func (n *Node) adminPreview(r *http.Request) (any, error) {
 }
 
 // correctionFindings names the members that have joined with an older release after a price was corrected.
-func (n *Node) correctionFindings(members []trouble.Member) []adminapi.Finding {
+func (n *Node) correctionFindings(members []diagnostics.Member) []adminapi.Finding {
 	if len(n.totals.Terms().Corrections) == 0 {
 		return nil
 	}

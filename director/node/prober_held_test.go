@@ -25,10 +25,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -331,7 +331,7 @@ func TestServersThatDislikeHeldConnections(t *testing.T) {
 }
 
 func TestPacketLossLosesNoRegion(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	virtualtime.Test(t, func(t *testing.T) {
 		g := &distantGateway{RTT: 100 * time.Millisecond, Loss: 0.1}
 		g.start(t)

@@ -29,8 +29,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/adaptive"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -375,7 +375,7 @@ func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		c := probeclient.New(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
-			if !adaptive.Expired(ctx) {
+			if !probetimeout.Expired(ctx) {
 				t.Errorf("the dial ended with %v", context.Cause(ctx))
 			}
 			return nil, ctx.Err()

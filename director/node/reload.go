@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/canary"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -101,8 +101,8 @@ func (n *Node) Review() error {
 	}
 	n.stage.TakenBack(back.digest(), now)
 	n.dashboard.events.Config(now, adminapi.Warning, "Configuration rolled back", why.Error())
-	trouble.Set(n.log, trouble.Config, trouble.Problem{
-		Kind:   trouble.Config,
+	diagnostics.Set(n.log, diagnostics.Config, diagnostics.Problem{
+		Kind:   diagnostics.Config,
 		Title:  "Configuration rolled back",
 		Remedy: "The previous configuration is in effect. Correct the file, or raise director.moves.",
 	}, why)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -112,10 +112,10 @@ func TestDNSCountersLeaveWithTheirRegion(t *testing.T) {
 	answers := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "answers"}, []string{"place"})
 	answers.WithLabelValues("eu-west").Inc()
 	answers.WithLabelValues("retired").Inc()
-	sweeper := series.SweeperOf(nil)
+	sweeper := metricseries.SweeperOf(nil)
 	n.trackPlaces(sweeper, answers)
 	sweeper.Sweep(r.now)
-	sweeper.Sweep(r.now.Add(series.Linger))
+	sweeper.Sweep(r.now.Add(metricseries.Linger))
 	if kept, stale := answers.DeleteLabelValues("eu-west"), answers.DeleteLabelValues("retired"); !kept || stale {
 		t.Errorf("the idle region has a counter: %v; the retired one: %v", kept, stale)
 	}

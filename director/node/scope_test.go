@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -23,7 +23,7 @@ const (
 // clients in its scope: every address inside gets the same one, and scopes are
 // equal or disjoint. Some countries are split over two regions here.
 func TestScopesOfRandomClients(t *testing.T) {
-	racetest.SkipSlow(t, "it repeats for many clients what shorter tests do once")
+	slowtest.SkipSlow(t, "it repeats for many clients what shorter tests do once")
 	t.Parallel()
 	r := three(t)
 	a := r.answers()

@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
@@ -35,7 +35,7 @@ type Standalone struct {
 // NewStandalone adds the routes to m, an agent's admin API that is not serving yet. status returns the agent's status.
 func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
 	s := &Standalone{status: status, Backends: func() backends.List { return backends.List{} }}
-	s.Logger = trouble.Attach(nil, "")
+	s.Logger = diagnostics.Attach(nil, "")
 	s.StatusUpTo = func(int) regions.Status { return status() }
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
 	s.mount(m, s.overview, s.problems)
@@ -62,7 +62,9 @@ func (s *Standalone) Run(ctx context.Context) error {
 // Reloaded records the result of a reload for the event log and the dashboard. err is nil if it succeeded.
 func (s *Standalone) Reloaded(err error) { s.reloaded(s.Logger, time.Now(), err) }
 
-func (s *Standalone) problems() []adminapi.Finding { return overview.Reported(trouble.Of(s.Logger)) }
+func (s *Standalone) problems() []adminapi.Finding {
+	return overview.Reported(diagnostics.Of(s.Logger))
+}
 
 // maxShownNames is the number of names up to which the dashboard of a standalone agent lists its adapters.
 const maxShownNames = 64
@@ -107,7 +109,7 @@ func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
 	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), &list, now, append(s.problems(), overview.Providers(hosted)...))
 	o.Gateway = s.Gateway
 	o.Providers, o.LeftOut = hosted, list.LeftOut
-	o.Members = []trouble.Member{{Name: o.Director, Role: "agent", Report: trouble.Of(s.Logger)}}
+	o.Members = []diagnostics.Member{{Name: o.Director, Role: "agent", Report: diagnostics.Of(s.Logger)}}
 	s.onsets.Stamp(o.Attention, now)
 	o.LastEvent = s.events.Last()
 	return o

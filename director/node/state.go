@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/totals"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -35,7 +35,7 @@ func (n *Node) assembleUsage(hasRun bool, countFailure func()) {
 	n.usage = fleetusage.New(n.totals, fleetusage.Options{
 		Agents: n.usageAgents, Directors: n.usagePeers, Regions: n.usageRegions, Dial: n.gossip.Dial, Now: n.opts.Now,
 		Saved: func(err error) {
-			trouble.Wrote(n.log, "the fleet's usage totals", err)
+			diagnostics.Wrote(n.log, "the fleet's usage totals", err)
 			if err != nil {
 				countFailure()
 				n.log.Error("failed to save the usage totals; they stay in memory", "dir", dir, "error", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/spelling"
 )

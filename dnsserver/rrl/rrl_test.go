@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 var start = time.Unix(1e9, 0)
@@ -32,7 +32,7 @@ func addresses(from string, n int) (all []netip.Addr) {
 
 // TestFloodsAreLimited floods from one address, from a network and from everywhere.
 func TestFloodsAreLimited(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	const rate = 100 // a burst of 100 more at first
 	spread := addresses("198.51.100.0", 256)
 	var everywhere, subnets []netip.Addr
@@ -95,7 +95,7 @@ func TestFloodSparesOtherSources(t *testing.T) {
 
 // TestLimitSurvivesFullTable checks that a limited source stays limited while spoofed sources fill the table.
 func TestLimitSurvivesFullTable(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	l := New(Options{Data: 1, Slip: 1}, start) // a reply takes a second: the table is full at once
 	victim := netip.MustParseAddr("192.0.2.1")
 	sent := 0

@@ -3,7 +3,7 @@ package gossiptest
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // Raced reports whether the race detector is enabled.

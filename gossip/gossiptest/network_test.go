@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 var (

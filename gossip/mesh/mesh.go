@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

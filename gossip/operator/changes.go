@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/fleetchange"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )

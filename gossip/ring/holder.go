@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // maxGone is the number of most recently removed keys that are remembered.

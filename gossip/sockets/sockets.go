@@ -18,8 +18,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/rhumb-lb/rhumb/internal/hairpin"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/hairpin"
-	"github.com/rhumb-lb/rhumb/internal/loopback"
+	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
+	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/lane"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // link is one open TLS connection between an agent and a director.

@@ -1496,7 +1496,7 @@ type Pods struct {
 	Starting      []uint32 `protobuf:"varint,7,rep,packed,name=starting,proto3" json:"starting,omitempty"`                       // number of such streams
 	Prefill       []uint32 `protobuf:"varint,8,rep,packed,name=prefill,proto3" json:"prefill,omitempty"`                         // their uncached prompts, in units of 256 bytes
 	Holdings      []uint64 `protobuf:"fixed64,9,rep,packed,name=holdings,proto3" json:"holdings,omitempty"`                      // the places of the API keys that hold most; see package admit
-	Contexts      []byte   `protobuf:"bytes,10,opt,name=contexts,proto3" json:"contexts,omitempty"`                              // the conversations that occupy the pods' caches; see package contexts
+	Contexts      []byte   `protobuf:"bytes,10,opt,name=contexts,proto3" json:"contexts,omitempty"`                              // the conversations that occupy the pods' caches; see package conversations
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // maxProfileSeconds bounds a CPU profile, because only one can run at a time.

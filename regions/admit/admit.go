@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -34,14 +34,14 @@ func New(o Options) *Admission {
 		o.Now = time.Now
 	}
 	a := &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
-	sweeper := series.SweeperOf(o.Registry)
+	sweeper := metricseries.SweeperOf(o.Registry)
 	sweeper.Track(a.metrics.ends, a.metrics.waited)
 	sweeper.OnEnd(a.forget)
 	return a
 }
 
 // forget frees the empty queues of removed models.
-func (a *Admission) forget(ended series.Ended) {
+func (a *Admission) forget(ended metricseries.Ended) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.lines.byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })

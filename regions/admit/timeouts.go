@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // In order of arrival, an overloaded model would start each request just before its client leaves, and complete none. A

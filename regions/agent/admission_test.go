@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 func TestOverloadStillAnswersClientsThatTimeOut(t *testing.T) {
-	racetest.SkipSlow(t, "it runs an agent for minutes of virtual time")
+	slowtest.SkipSlow(t, "it runs an agent for minutes of virtual time")
 	const service, timeout, calls = 4 * time.Second, 20 * time.Second, 80
 	for _, stated := range []string{"20.0", "None"} {
 		inVirtualTime(t, func(m *members) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -20,12 +20,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
-	"github.com/rhumb-lb/rhumb/regions/internal/recent"
-	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/hitrate"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/telemetry/requestlog"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -76,7 +76,7 @@ type Agent struct {
 	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
 
 	providers     *provider.Set
-	fields        recent.Fields
+	fields        requestlog.Fields
 	boundHosts    boundHosts
 	gaugeRequests chan regions.PodID // see wantGauges
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
@@ -110,7 +110,7 @@ func (a *Agent) reportDanglingRoutes(now time.Time) {
 	if len(dangling) > 0 && now.Sub(a.created) >= namesSettle {
 		err = fmt.Errorf("no pod or provider has the model %s", roster.Summary(dangling))
 	}
-	trouble.Set(a.log, "route targets", trouble.Problem{
-		Kind: trouble.Other, Title: "A route leads to an unknown model", Remedy: "Start the model, or change the route with rhumb routes set or in agent.routes.",
+	diagnostics.Set(a.log, "route targets", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "A route leads to an unknown model", Remedy: "Start the model, or change the route with rhumb routes set or in agent.routes.",
 	}, err)
 }

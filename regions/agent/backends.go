@@ -7,14 +7,14 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -37,7 +37,7 @@ func (a *Agent) Backends() backends.List {
 	access := a.access.Load()
 	report.SubjectClaims = access.subjectClaims
 	report.Caps = capsOf(access.policy.Keys, report.Models)
-	list.Pressure = []pressure.Report{report}
+	list.Pressure = []overload.Report{report}
 	if err := a.catalog.Load().Excess.Err(); err != nil {
 		list.Warnings = []string{fmt.Sprintf("%s: %v; %s", a.opts.Region, err, roster.ExcessRemedy)}
 	}
@@ -45,19 +45,19 @@ func (a *Agent) Backends() backends.List {
 }
 
 // capsOf returns the caps of the keys that use the models. keys may be nil.
-func capsOf(keys *keyring.Ring, models []pressure.Model) map[string]pressure.Cap {
+func capsOf(keys *keyring.Ring, models []overload.Model) map[string]overload.Cap {
 	if keys == nil {
 		return nil
 	}
-	caps := map[string]pressure.Cap{}
+	caps := map[string]overload.Cap{}
 	for _, m := range models {
 		for _, holder := range m.Keys {
 			switch key := keys.Named(holder.ID); {
 			case key == nil:
 			case key.UserFrom != "":
-				caps[key.ID] = pressure.Cap{PerUser: true, Present: int(key.UserLimits.ConcurrentStreams)}
+				caps[key.ID] = overload.Cap{PerUser: true, Present: int(key.UserLimits.ConcurrentStreams)}
 			default:
-				caps[key.ID] = pressure.Cap{Present: int(key.Limits.ConcurrentStreams)}
+				caps[key.ID] = overload.Cap{Present: int(key.Limits.ConcurrentStreams)}
 			}
 		}
 	}

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/issuertest"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/issuertest"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -66,7 +66,7 @@ func (s *site) generateAs(token string, tokens int) (int, string) {
 }
 
 func TestFleetSharesABudgetUntilMarch(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	dir, march := t.TempDir(), time.Date(2000, time.March, 1, 0, 0, 0, 0, time.UTC)
 	inFleetAt(t, march.Add(-time.Minute), 0, func(m *members) {
 		t := m.t

@@ -3,7 +3,7 @@ package agent
 import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/internal/hitrate"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

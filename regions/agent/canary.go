@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
@@ -68,7 +68,7 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 }
 
 // forget frees what is known of removed models.
-func (c *canary) forget(ended series.Ended) {
+func (c *canary) forget(ended metricseries.Ended) {
 	for _, models := range []*sync.Map{&c.warned, &c.good} {
 		for model := range models.Range {
 			if ended.Model(model.(regions.ModelName)) {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
 )
 
 // catalog lists the models and pods of the region, combining the configuration with the results of

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/etag"
+	"github.com/rhumb-lb/rhumb/internal/net/etag"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"

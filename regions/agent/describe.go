@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
 )
 
 func TestModelListHasTheSmallestContextOfThePods(t *testing.T) {

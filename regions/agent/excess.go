@@ -3,8 +3,8 @@ package agent
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +33,7 @@ func (c *catalog) leaveOutExcess() {
 
 // reportExcess shows the names that are left out in the agent's status, and logs them if they have become more.
 func (a *Agent) reportExcess(excess, last roster.Excess) {
-	trouble.LeftOutModels(a.log, excess.Err())
+	diagnostics.LeftOutModels(a.log, excess.Err())
 	if excess.Count > last.Count {
 		a.log.Warn("models are left out", "error", excess.Err(), "remedy", roster.ExcessRemedy)
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
@@ -143,7 +143,7 @@ func (g *faultyFleet) expectServed(n int, form bool, delay time.Duration, fault 
 }
 
 func TestRequestsSurviveTheDeathOfTheirSpilloverTarget(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
 		g.emptyHome()
 		g.expectServed(12, unstreamed, 3*time.Second, func() { g.loseBusyPeer(2*time.Second, (*site).Kill) })
@@ -186,7 +186,7 @@ func TestCopyAvoidsAPodThatHasJustFrozen(t *testing.T) {
 
 // Triton reports a dead engine with status 400.
 func TestDeadEngineOfAPeerIsNotTheClientsFault(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{1, 2, 1}, func(g *faultyFleet) {
 		g.emptyHome()
 		for _, p := range g.peers[0].pods {
@@ -200,7 +200,7 @@ func TestDeadEngineOfAPeerIsNotTheClientsFault(t *testing.T) {
 }
 
 func TestStreamPausesOnceWhenAllPodsStall(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{3, 1}, func(g *faultyFleet) {
 		var client sync.WaitGroup
 		began := time.Now()
@@ -217,7 +217,7 @@ func TestStreamPausesOnceWhenAllPodsStall(t *testing.T) {
 }
 
 func TestThirdRegionServesWhileTwoReturnErrors(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	withFaultyFleet(t, []int{2, 2, 1}, func(g *faultyFleet) {
 		for _, p := range g.pods[:4] {
 			p.ErrorRate(1000)
@@ -229,7 +229,7 @@ func TestThirdRegionServesWhileTwoReturnErrors(t *testing.T) {
 // TestThirdRegionServesWhileEnginesOfTwoAreBroken makes engines fail every request, while they pass health checks. Triton
 // then answers generate_stream with status 400, and drops the connection of a streamed completion.
 func TestThirdRegionServesWhileEnginesOfTwoAreBroken(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, spilled := range []bool{false, true} {
 		withFleet := func(f func(g *faultyFleet, breakEngines func())) {
 			withFaultyFleet(t, []int{2, 2, 1}, func(g *faultyFleet) {
@@ -268,7 +268,7 @@ func TestThirdRegionServesWhileEnginesOfTwoAreBroken(t *testing.T) {
 // TestLaterAttemptNoticesASilentPeer lets one attempt fail, and then silences the peer that runs the next. Only a stream
 // survives two losses, because other requests have one replay.
 func TestLaterAttemptNoticesASilentPeer(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	const noticed = 5 * time.Second // by pings
 	t.Run("after an error", func(t *testing.T) {
 		withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
@@ -300,7 +300,7 @@ func TestLaterAttemptNoticesASilentPeer(t *testing.T) {
 
 // TestRequestKillsTwoPodsAcrossSpillover crashes every pod soon after it has begun the request.
 func TestRequestKillsTwoPodsAcrossSpillover(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, form := range []bool{streamed, unstreamed} {
 		withFaultyFleet(t, []int{1, 3}, func(g *faultyFleet) {
 			var client sync.WaitGroup

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/issuertest"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/issuertest"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 

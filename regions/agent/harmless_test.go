@@ -13,9 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
@@ -90,8 +89,8 @@ func (f healthyFleet) mayStartTwice() bool {
 // TestHealthyEnginesLoseNoRequest sends the same requests to an engine and through a fleet of equal engines. It
 // also checks that bursts take at most 1.1 times as long as under plain least connections.
 func TestHealthyEnginesLoseNoRequest(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
-	seeds := seedtest.Count(*harmlessSeeds)
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	seeds := slowtest.Seeds(*harmlessSeeds)
 	if virtualtime.Raced { // the detector makes a seed five times as slow
 		seeds = max(seeds/3, 1)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )

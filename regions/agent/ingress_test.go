@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 )
 
 func TestBackendsShareAnAddress(t *testing.T) {

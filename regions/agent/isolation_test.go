@@ -16,7 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
@@ -152,7 +152,7 @@ func (c *tenant) misbehave(ctx context.Context, kind int) {
 const misbehaviors = 7
 
 func TestTenantsAreIsolated(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	t.Run("broken requests", testBrokenRequests)
 	t.Run("steering", func(t *testing.T) { inVirtualTime(t, testSteering) })
 }

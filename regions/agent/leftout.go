@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions/gateway/heads"
 )
 
@@ -60,7 +60,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.records.prices().Run(parts) })
 	g.Go(func() error { return a.watchBilling(parts) })
 	g.Go(func() error { return a.records.outages.Run(parts) })
-	g.Go(func() error { return series.SweeperOf(a.opts.Registry).Run(parts, a.opts.Now) })
+	g.Go(func() error { return metricseries.SweeperOf(a.opts.Registry).Run(parts, a.opts.Now) })
 	for _, l := range a.listeners {
 		g.Go(func() error {
 			a.awaitChanges(parts)

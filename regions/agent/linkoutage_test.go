@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 // linkOutage delays what gateways send to each other, as TCP does when their link is down for a while.
@@ -41,7 +41,7 @@ func (c delayedConn) Read(p []byte) (int, error) {
 }
 
 func TestShortLinkOutageRestartsNoRequestThatHasNowhereElseToGo(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, roundTrip := range []time.Duration{time.Millisecond, 130 * time.Millisecond} { // the latter gives the longest silence
 		for _, form := range []bool{streamed, unstreamed} {
 			withFaultyFleet(t, []int{1, 1}, func(g *faultyFleet) {
@@ -58,7 +58,7 @@ func TestShortLinkOutageRestartsNoRequestThatHasNowhereElseToGo(t *testing.T) {
 }
 
 func TestRequestsLeaveASilentLinkIfTheyCan(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for _, form := range []bool{streamed, unstreamed} {
 		withFaultyFleet(t, []int{1, 1, 1}, func(g *faultyFleet) {
 			g.emptyHome()

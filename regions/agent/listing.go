@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

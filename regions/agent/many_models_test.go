@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
@@ -53,11 +53,11 @@ func TestAdaptersBeyondTheLimitAreReported(t *testing.T) {
 		fmt.Fprintf(&list, `,{"id":"a%04d","parent":"org/base:8b"}`, i)
 	}
 	o := standaloneOptions()
-	o.Logger = trouble.Attach(o.Logger, "")
+	o.Logger = diagnostics.Attach(o.Logger, "")
 	s := startWithEngines(t, &o, onePort(t, "pod", list.String()))
 	s.wantCompletion("/v1/completions", "a8190", "pod()")
 	const want = "leaves out 5: a8191, a8192, a8193 and 2 more"
-	if got := trouble.Of(o.Logger).Problems; len(got) != 1 || !strings.Contains(got[0].Cause, want) || got[0].Remedy == "" {
+	if got := diagnostics.Of(o.Logger).Problems; len(got) != 1 || !strings.Contains(got[0].Cause, want) || got[0].Remedy == "" {
 		t.Errorf("problems: %+v", got)
 	}
 	if got := s.Backends().Warnings; len(got) != 1 || !strings.Contains(got[0], want) {

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
 // fleetNames holds the agent's table of models, which has no routes.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // inVirtualTime runs f with a fleet on an in-memory network, where the load on the machine cannot make a

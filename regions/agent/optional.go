@@ -1,8 +1,8 @@
 package agent
 
 import (
-	"github.com/rhumb-lb/rhumb/regions/internal/forwarding"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/forwarding"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 var (

@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
-var overflowByName = map[string]contexts.Overflow{"": contexts.Spill, "spill": contexts.Spill, "wait": contexts.Wait, "ignore": contexts.Ignore}
+var overflowByName = map[string]conversations.Overflow{"": conversations.Spill, "spill": conversations.Spill, "wait": conversations.Wait, "ignore": conversations.Ignore}
 
 // cacheOverflow returns what happens when a model's conversations outgrow the caches. It takes no lock.
-func (a *Agent) cacheOverflow(name regions.ModelName) contexts.Overflow {
+func (a *Agent) cacheOverflow(name regions.ModelName) conversations.Overflow {
 	if !a.cacheAware(name) {
-		return contexts.Ignore // no conversations are recognized, so the caches would always seem empty
+		return conversations.Ignore // no conversations are recognized, so the caches would always seem empty
 	}
 	return overflowByName[cmp.Or(a.catalog.Load().model(name).CacheOverflow, *a.overflow.Load())]
 }
@@ -34,7 +34,7 @@ func checkOverflow(name, algorithm string) error {
 	switch overflow, known := overflowByName[name]; {
 	case !known:
 		return fmt.Errorf("unknown cache overflow %q; use spill, wait or ignore", name)
-	case overflow == contexts.Wait && algorithm != balance.CacheAwareName:
+	case overflow == conversations.Wait && algorithm != balance.CacheAwareName:
 		return fmt.Errorf("cache overflow %q has no effect with %s balancing; use %s", name, algorithm, balance.CacheAwareName)
 	}
 	return nil

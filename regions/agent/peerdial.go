@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/multidial"
+	"github.com/rhumb-lb/rhumb/internal/net/multidial"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/loadreport"
+	"github.com/rhumb-lb/rhumb/internal/routing/loadreport"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -30,8 +30,8 @@ func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 		done <- err
 	}()
 	regionstest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the request waits where its model is")
-	modelsOf := func(s *site) []pressure.Model { return s.Backends().Pressure[0].Models }
-	if from, to := modelsOf(us), modelsOf(eu); len(from) > 0 || len(to) != 1 || to[0].All() != (pressure.Requests{Queued: 1}) {
+	modelsOf := func(s *site) []overload.Model { return s.Backends().Pressure[0].Models }
+	if from, to := modelsOf(us), modelsOf(eu); len(from) > 0 || len(to) != 1 || to[0].All() != (overload.Requests{Queued: 1}) {
 		t.Errorf("got %+v and %+v, want one queued request in the second region", from, to)
 	}
 	const waitMillis = 200

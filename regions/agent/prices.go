@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/repricing"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // newPriceKeeper returns the keeper of the agent's totals. In a fleet, the directors adjust the budgets.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -135,7 +135,7 @@ func (b *profileBook) reportLocked() {
 	if len(b.conflicts) > 0 {
 		err = errors.New(strings.Join(slices.Sorted(maps.Values(b.conflicts)), "\n"))
 	}
-	trouble.Set(b.log, "profiles", trouble.Problem{Kind: trouble.Other, Title: "A model contradicts its profile", Remedy: profileRemedy}, err)
+	diagnostics.Set(b.log, "profiles", diagnostics.Problem{Kind: diagnostics.Other, Title: "A model contradicts its profile", Remedy: profileRemedy}, err)
 }
 
 // Layout reads a model's configuration for package signals, and records its format.

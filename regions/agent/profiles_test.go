@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
@@ -23,7 +23,7 @@ func TestProfileFollowsTheModel(t *testing.T) {
 			if err != nil || res.StatusCode != http.StatusOK || strings.Count(body, "ahoy") != 1 {
 				m.t.Errorf("got %s, %v", body, err)
 			}
-			got, problems := s.proxy.RouteOf("llama").Profile, trouble.Of(s.log).Problems
+			got, problems := s.proxy.RouteOf("llama").Profile, diagnostics.Of(s.log).Problems
 			if got.Name != "trtllm" || (len(problems) == 1) != declaresVLLM {
 				m.t.Errorf("the profile is %+v, with the problems %v", got, problems)
 			}
@@ -45,7 +45,7 @@ func TestSourcesWithOtherWeightsAreReported(t *testing.T) {
 			o.Standalone, o.Sources = true, append(o.Sources, source)
 			s := m.start(o, append(pods, more...))
 			<-time.After(2 * compareEvery)
-			problems := trouble.Of(s.log).Problems
+			problems := diagnostics.Of(s.log).Problems
 			if reported := len(problems) == 1 && strings.Contains(problems[0].Remedy, "serve_as"); reported != (weights == "mistral") {
 				m.t.Errorf("%s: got %v", weights, problems)
 			}

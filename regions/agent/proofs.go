@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 const (
@@ -44,7 +44,7 @@ func (a *Agent) saveProofs(ctx context.Context) {
 			continue
 		}
 		err := atomicfile.Save(a.opts.StateFile+proofsSuffix, data, 0o600)
-		trouble.Wrote(a.log, "the pods' proven capacity", err)
+		diagnostics.Wrote(a.log, "the pods' proven capacity", err)
 		if err == nil {
 			saved = data
 		}

@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/keylist"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

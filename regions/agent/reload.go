@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
 )
 
 // connections returns the connection limits, with trusted proxies exempt.

@@ -27,7 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
@@ -49,11 +49,11 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 		cause := cmp.Or(folded.Err, errors.New("too many base models have adapters"))
 		leftOut = fmt.Errorf("only this region's own clients reach %s: %w", roster.Summary(folded.LeftOut), cause)
 	}
-	trouble.Set(a.log, "published names", trouble.Problem{
-		Kind: trouble.Other, Title: "The fleet does not learn of some models", Remedy: "Unload or rename models, or split the region.",
+	diagnostics.Set(a.log, "published names", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "The fleet does not learn of some models", Remedy: "Unload or rename models, or split the region.",
 	}, leftOut)
-	trouble.Set(a.log, "published listing", trouble.Problem{
-		Kind: trouble.Other, Title: "Other regions learn only the names of this region's models", Remedy: "Unload or rename models, or split the region.",
+	diagnostics.Set(a.log, "published listing", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "Other regions learn only the names of this region's models", Remedy: "Unload or rename models, or split the region.",
 	}, folded.ListingErr)
 }
 

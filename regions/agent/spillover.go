@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -16,7 +16,7 @@ import (
 // TestRegionIsLeftAndRegained breaks the pods of one region, which keep passing their probes, while a single client
 // sends a request every second.
 func TestRegionIsLeftAndRegained(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for name, c := range map[string]struct {
 		breakPod func(*tritontest.Pod)
 		failing  regions.Permille

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/totals"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 const (
@@ -33,7 +33,7 @@ func (a *Agent) maintainTotals(ctx context.Context) error {
 }
 
 func (a *Agent) noteTotalsSaved(err error) {
-	trouble.Wrote(a.log, "the usage totals", err)
+	diagnostics.Wrote(a.log, "the usage totals", err)
 	if err != nil && a.records.file != nil {
 		a.records.file.CountFailure()
 		a.log.Error("failed to save the usage totals; they stay in memory", "dir", a.opts.Usage.File+totals.DirSuffix, "error", err)

@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/repricing"
-	"github.com/rhumb-lb/rhumb/internal/totals"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/tracing"
-	"github.com/rhumb-lb/rhumb/regions/internal/usagefile"
+	"github.com/rhumb-lb/rhumb/regions/internal/telemetry/tracing"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/usagefile"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/variants"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/variants"
 )
 
 const (
@@ -48,7 +48,7 @@ func (a *Agent) watchVariants(ctx context.Context) error {
 		if err != nil && !slices.Equal(found, reported) {
 			a.log.Warn("pods serve different models under one name", "error", err, "remedy", variantsRemedy)
 		}
-		trouble.Set(a.log, "variants", trouble.Problem{Kind: trouble.Other, Title: "Pods serve different models under one name", Remedy: variantsRemedy}, err)
+		diagnostics.Set(a.log, "variants", diagnostics.Problem{Kind: diagnostics.Other, Title: "Pods serve different models under one name", Remedy: variantsRemedy}, err)
 		histories, reported = next, found
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -22,10 +22,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/inventory"
-	"github.com/rhumb-lb/rhumb/regions/internal/profiles"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/profiles"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/livetls"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/probe"
@@ -145,7 +145,7 @@ func (a *Agent) assembleProbes() {
 	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers, a.surveyLoaded)
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, requestsOn: a.requestsOn, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
-	series.SweeperOf(o.Registry).OnEnd(a.canary.forget)
+	metricseries.SweeperOf(o.Registry).OnEnd(a.canary.forget)
 	probes.Canary = a.canary
 	probes.Registry = o.Registry
 	probes.OnChecks = a.podChecked
@@ -214,7 +214,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Region = o.Region
 	gw.Ledger, gw.Months = a.counts.Ledger, a.counts.Months
 	a.providers = a.newProviders(parts)
-	provider.TrackSubjects(a.providers, series.SweeperOf(o.Registry))
+	provider.TrackSubjects(a.providers, metricseries.SweeperOf(o.Registry))
 	gw.Providers = a.providers
 	gw.Fields = &a.fields
 	a.tokens = issuer.New(issuer.Options{Dial: o.Dial, Now: o.Now, Logger: parts, Registry: o.Registry})

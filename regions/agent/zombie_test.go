@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // TestStreamLeavesARegionOfZombies stops the engines of all pods, which go on passing their health checks.
 func TestStreamLeavesARegionOfZombies(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	const tokens = 20
 	// A client calls begun after its first text, and returns the whole text.
 	clients := map[string]func(s *site, begun func()) string{

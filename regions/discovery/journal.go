@@ -3,7 +3,7 @@ package discovery
 import (
 	"log/slog"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // Journal reports a source's health: it logs each change once and keeps the
@@ -46,8 +46,8 @@ func (j *Journal) Away(err error) {
 }
 
 func (j *Journal) setProblem(err error) {
-	trouble.Set(j.log, "pods of "+j.name, trouble.Problem{
-		Kind:   trouble.Discovery,
+	diagnostics.Set(j.log, "pods of "+j.name, diagnostics.Problem{
+		Kind:   diagnostics.Discovery,
 		Title:  "Cannot update the list of pods",
 		Remedy: "The last known pods stay in use. Correct the source before the next restart, which forgets them.",
 	}, err)

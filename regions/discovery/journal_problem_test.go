@@ -9,15 +9,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
 func TestRejectedFileIsAProblemUntilCorrectedOrRemoved(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		path, log := filepath.Join(t.TempDir(), "pods.yaml"), trouble.Attach(nil, "")
+		path, log := filepath.Join(t.TempDir(), "pods.yaml"), diagnostics.Attach(nil, "")
 		source, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(_ string, text []byte) ([]regions.Pod, error) {
 			if string(text) == "valid" {
 				return nil, nil
@@ -38,7 +38,7 @@ func TestRejectedFileIsAProblemUntilCorrectedOrRemoved(t *testing.T) {
 			<-time.After(2 * time.Second)
 			synctest.Wait()
 			got := "valid"
-			for _, p := range trouble.Of(log).Problems {
+			for _, p := range diagnostics.Of(log).Problems {
 				got = p.Cause
 			}
 			if got != text {
@@ -47,7 +47,7 @@ func TestRejectedFileIsAProblemUntilCorrectedOrRemoved(t *testing.T) {
 		}
 		stop()
 		synctest.Wait()
-		if left := trouble.Of(log).Problems; left != nil {
+		if left := diagnostics.Of(log).Problems; left != nil {
 			t.Errorf("a removed source leaves %+v", left)
 		}
 	})

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 )
 
 // applyFragment sets what the fragment of a pod's URL states. Errors do not quote it, since it may be part of a password.

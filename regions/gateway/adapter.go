@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/records"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -13,7 +13,7 @@ import (
 func TestRecordsAgreeOnWhatTakesASlot(t *testing.T) {
 	names := []string{routeMetadata, routeStoredResponse, routeShow, routeExtra, callInfer, callStreamInfer, callReady, callMetadata, callConfig, callStatistics}
 	for _, name := range slices.AppendSeq(slices.AppendSeq(names, maps.Keys(verbs)), maps.Values(openAI)) {
-		if records.IsInference(&usage.Request{Record: usage.Record{Model: "m", Route: name}}) == (route{name: name}).takesNoSlot() {
+		if requestrecords.IsInference(&usage.Request{Record: usage.Record{Model: "m", Route: name}}) == (route{name: name}).takesNoSlot() {
 			t.Errorf("package records disagrees about the route %s", name)
 		}
 	}

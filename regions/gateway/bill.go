@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -27,7 +27,7 @@ type mover struct {
 
 // moverOf returns the client of r if it claims to be a mover, and otherwise nil.
 func moverOf(r *http.Request) *mover {
-	if r.Header[offer.Header] == nil || r.Header[spillHeader] != nil {
+	if r.Header[resumeoffer.Header] == nil || r.Header[spillHeader] != nil {
 		return nil
 	}
 	return &mover{socket: guard.Socket(r.Context())}

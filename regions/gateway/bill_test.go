@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -64,7 +64,7 @@ func TestBillIsWaivedOnlyAfterTheAgentsOwnOutage(t *testing.T) {
 			}
 			r := chatRequest(tokens[0])
 			if !c.direct {
-				r.Header.Set(offer.Header, offer.Ask)
+				r.Header.Set(resumeoffer.Header, resumeoffer.Ask)
 			}
 			<-time.After(tenths(c.begins))
 			gateway.New(o).ServeHTTP(httptest.NewRecorder(), r)

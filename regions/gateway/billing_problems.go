@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -67,6 +67,6 @@ func (g *Gateway) ReportBillingProblems() {
 		})
 		spent = budget.Spent(usage.Limits{Teams: g.TeamLimits(usage.Filter{Limit: math.MaxInt}), Keys: g.keyLimits("", nil, g.accounts.UsedThisMonth)})
 	}
-	trouble.Unpriced(g.log, unpriced)
-	trouble.SpentBudgets(g.log, spent)
+	diagnostics.Unpriced(g.log, unpriced)
+	diagnostics.SpentBudgets(g.log, spent)
 }

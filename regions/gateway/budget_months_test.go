@@ -17,10 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	gossipwire "github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -32,8 +31,8 @@ import (
 // Each day has some seconds of traffic and one disturbance. The team's budget rises daily, so that most disturbances meet
 // a budget that is about to run out.
 func TestBudgetsOverTwoMonths(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
-	for seed := range seedtest.Count(2) {
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	for seed := range slowtest.Seeds(2) {
 		dir := t.TempDir()
 		virtualtime.Test(t, func(t *testing.T) {
 			t.Log("seed", seed)

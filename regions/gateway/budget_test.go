@@ -16,16 +16,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -293,7 +293,7 @@ func TestTinyRequestsAddUpInABudget(t *testing.T) {
 
 func TestWaivedRequestLeavesTheBudget(t *testing.T) {
 	withTeam(t, quota.Limits{Budget: 10 * cent}, quota.Limits{}, func(t *testing.T, g *teamGateway) {
-		generates(10).send(g, g.bob, offer.Header, offer.Ask)
+		generates(10).send(g, g.bob, resumeoffer.Header, resumeoffer.Ask)
 		expectResponse(t, job{}.send(g, g.bob, "Rhumb-Max-Wait", "1"), 429, "Rhumb-Reason", "limit-reserved")
 		g.Close()
 		if g.lastRecord().Reason != "moved" || g.lastRecord().Cost != 0 {

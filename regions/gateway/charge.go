@@ -1,8 +1,8 @@
 package gateway
 
 import (
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 

@@ -9,14 +9,14 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 

@@ -3,7 +3,7 @@ package gateway
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

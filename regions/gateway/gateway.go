@@ -24,9 +24,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/series"
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
@@ -36,11 +36,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
-	"github.com/rhumb-lb/rhumb/regions/internal/recent"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/telemetry/requestlog"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -135,7 +135,7 @@ type Options struct {
 	// Providers are the hosted providers that keys may list. It may be nil.
 	Providers *provider.Set
 	// Fields samples the names of the fields in chat requests. It may be nil.
-	Fields *recent.Fields
+	Fields *requestlog.Fields
 	// Version is reported in server metadata.
 	Version string
 	// Now is the clock for logs and metrics. The default is time.Now.
@@ -259,11 +259,11 @@ type Gateway struct {
 	splits        *splitMemory
 	background    *backgroundSet
 	paces         meter.Paces
-	recent        recent.Log
-	uses          uses.Tally
-	limitedKeys   recent.Keys
-	limitedTeams  recent.Keys
-	limitedUsers  recent.Keys // by userID
+	recent        requestlog.Log
+	uses          requirements.Tally
+	limitedKeys   requestlog.Keys
+	limitedTeams  requestlog.Keys
+	limitedUsers  requestlog.Keys // by userID
 	accounts      accounts.Ledgers
 	budgetQueues  accounts.Queues
 	unpricedUses  unpricedUses
@@ -286,7 +286,7 @@ func New(o Options) *Gateway {
 	g.SetPolicy(o.Policy)
 	if o.Registry != nil {
 		o.Registry.MustRegister(budgetMetrics{g})
-		g.trackSubjects(series.SweeperOf(o.Registry))
+		g.trackSubjects(metricseries.SweeperOf(o.Registry))
 	}
 	return g
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/recent"
+	"github.com/rhumb-lb/rhumb/regions/internal/telemetry/requestlog"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -91,9 +91,9 @@ func (g *Gateway) UserLimits(f usage.Filter) (users []usage.KeyLimits, isComplet
 		return nil, true
 	}
 	noted := g.limitedUsers.Today(now)
-	isComplete = len(noted) < recent.MaxKeys
+	isComplete = len(noted) < requestlog.MaxKeys
 	if id := userID(f.Key, f.User); f.Key != "" && f.User != "" {
-		noted[id] = recent.Key{Refused: noted[id].Refused}
+		noted[id] = requestlog.Key{Refused: noted[id].Refused}
 	}
 	for id, note := range noted {
 		keyID, user, _ := strings.Cut(id, userSeparator)

@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -32,8 +32,8 @@ type metrics struct {
 	skipped        prometheus.Counter
 	unsettled      prometheus.Counter
 
-	ended  *series.Cache[endLabels, endSeries]
-	counts *series.Cache[tokenLabels, [3]prometheus.Counter] // input, cached, output
+	ended  *metricseries.Cache[endLabels, endSeries]
+	counts *metricseries.Cache[tokenLabels, [3]prometheus.Counter] // input, cached, output
 
 	mu        sync.Mutex
 	tokenKeys map[string]bool // the values of the key label in tokens; guarded by mu
@@ -92,10 +92,10 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 		Name: "rhumb_usage_background_lost_total",
 		Help: "Background responses whose token counts could not be fetched from their pod. They are billed by an estimate, which may lack their output.",
 	})
-	m.ended = series.NewCache(func(l endLabels) endSeries {
+	m.ended = metricseries.NewCache(func(l endLabels) endSeries {
 		return endSeries{m.requests.WithLabelValues(l.route, l.model, l.key, strconv.Itoa(l.status)), m.duration.WithLabelValues(l.route, l.model)}
 	})
-	m.counts = series.NewCache(func(l tokenLabels) (counters [3]prometheus.Counter) {
+	m.counts = metricseries.NewCache(func(l tokenLabels) (counters [3]prometheus.Counter) {
 		for i, kind := range [...]string{"input", "cached", "output"} {
 			counters[i] = m.tokens.WithLabelValues(l.key, l.model, kind, l.source)
 		}

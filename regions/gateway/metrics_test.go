@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -34,8 +34,8 @@ func TestRemovedKeysMakeRoomForTokenLabels(t *testing.T) {
 	}
 	m.observe(routeNone, otherModel, "", 404, time.Second)
 	removed := time.Unix(0, 0)
-	series.SweeperOf(registry).Sweep(removed)
-	series.SweeperOf(registry).Sweep(removed.Add(series.Linger))
+	metricseries.SweeperOf(registry).Sweep(removed)
+	metricseries.SweeperOf(registry).Sweep(removed.Add(metricseries.Linger))
 	if tokens, requests := testutil.CollectAndCount(m.tokens), testutil.CollectAndCount(m.requests); tokens != 3 || requests != 1 {
 		t.Errorf("%d series of tokens and %d of requests are left, want the 3 and 1 that belong to no key", tokens, requests)
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
 )
 
 // This file has what is particular to Ollama's own API. Its requests use a pod's OpenAI port.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/forwarding"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/forwarding"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )

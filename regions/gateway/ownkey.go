@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

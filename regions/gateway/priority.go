@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -45,8 +45,8 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 		}
 		inbound.usesReserve = most >= regions.ClassNormal // such a client could take those slots anyway
 	}
-	if values, ok := h[offer.Header]; ok {
-		inbound.continues = offer.Parse(values[0])
+	if values, ok := h[resumeoffer.Header]; ok {
+		inbound.continues = resumeoffer.Parse(values[0])
 	}
 	if values, ok := h[waitHeader]; ok {
 		d, known := parseWait(values[0])

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -22,7 +22,7 @@ func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fall
 	}
 	relays := g.forwarder.relayer != nil
 	hosted := inbound.route.name == routeChat || inbound.route.name == routeCompletions || inbound.route.name == routeEmbeddings
-	if !relays || !hosted || inbound.route.isOllama() || inbound.isSpilledIn() || inbound.continues != (offer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
+	if !relays || !hosted || inbound.route.isOllama() || inbound.isSpilledIn() || inbound.continues != (resumeoffer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
 		return nil
 	}
 	need := provider.Need{

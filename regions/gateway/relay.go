@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 	"github.com/rhumb-lb/rhumb/regions/shape"
 	"github.com/rhumb-lb/rhumb/regions/usage"

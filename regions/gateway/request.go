@@ -6,17 +6,17 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -30,11 +30,11 @@ type requestState struct {
 	forwards    bool         // the request has passed all checks, and is for the Forwarder
 	key         *keyring.Key // nil if unauthenticated
 	permit      permit
-	user        string        // empty unless that key names its users
-	tokens      [2]string     // the credentials that gave that key; empty for a spilled request and the default key
-	spilled     regions.Guest // From is set if another region spilled the request over
-	continues   offer.Offer   // of the stream that the client continues, if any
-	mover       *mover        // nil unless the client can move the request to another region
+	user        string            // empty unless that key names its users
+	tokens      [2]string         // the credentials that gave that key; empty for a spilled request and the default key
+	spilled     regions.Guest     // From is set if another region spilled the request over
+	continues   resumeoffer.Offer // of the stream that the client continues, if any
+	mover       *mover            // nil unless the client can move the request to another region
 	route       route
 	url         url.URL      // the URL for the pod
 	names       *names.Table // as of its arrival

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/responseid"
-	"github.com/rhumb-lb/rhumb/regions/internal/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
 )
 
 // storedID is the ID of the stored response that a request names, after it has been decrypted.

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/prompthash"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )

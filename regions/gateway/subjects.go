@@ -3,16 +3,16 @@ package gateway
 import (
 	"maps"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/provider"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
 )
 
 // trackSubjects tells the sweeper which models and keys exist, for the metrics of all components.
-func (g *Gateway) trackSubjects(sweeper *series.Sweeper) {
+func (g *Gateway) trackSubjects(sweeper *metricseries.Sweeper) {
 	m := g.metrics
-	sweeper.Define(series.ModelLabel, g.modelExists)
-	sweeper.Define(series.KeyLabel, g.keyExists)
+	sweeper.Define(metricseries.ModelLabel, g.modelExists)
+	sweeper.Define(metricseries.KeyLabel, g.keyExists)
 	sweeper.Track(m.requests, m.duration, m.calls, m.declined, m.fallbacks, m.tokens)
 	sweeper.OnEnd(g.forget)
 }
@@ -39,7 +39,7 @@ func (g *Gateway) keyExists(label string) bool {
 }
 
 // forget frees what the gateway keeps for removed models and keys.
-func (g *Gateway) forget(ended series.Ended) {
+func (g *Gateway) forget(ended metricseries.Ended) {
 	m := g.metrics
 	g.paces.Forget(ended.Model)
 	m.ended.Forget(func(l endLabels) bool { return ended.Key(l.key) || ended.Model(regions.ModelName(l.model)) })

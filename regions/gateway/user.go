@@ -3,7 +3,7 @@ package gateway
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/enduser"
+	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
 )
 

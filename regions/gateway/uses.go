@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
@@ -23,7 +23,7 @@ func (g *Gateway) countUse(inbound *requestState, rec *usage.Record) {
 	if entry == nil {
 		return
 	}
-	need := uses.Need{Model: cmp.Or(entry.Base, entry.Name), Version: inbound.modelVersion(), Residency: inbound.residency}
+	need := requirements.Need{Model: cmp.Or(entry.Base, entry.Name), Version: inbound.modelVersion(), Residency: inbound.residency}
 	if entry.Base != "" {
 		need.Adapter = entry.Name
 	}
@@ -34,7 +34,7 @@ func (g *Gateway) countUse(inbound *requestState, rec *usage.Record) {
 	need.Exceeds = largestContextBelow(entry, tokens)
 	var work float64
 	if inbound.class != regions.ClassLow { // the key of a load test may be bound to the region that it tests
-		work = uses.Work(float64(max(1, rec.Input)), float64(max(1, rec.Output)))
+		work = requirements.Work(float64(max(1, rec.Input)), float64(max(1, rec.Output)))
 		need.Only = joinRegions(inbound.key.Bound())
 	}
 	g.uses.Add(rec.Time, &need, tokens, work)

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/usage"
@@ -38,7 +38,7 @@ func TestUsesAreCounted(t *testing.T) {
 		})
 		g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, c.path, strings.NewReader(c.body)))
 		var got []string
-		list, _ := g.Uses(usage.Filter{Minutes: 60}).(uses.List)
+		list, _ := g.Uses(usage.Filter{Minutes: 60}).(requirements.List)
 		for _, r := range list.Rows {
 			got = append(got, string(r.Model)+r.ID())
 		}

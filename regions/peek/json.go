@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
 )
 
 const (

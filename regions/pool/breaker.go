@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/cachesize"
+	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/cachesize"
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -68,8 +68,8 @@ func (b *backend) emptyCache(now time.Time) {
 }
 
 // ledgerPod describes the backend's cache. stated is the operator's size, or 0.
-func (b *backend) ledgerPod(stated int64) contexts.Pod {
-	pod := contexts.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
+func (b *backend) ledgerPod(stated int64) conversations.Pod {
+	pod := conversations.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
 	switch {
 	case stated > 0:
 		pod.Tokens = stated
@@ -92,7 +92,7 @@ func (b *backend) ledgerPod(stated int64) contexts.Pod {
 
 // ledgerPodsLocked returns the model's pods in rotation. A new pod is left out until it reports the size of its cache, or serves a
 // request without one.
-func (p *Pool) ledgerPodsLocked(m *model) (pods []contexts.Pod) {
+func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
 	var stated int64
 	if p.options.CacheTokens != nil {
 		stated = p.options.CacheTokens(m.name)

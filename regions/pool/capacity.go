@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 )
 
 // Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile, and [Claimed]

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 )
 
 // The size of a prompt in tokens is an estimate, which can be wrong several times over in either direction. It therefore

@@ -4,26 +4,26 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
-// This file connects each model's [contexts.Ledger] to its pods and requests.
+// This file connects each model's [conversations.Ledger] to its pods and requests.
 
 // ledgerLocked returns a model's ledger, which it updates if that is due.
-func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
-	if now.Sub(m.ledgerUpdated) < contexts.UpdateEvery {
+func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
+	if now.Sub(m.ledgerUpdated) < conversations.UpdateEvery {
 		return &m.ledger
 	}
 	m.ledgerUpdated = now
-	overflow := contexts.Spill
+	overflow := conversations.Spill
 	if p.options.CacheOverflow != nil {
 		overflow = p.options.CacheOverflow(m.name)
 	}
 	// While no pod is in rotation, the last ones stay. A short outage would otherwise admit all held requests at once.
-	m.countsContexts = overflow != contexts.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
+	m.countsContexts = overflow != conversations.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
 	if !m.countsContexts && len(m.backends) > 0 {
 		m.ledgerPods = nil
 	} else if pods := p.ledgerPodsLocked(m); len(pods) > 0 {
@@ -37,11 +37,11 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *contexts.Ledger {
 }
 
 // name returns the pod's name in ledgers, which is its key in Pool.holders.
-func (p *pod) name() contexts.Name { return contexts.Name(p.holder) }
+func (p *pod) name() conversations.Name { return conversations.Name(p.holder) }
 
 // newTurnLocked adds a request to its model's ledger, or returns nil if the request does not count.
-func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *contexts.Turn {
-	if !contexts.Counts(req) {
+func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *conversations.Turn {
+	if !conversations.Counts(req) {
 		return nil
 	}
 	if ledger := p.ledgerLocked(now, m); !m.countsContexts && !ledger.KnowsSize() {
@@ -53,7 +53,7 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *con
 }
 
 // waitingTurnLocked returns the turn that [Pool.Announce] has made for a request, or nil once that has started or ended.
-func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*contexts.Ledger, *contexts.Turn) {
+func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversations.Ledger, *conversations.Turn) {
 	m := p.models[req.Model]
 	if m == nil {
 		m = p.removed[req.Model]
@@ -81,14 +81,14 @@ func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
 	hasRun := len(req.Tried) > 0 || req.Same != regions.Fingerprint{}
 	hasMovedHere := req.From != "" && t.IsReturning()
 	if !hasRun && !hasMovedHere {
-		m.ledger.Hold(now, t, func(pod contexts.Name) bool { return p.usableLocked(pod, &req) != nil })
+		m.ledger.Hold(now, t, func(pod conversations.Name) bool { return p.usableLocked(pod, &req) != nil })
 	}
 	p.notifyLoaded()
 	return t.ID
 }
 
 // usableLocked returns the named pod's backend if that may serve a request, and otherwise nil.
-func (p *Pool) usableLocked(name contexts.Name, req *regions.Request) *backend {
+func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *backend {
 	holder := p.holders[kvcache.Holder(name)]
 	if holder == nil {
 		return nil
@@ -101,12 +101,12 @@ func (p *Pool) usableLocked(name contexts.Name, req *regions.Request) *backend {
 }
 
 // Advise returns where an announced request should run, given the regions that it may spill over to.
-func (p *Pool) Advise(now time.Time, req *regions.Request, targets []contexts.Target) contexts.Advice {
+func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ledger, t := p.waitingTurnLocked(now, req)
 	if t == nil {
-		return contexts.Advice{}
+		return conversations.Advice{}
 	}
 	return ledger.Advise(now, t, targets)
 }
@@ -205,7 +205,7 @@ func (p *Pool) ReportContexts(now time.Time) (report []byte) {
 func (p *Pool) MergeContexts(now time.Time, report []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return contexts.Merge(now, report, func(hash contexts.Name) *contexts.Ledger {
+	return conversations.Merge(now, report, func(hash conversations.Name) *conversations.Ledger {
 		for _, m := range p.sortedModelsLocked() {
 			if m.hash == hash {
 				return p.ledgerLocked(now, m)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 const (

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 

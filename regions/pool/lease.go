@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
@@ -39,10 +39,10 @@ type Lease struct {
 	loads     bool   // the pod had to load the model
 	claimedAt time.Time
 	size      requestSize
-	unseen    int               // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
-	forecast  *kvcache.Forecast // nil unless the request has prompt hashes
-	turn      *contexts.Turn    // nil unless the model's ledger counts the request
-	rank      *rank             // nil unless the request names one of ranks
+	unseen    int                 // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
+	forecast  *kvcache.Forecast   // nil unless the request has prompt hashes
+	turn      *conversations.Turn // nil unless the model's ledger counts the request
+	rank      *rank               // nil unless the request names one of ranks
 	ranks     *ranks
 
 	// These are set only for streams.

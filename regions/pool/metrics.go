@@ -6,13 +6,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 type metrics struct {
-	claims    *series.Cache[labels[Refusal], prometheus.Counter]
-	ends      *series.Cache[labels[regions.End], prometheus.Counter]
+	claims    *metricseries.Cache[labels[Refusal], prometheus.Counter]
+	ends      *metricseries.Cache[labels[regions.End], prometheus.Counter]
 	ejections *prometheus.CounterVec
 	trips     *prometheus.CounterVec
 	doubles   prometheus.Counter
@@ -29,10 +29,10 @@ type result interface {
 	String() string
 }
 
-func byResult[R result](sweeper *series.Sweeper, vec *prometheus.CounterVec) *series.Cache[labels[R], prometheus.Counter] {
-	cache := series.NewCache(func(l labels[R]) prometheus.Counter { return vec.WithLabelValues(string(l.model), l.result.String()) })
+func byResult[R result](sweeper *metricseries.Sweeper, vec *prometheus.CounterVec) *metricseries.Cache[labels[R], prometheus.Counter] {
+	cache := metricseries.NewCache(func(l labels[R]) prometheus.Counter { return vec.WithLabelValues(string(l.model), l.result.String()) })
 	sweeper.Track(vec)
-	sweeper.OnEnd(func(ended series.Ended) {
+	sweeper.OnEnd(func(ended metricseries.Ended) {
 		cache.Forget(func(l labels[R]) bool { return ended.Model(l.model) })
 	})
 	return cache
@@ -40,7 +40,7 @@ func byResult[R result](sweeper *series.Sweeper, vec *prometheus.CounterVec) *se
 
 func newMetrics(registry *prometheus.Registry) *metrics {
 	factory := promauto.With(cmp.Or(registry, prometheus.NewRegistry()))
-	sweeper := series.SweeperOf(registry)
+	sweeper := metricseries.SweeperOf(registry)
 	m := &metrics{
 		claims: byResult[Refusal](sweeper, factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_claims_total",

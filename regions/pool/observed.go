@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 )
 
 // Alone reports whether the lease's request is the only one that its pod is known to hold.

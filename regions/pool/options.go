@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
@@ -27,7 +27,7 @@ type Options struct {
 	Prefixes *prefix.Index
 	// CacheOverflow returns a model's current setting for conversations that outgrow the caches. It runs under the pool's lock,
 	// and may be nil.
-	CacheOverflow func(regions.ModelName) contexts.Overflow
+	CacheOverflow func(regions.ModelName) conversations.Overflow
 	// CacheTokens returns the operator's figure for the tokens that the cache of one of a model's pods keeps, or 0. It runs under
 	// the pool's lock, and may be nil.
 	CacheTokens func(regions.ModelName) int64

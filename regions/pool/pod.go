@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/cachesize"
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
@@ -155,9 +155,9 @@ type model struct {
 	loading     loading
 	fullSince   time.Time // when the pool became full; zero while a slot is free
 
-	hash           contexts.Name // of name
-	ledger         contexts.Ledger
-	ledgerPods     []contexts.Pod // as the ledger was last given them
+	hash           conversations.Name // of name
+	ledger         conversations.Ledger
+	ledgerPods     []conversations.Pod // as the ledger was last given them
 	ledgerUpdated  time.Time
 	countsContexts bool // as of that update
 	cacheSizes     []*cachesize.Estimate

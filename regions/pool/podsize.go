@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
 // steadyUse is just below the documented target of autoscalers, 0.7, so that they keep their pods.

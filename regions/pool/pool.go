@@ -16,12 +16,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sharedtext"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/sharedtext"
 )
 
 // Pool is one agent's view of its region's pods. It is safe for concurrent use.
@@ -162,7 +162,7 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	if m == nil {
 		m = p.removed[name]
 		if m == nil {
-			m = &model{name: name, hash: contexts.NameOf(name), selector: p.options.Selector(name)}
+			m = &model{name: name, hash: conversations.NameOf(name), selector: p.options.Selector(name)}
 			p.reserves[name] = &reserve{}
 		}
 		delete(p.removed, name)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 

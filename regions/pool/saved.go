@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/cachesize"
+	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
 // savedVersion is the format of [Pool.Proofs].

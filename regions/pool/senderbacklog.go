@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // A sender that alone fills a queue which the gauges hide seems slow by nature, so its late first tokens do not overrule

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 

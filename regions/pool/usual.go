@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

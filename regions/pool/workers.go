@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
 // A pod may be the frontend of a router. Its slots are then those of its workers, divided among the frontends in

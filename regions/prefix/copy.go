@@ -3,7 +3,7 @@ package prefix
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/cachecopy"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachecopy"
 )
 
 // sectionSize is the number of entries that are copied while the index is locked once.

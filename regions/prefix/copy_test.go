@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/cachecopy"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachecopy"
 )
 
 var copiedAt = time.Unix(1e9, 0)

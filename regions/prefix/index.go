@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
 const (

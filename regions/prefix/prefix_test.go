@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
@@ -106,7 +106,7 @@ func TestFindReportsAges(t *testing.T) {
 }
 
 func TestOneSenderCannotEvictOtherConversations(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	var x prefix.Index
 	rng := rand.New(rand.NewPCG(1, 2))
 	flood := func(now time.Time, tables int) {

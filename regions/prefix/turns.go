@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
 // These methods remain for other programs; the agent follows conversations by their blocks.

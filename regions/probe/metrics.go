@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -40,7 +40,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 				"which is \"nothing\" if the probe was inconclusive.",
 		}, []string{"model", "pod", "sight"}),
 	}
-	series.SweeperOf(registry).Track(m.seconds) // forget deletes the others
+	metricseries.SweeperOf(registry).Track(m.seconds) // forget deletes the others
 	return m
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 )
 
 // Prober checks a pod's health.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/adaptive"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/verdict"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 )
 
 const (
@@ -264,10 +264,10 @@ func (r *Runner) probeEach(ctx context.Context, pod regions.Pod, report func(reg
 }
 
 func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Sight {
-	ctx, cancel := adaptive.WithTimeout(ctx, timeout)
+	ctx, cancel := probetimeout.WithTimeout(ctx, timeout)
 	defer cancel()
 	sight := p.Probe(ctx, pod, model).Sight
-	if sight == 0 && adaptive.Expired(ctx) {
+	if sight == 0 && probetimeout.Expired(ctx) {
 		return regions.SawTimeout
 	}
 	return sight

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
@@ -50,7 +50,7 @@ type attempt struct {
 	// The response.
 	res        *http.Response // has trailers once its body ends
 	status     int
-	offer      atomic.Pointer[offer.Offer] // of a region that has made one
+	offer      atomic.Pointer[resumeoffer.Offer] // of a region that has made one
 	body       io.ReadCloser
 	bodyErr    error // the error that ended body; io.EOF on success
 	streamed   bool  // the response is streamed, or is expected to be

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"

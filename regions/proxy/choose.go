@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/adapterpods"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/adapterpods"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/usage"

@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 )
 
 func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -39,7 +39,7 @@ type exchange struct {
 	fleet Fleet // nil unless the proxy runs beside the client
 	// offered is the weights that the caller was told, and continued is the offer of the region whose stream is resumed.
 	offered   regions.Fingerprint
-	continued offer.Offer
+	continued resumeoffer.Offer
 
 	search          place.Search // chooses destinations for req
 	policy          retry.Policy // decides what follows a failed attempt

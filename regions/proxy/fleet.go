@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
@@ -98,7 +98,7 @@ func (x *exchange) clientHeader() http.Header {
 	h.Del("X-Forwarded-Proto")
 	h.Del("X-Forwarded-Host")
 	for name, values := range x.in.Header {
-		if strings.HasPrefix(name, "Rhumb-") && name != SpillHeader && name != offer.Header {
+		if strings.HasPrefix(name, "Rhumb-") && name != SpillHeader && name != resumeoffer.Header {
 			h[name] = values
 		}
 	}

@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 )
 

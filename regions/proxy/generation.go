@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

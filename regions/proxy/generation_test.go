@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -126,7 +126,7 @@ func checkOutcome(t *testing.T, s scripted, name, stream string, hold bool) (res
 }
 
 func TestCutAtEveryEvent(t *testing.T) {
-	racetest.SkipSlow(t, "it repeats for every event what shorter tests do once")
+	slowtest.SkipSlow(t, "it repeats for every event what shorter tests do once")
 	forEachScripted(t, func(t *testing.T, s scripted) {
 		events := len(splitEvents(s.whole()))
 		firstThought, firstText := s.eventsBefore("Two"), s.eventsBefore(`"Let"`)
@@ -158,7 +158,7 @@ func TestCutAtEveryEvent(t *testing.T) {
 }
 
 func TestHandoverContinuesLikeProbesInOneRequest(t *testing.T) {
-	racetest.SkipSlow(t, "it repeats for every event what shorter tests do once")
+	slowtest.SkipSlow(t, "it repeats for every event what shorter tests do once")
 	forEachScripted(t, func(t *testing.T, s scripted) {
 		for _, members := range []string{"", greedy} {
 			for cut := range len(splitEvents(s.whole())) {
@@ -176,7 +176,7 @@ func TestHandoverContinuesLikeProbesInOneRequest(t *testing.T) {
 }
 
 func TestCutTwice(t *testing.T) {
-	racetest.SkipSlow(t, "it repeats for every event what shorter tests do once")
+	slowtest.SkipSlow(t, "it repeats for every event what shorter tests do once")
 	forEachScripted(t, func(t *testing.T, s scripted) {
 		for first := 7; first < 70; first += 18 {
 			for second := 1; second < 70; second += 11 {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/unary"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/grpcunary"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 
@@ -51,7 +51,7 @@ func (a *podAttempt) call(req *http.Request) (*http.Response, error) {
 	for resends := 0; ; resends++ {
 		a.wire.connection = noConn
 		res, err := a.x.proxy.links.Calls().Do(a.ctx, req, attemptTrace{&a.attempt})
-		if !errors.Is(err, unary.ErrRefused) || a.wire.connection == newConn || resends == maxResends {
+		if !errors.Is(err, grpcunary.ErrRefused) || a.wire.connection == newConn || resends == maxResends {
 			return res, err
 		}
 		req.Body = a.reopenBody()

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )

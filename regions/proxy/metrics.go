@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/internal/pressure"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -32,7 +32,7 @@ type metrics struct {
 	streamTTFT   *prometheus.HistogramVec // model
 	spilledBytes *prometheus.CounterVec   // model, peer, direction
 
-	models *series.Cache[regions.ModelName, *modelSeries]
+	models *metricseries.Cache[regions.ModelName, *modelSeries]
 }
 
 // modelSeries holds the series of one model that most requests update, to save looking up their labels.
@@ -42,7 +42,7 @@ type modelSeries struct {
 	served           func() prometheus.Counter
 	ttft, streamTTFT func() prometheus.Observer
 
-	firstToken, firstByte pressure.Mean // of streams and of other responses; see recordWait
+	firstToken, firstByte overload.Mean // of streams and of other responses; see recordWait
 }
 
 // series returns the series of the request's model, which must be known to exist.
@@ -117,14 +117,14 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			"It excludes responses that are not streamed, whose first byte comes only after the last token.",
 		Buckets: []float64{.025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 180, 600},
 	}, []string{"model"})
-	m.models = series.NewCache(m.newModelSeries)
-	series.SweeperOf(reg).Track(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.spilledBytes, m.resumes, m.moves, m.errors, m.streamTTFT)
+	m.models = metricseries.NewCache(m.newModelSeries)
+	metricseries.SweeperOf(reg).Track(m.requests, m.ttft, m.inFlight, m.replays, m.spilled, m.spilledBytes, m.resumes, m.moves, m.errors, m.streamTTFT)
 	return m
 }
 
 // forget frees what the proxy keeps for removed models. A request holds on to its modelSeries, so it never lowers
 // another gauge than it has raised.
-func (p *Proxy) forget(ended series.Ended) {
+func (p *Proxy) forget(ended metricseries.Ended) {
 	p.metrics.models.Forget(ended.Model)
 	p.metrics.counts.forget(ended.Model)
 	p.inFlight.forget(ended.Model)

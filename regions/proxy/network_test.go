@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/loopback"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // memoryNetworks has the *memnet.Network of each testing.TB that runs in virtual time. All others use sockets.

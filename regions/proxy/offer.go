@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 )
 
-// A stream from another region can be resumed because that region says what generates it; see package offer.
+// A stream from another region can be resumed because that region says what generates it; see package resumeoffer.
 
 // fingerprint identifies the weights that serve the attempt. It is zero if they are not known.
 func (a *attempt) fingerprint() regions.Fingerprint {
@@ -24,22 +24,22 @@ func (x *exchange) needsOffer() bool { return x.stream != nil || x.wantsOffer() 
 // askFleetForOffer asks a region of the Fleet for its offer, and names the weights that a continuation needs.
 func (x *exchange) askFleetForOffer(h http.Header) {
 	if x.req.Same == (regions.Fingerprint{}) {
-		h.Set(offer.Header, offer.Ask)
+		h.Set(resumeoffer.Header, resumeoffer.Ask)
 		return
 	}
-	h.Set(offer.Header, x.continued.String())
+	h.Set(resumeoffer.Header, x.continued.String())
 }
 
 // takeOffer records and removes the offer in another region's response.
 func (a *remoteAttempt) takeOffer(h http.Header) {
-	if o := offer.Parse(h.Get(offer.Header)); o != (offer.Offer{}) {
+	if o := resumeoffer.Parse(h.Get(resumeoffer.Header)); o != (resumeoffer.Offer{}) {
 		a.offer.Store(&o)
 	}
-	h.Del(offer.Header)
+	h.Del(resumeoffer.Header)
 }
 
 // wantsOffer reports whether the caller may continue the response elsewhere.
-func (x *exchange) wantsOffer() bool { return x.req.Streams && x.in.Header[offer.Header] != nil }
+func (x *exchange) wantsOffer() bool { return x.req.Streams && x.in.Header[resumeoffer.Header] != nil }
 
 // makeOffer describes the attempt in the response's headers, if the caller has asked for that.
 func (x *exchange) makeOffer(a *attempt, h http.Header) {
@@ -47,14 +47,14 @@ func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	if !x.wantsOffer() || x.route.NoResume || weights == (regions.Fingerprint{}) {
 		return
 	}
-	o := offer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}
+	o := resumeoffer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}
 	o.Engine, _ = a.handler.engineName()
 	if x.stream != nil && x.stream.openai != nil {
 		o.PromptTokens = int(x.stream.openai.Usage().Input)
 		o.Measures = true
 		o.Measured = x.stream.openai.Measurement()
 	}
-	h.Set(offer.Header, o.String())
+	h.Set(resumeoffer.Header, o.String())
 	x.offered = weights
 }
 

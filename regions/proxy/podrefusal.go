@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"

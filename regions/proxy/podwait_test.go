@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"

@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/pressure"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/poderrors"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/poderrors"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // maxReportedKeys is how many keys of a model a report names. It sums the rest.
@@ -18,11 +18,11 @@ const maxReportedKeys = 32
 
 // Pressure returns the keys that hold and wait for the local pods, the recent times to first token, and the pods that keep
 // failing.
-func (p *Proxy) Pressure() pressure.Report {
+func (p *Proxy) Pressure() overload.Report {
 	now := p.opts.Now()
-	models := map[regions.ModelName]pressure.Model{}
+	models := map[regions.ModelName]overload.Model{}
 	for name, terms := range p.localHolders() {
-		models[name] = pressure.Model{Holders: pressure.Sum(maxReportedKeys, terms)}
+		models[name] = overload.Model{Holders: overload.Sum(maxReportedKeys, terms)}
 	}
 	for name, s := range p.metrics.models.All() {
 		m := models[name]
@@ -32,7 +32,7 @@ func (p *Proxy) Pressure() pressure.Report {
 		}
 		models[name] = m
 	}
-	r := pressure.Report{Region: string(p.opts.Region), Pods: slices.DeleteFunc(p.podErrors.Failing(now), p.isGone)}
+	r := overload.Report{Region: string(p.opts.Region), Pods: slices.DeleteFunc(p.podErrors.Failing(now), p.isGone)}
 	for _, name := range slices.Sorted(maps.Keys(models)) {
 		if m := models[name]; m.Samples > 0 || len(m.Keys) > 0 {
 			m.Name = string(name)
@@ -44,14 +44,14 @@ func (p *Proxy) Pressure() pressure.Report {
 
 // localHolders returns terms that add up to the requests of each key and user, less those in other regions, whose gateways
 // count them.
-func (p *Proxy) localHolders() map[regions.ModelName]pressure.Holders {
-	terms := map[regions.ModelName]pressure.Holders{}
+func (p *Proxy) localHolders() map[regions.ModelName]overload.Holders {
+	terms := map[regions.ModelName]overload.Holders{}
 	add := func(model regions.ModelName, key, user string, running, queued int) {
-		requests := pressure.Requests{Running: running, Queued: queued}
+		requests := overload.Requests{Running: running, Queued: queued}
 		h := terms[model]
-		h.Keys = append(h.Keys, pressure.Key{ID: key, Requests: requests})
+		h.Keys = append(h.Keys, overload.Key{ID: key, Requests: requests})
 		if user != "" {
-			h.Users = append(h.Users, pressure.User{Key: key, Name: user, Requests: requests})
+			h.Users = append(h.Users, overload.User{Key: key, Name: user, Requests: requests})
 		}
 		terms[model] = h
 	}
@@ -68,7 +68,7 @@ func (p *Proxy) localHolders() map[regions.ModelName]pressure.Holders {
 	return terms
 }
 
-func (p *Proxy) isGone(f pressure.FailingPod) bool {
+func (p *Proxy) isGone(f overload.FailingPod) bool {
 	pod, known := p.opts.Pool.Pod(regions.PodID(f.Pod), regions.ModelName(f.Model))
 	return !known || pod.State == regions.PodGone
 }

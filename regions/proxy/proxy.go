@@ -4,7 +4,7 @@
 // Read the files in this order:
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
-//   - retry.go: the retry loop. The rules are in internal/retry.
+//   - retry.go: the retry loop. The rules are in internal/routing/retry.
 //   - choose.go: queueing for a pod, or spilling over by one hop. fleet.go chooses for a client's own proxy.
 //   - destination.go, attempt.go: the phases of one attempt. The to_*.go files implement them for each destination.
 //   - outcome.go, cause.go, settle.go: classifying an attempt's end, and reporting it exactly once.
@@ -28,15 +28,15 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/retry"
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/poderrors"
-	"github.com/rhumb-lb/rhumb/regions/internal/suspect"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/poderrors"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/suspect"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -120,7 +120,7 @@ func New(o Options) *Proxy {
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
 	p.queueLimits.Store(&o.Admit)
-	series.SweeperOf(o.Registry).OnEnd(p.forget)
+	metricseries.SweeperOf(o.Registry).OnEnd(p.forget)
 	return p
 }
 

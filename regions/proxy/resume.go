@@ -8,9 +8,9 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -212,7 +212,7 @@ func (s *stream) endWithError(cut, why error) {
 	}
 	callerDecides := errors.Is(why, errNoDestination) || errors.Is(why, resume.ErrSpent) || s.x.policy.Kills() >= retry.MaxKills
 	if callerDecides && s.x.wantsOffer() {
-		message += "; " + offer.HandBack
+		message += "; " + resumeoffer.HandBack
 		s.noteHandBack()
 	}
 	s.out = append(s.out, s.Interrupt(message+s.x.killsNote())...)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"

@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -56,7 +56,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	tb.Helper()
 	g := &rig{tb: tb, reg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
-	pools.CacheOverflow = func(regions.ModelName) contexts.Overflow { return contexts.Wait } // only for pods that report a size
+	pools.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait } // only for pods that report a size
 	pools.OnFree = func(m regions.ModelName) {
 		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)

@@ -3,14 +3,14 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 )
 
 // newRoomQueue returns the queue in which long prompts wait for room in a cache. It has the limits of the queue for slots.
 func newRoomQueue(o admit.Options) *admit.Admission {
 	o.Registry = nil
-	o.Poll = contexts.UpdateEvery
+	o.Poll = conversations.UpdateEvery
 	return admit.New(o)
 }
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 )
 
 // TestErrorsAreRetriedBeyondTheBudgetWhileThatHelps fails many requests at once, as a router does that loses a worker.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -41,7 +41,7 @@ func (a *peerAttempt) prepare(out *http.Request) {
 	out.Header = x.outboundHeader(x.isForbiddenControl)
 	out.Header.Set(SpillHeader, x.proxy.opts.Vouch(a.region, x.req))
 	if x.needsOffer() {
-		out.Header.Set(offer.Header, offer.Ask) // the spillover token names the weights of a continuation
+		out.Header.Set(resumeoffer.Header, resumeoffer.Ask) // the spillover token names the weights of a continuation
 	}
 	choice := x.toolCalls()
 	if choice != "" { // the peer can then generate a cut call again by itself

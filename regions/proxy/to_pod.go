@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/unary"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
@@ -122,7 +122,7 @@ func (a *podAttempt) transmit(target link.Target, out *http.Request) (*http.Resp
 		a.wire.forgetConn()
 		return links.Pods().Do(a.ctx, out, http1.Options{Fresh: target.Fresh, MaxIdle: a.maxIdle(), Trace: trace})
 	}
-	if !target.Fresh && target.Whole && !a.x.duplex() && unary.Fits(out) {
+	if !target.Fresh && target.Whole && !a.x.duplex() && grpcunary.Fits(out) {
 		return a.call(out)
 	}
 	res, err := links.To(target).RoundTrip(a.forNetHTTP(out, trace))

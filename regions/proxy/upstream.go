@@ -9,9 +9,9 @@ import (
 	"net/textproto"
 	"net/url"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/rpc"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )

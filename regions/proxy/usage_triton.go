@@ -11,10 +11,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/header"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 )
 
 // Names of gRPC headers, in net/http's canonical form.

@@ -12,7 +12,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -136,7 +136,7 @@ func (m *Model) LowPods() float64 {
 // with the pods that follow it.
 func (m *Model) FailoverPods() (float64, bool) {
 	sized := Model{PodSlots: max(m.PodSlots, m.largestPod)}
-	byCache := float64(m.failoverContexts) / (survives.UsableCache * float64(max(1, m.podCache)))
+	byCache := float64(m.failoverContexts) / (regionloss.UsableCache * float64(max(1, m.podCache)))
 	return max(sized.podsOrFirst(m.Failover), byCache), m.HasFailover
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/slots"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )

@@ -3,10 +3,10 @@ package spill
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // unknownRTT is assumed for a region whose round trip has not been measured. It is about the longest
@@ -48,17 +48,17 @@ func (s *Spiller) rtt(to regions.ID) time.Duration {
 }
 
 // Rooms returns how full the caches of the request's working targets are, best target first.
-func (s *Spiller) Rooms(now time.Time, req *regions.Request) []contexts.Target {
+func (s *Spiller) Rooms(now time.Time, req *regions.Request) []conversations.Target {
 	scope := s.scopeOf(req)
 	same := s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row, _ := s.rowLocked(now, nameOf(req))
-	var out []contexts.Target
+	var out []conversations.Target
 	for _, t := range scope.targets(&row) {
 		m := s.statusOf(&t, req)
 		if m != nil && m.Failing == 0 && same(t.Region) && !s.failedLocked(t.Region, now) {
-			out = append(out, contexts.Target{Region: t.Region, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack})
+			out = append(out, conversations.Target{Region: t.Region, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack})
 		}
 	}
 	return out

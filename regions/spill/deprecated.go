@@ -3,9 +3,9 @@ package spill
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
 // Warmer returns the region in which a conversation's next few turns are expected to start

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 // forwarder is a Spiller as [remotequeue.Peers].

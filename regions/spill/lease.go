@@ -3,9 +3,9 @@ package spill
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
 // usageLocked returns this agent's usage of a target, creating the entry if needed.

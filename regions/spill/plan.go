@@ -7,10 +7,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 // partOf returns one agent's share of a spillover budget, in whole slots. place is the agent's

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

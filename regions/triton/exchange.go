@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
 )
 
 // metadata holds the fields used from a KServe model metadata response.

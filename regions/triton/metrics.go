@@ -11,9 +11,9 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
 )
 
 // Metrics holds the GPU, queue and backend metrics of a Triton server. Missing

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
 )
 
 // ModelState is Triton's state of one model version in a repository.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 )
 
 // Tokens is the number of tokens that a request used.

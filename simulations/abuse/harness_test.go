@@ -24,7 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
@@ -86,7 +86,7 @@ type victim struct {
 // attack starts a gateway. tune may be nil.
 func attack(t *testing.T, tune func(*limits)) *victim {
 	t.Helper()
-	racetest.SkipShort(t, "it loads a gateway in real time")
+	slowtest.SkipShort(t, "it loads a gateway in real time")
 	l := limits{head: gateway.DefaultHeadLimits(), connections: guard.DefaultLimits(), bodyStall: 30 * time.Second, clientStall: proxy.DefaultLimits().ClientStall, body: proxy.DefaultLimits().Body}
 	if tune != nil {
 		tune(&l)

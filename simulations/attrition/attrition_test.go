@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -57,7 +57,7 @@ func runAndLog(t *testing.T, o Options) Report {
 // TestAttrition checks that pod failures are invisible to clients. Without resumption,
 // the only allowed failure is a stream_interrupted event.
 func TestAttrition(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	o := options(t)
 	r := runAndLog(t, o).Streams
@@ -71,7 +71,7 @@ func TestAttrition(t *testing.T) {
 
 // TestWithoutResumes runs a small test with resumption off, regardless of the flags.
 func TestWithoutResumes(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	if *whole {
 		t.Skip("with -whole, use -resume=false instead")

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/requester"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
@@ -15,7 +15,7 @@ import (
 // TestAllDrills runs every built-in drill. Each must pass or be an expected failure, and
 // a second run of every eighth must be byte-identical.
 func TestAllDrills(t *testing.T) {
-	racetest.SkipSlow(t, "it runs whole drills, each in one goroutine")
+	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	var all []*simulations.Drill
 	for _, name := range drills.Names() {
 		d, err := drills.Load(name)

@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"

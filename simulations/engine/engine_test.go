@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -80,7 +80,7 @@ const faults = `
 // TestDrillIsDeterministic checks that a drill with every fault is deterministic for each seed.
 func TestDrillIsDeterministic(t *testing.T) {
 	t.Parallel()
-	for seed := range seedtest.Count(2) {
+	for seed := range slowtest.Seeds(2) {
 		var got [2]string
 		for i := range got {
 			d := three(t, faults)
@@ -101,7 +101,7 @@ func TestDrillIsDeterministic(t *testing.T) {
 // once and releases its resources.
 func TestNothingIsLeft(t *testing.T) {
 	t.Parallel()
-	for seed := range seedtest.Count(5) {
+	for seed := range slowtest.Seeds(5) {
 		d := three(t, faults)
 		d.Seed = seed
 		w, err := newWorld(d, &Rhumb{})

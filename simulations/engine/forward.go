@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/listing"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

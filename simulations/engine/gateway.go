@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
-	"github.com/rhumb-lb/rhumb/internal/retry"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/balance"

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 )
 
@@ -21,7 +21,7 @@ func (s *exchange) acquire() {
 		return
 	}
 	s.agent.loadChanged()
-	s.wait(s.agent.roomQueues, contexts.UpdateEvery, s.search.TryRoom, func(err error) {
+	s.wait(s.agent.roomQueues, conversations.UpdateEvery, s.search.TryRoom, func(err error) {
 		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
 			s.dispatch(err)
 			return

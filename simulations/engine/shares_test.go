@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -22,7 +22,7 @@ import (
 // With mostly keep-alive clients, traffic lags by minutes, and the bounds only guard against
 // regressions.
 func TestSharesThroughResolvers(t *testing.T) {
-	racetest.SkipShort(t, "it runs long drills")
+	slowtest.SkipShort(t, "it runs long drills")
 	t.Parallel()
 	const (
 		seed  = 3

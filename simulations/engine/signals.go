@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -55,11 +55,11 @@ func (p *pod) cacheTokens() int64 {
 }
 
 // cacheOverflow returns the default of that setting. As in an agent, only cache-aware balancing recognizes conversations.
-func (r *region) cacheOverflow(model regions.ModelName) contexts.Overflow {
+func (r *region) cacheOverflow(model regions.ModelName) conversations.Overflow {
 	if r.balance(model) != balance.CacheAwareName {
-		return contexts.Ignore
+		return conversations.Ignore
 	}
-	return contexts.Spill
+	return conversations.Spill
 }
 
 // cacheReport returns the token counts that the engine reports for a completed request. Like the proxy,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/seedtest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 // TestClientsThatCacheDNSForever has a quarter of the clients cache their first answer forever.
@@ -13,7 +13,7 @@ import (
 // within two control loop delays.
 func TestClientsThatCacheDNSForever(t *testing.T) {
 	t.Parallel()
-	for seed := range seedtest.Count(3) {
+	for seed := range slowtest.Seeds(3) {
 		r, err := Watch(context.Background(), parse(t, fmt.Sprintf(`
 seed: %d
 for: 4m

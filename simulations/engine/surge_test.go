@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
@@ -14,7 +14,7 @@ import (
 // TestFlashCrowdWithoutSpillover checks that flash-crowd holds without spillover and with any number of
 // directors. No director may mistake the others' traffic shifts for its own.
 func TestFlashCrowdWithoutSpillover(t *testing.T) {
-	racetest.SkipShort(t, "it runs long drills")
+	slowtest.SkipShort(t, "it runs long drills")
 	t.Parallel()
 	const seeds = 3
 	var fullest []float64 // by number of directors

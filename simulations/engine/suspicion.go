@@ -3,7 +3,7 @@ package engine
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"

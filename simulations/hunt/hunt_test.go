@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -53,7 +53,7 @@ func TestDraw(t *testing.T) {
 
 // TestFuzzKnownGoodSeeds fuzzes briefly with seeds that are known to pass.
 func TestFuzzKnownGoodSeeds(t *testing.T) {
-	racetest.SkipShort(t, "it runs many drills")
+	slowtest.SkipShort(t, "it runs many drills")
 	report, err := Run(context.Background(), Options{Drills: 8, Seed: 50, Workers: 2, Keep: t.TempDir()})
 	if err != nil || report.Drills != 8 || report.Requests < 5000 || len(report.Failed) > 0 {
 		t.Errorf("%s, %v", report, err)
@@ -173,7 +173,7 @@ func TestPanicNamesItsSeed(t *testing.T) {
 
 // TestPlantedBugs checks that injected bugs are found and minimized.
 func TestPlantedBugs(t *testing.T) {
-	racetest.SkipShort(t, "it runs many drills")
+	slowtest.SkipShort(t, "it runs many drills")
 	for _, c := range []struct {
 		name string
 		seed uint64

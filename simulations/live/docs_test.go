@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -67,7 +67,7 @@ func script(all []block) string {
 // TestOperatingPage runs the commands of deploy/example/README.md on a private loopback network
 // and compares their output with the page.
 func TestOperatingPage(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	page, err := os.ReadFile("../../deploy/example/README.md")
 	if err != nil {

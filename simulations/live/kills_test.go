@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
@@ -25,7 +25,7 @@ var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 // After each restart the state file must be intact and the director must resolve a model
 // name.
 func TestKills(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 
 // TestTour runs the smoke test of the multi-process demo.
 func TestTour(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
 	if err != nil {
@@ -50,7 +50,7 @@ func TestTour(t *testing.T) {
 
 // TestUnexpectedExit checks that an unexpected process exit is reported.
 func TestUnexpectedExit(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/checktext"
+	"github.com/rhumb-lb/rhumb/internal/text/checktext"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
@@ -67,7 +67,7 @@ func options(t *testing.T) Options {
 
 // TestLive checks that a drill passes live and sends as many requests as in virtual time.
 func TestLive(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	scaled, live, err := Run(t.Context(), options(t), parse(t, small))
 	if err != nil {
@@ -93,7 +93,7 @@ func TestLive(t *testing.T) {
 
 // TestCanceledDrillLeavesNoProcess checks that a canceled drill leaves no process behind.
 func TestCanceledDrillLeavesNoProcess(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	o := options(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)

@@ -18,7 +18,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/rival"
 )
@@ -77,7 +77,7 @@ func answer(nets []string, q *dns.Msg) *dns.Msg {
 // TestRival checks that clients reach pods through third-party servers, and that drains
 // take effect.
 func TestRival(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	o, d := options(t), parse(t, small)
 	o.Rival = fake()

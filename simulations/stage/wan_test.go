@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
 
 // TestNetworkFaults checks that network faults affect only the intended links and are reverted.
 func TestNetworkFaults(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	if _, err := os.Stat("/dev/net/tun"); os.Geteuid() != 0 || err != nil {
 		t.Skip("needs root and /dev/net/tun")
 	}

@@ -23,7 +23,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/wan/link"
 )
@@ -31,7 +31,7 @@ import (
 // needsRoot skips the test if namespaces cannot be created.
 func needsRoot(t testing.TB) {
 	t.Helper()
-	racetest.SkipShort(t, "it runs a network in real time")
+	slowtest.SkipShort(t, "it runs a network in real time")
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for network namespaces")
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
@@ -56,7 +56,7 @@ func TestTour(t *testing.T) {
 
 // TestFailoverTimes puts a generous bound on the times that "make failover" measures.
 func TestFailoverTimes(t *testing.T) {
-	racetest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
+	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	t.Parallel()
 	const bound = 10 * time.Second
 	for _, x := range scenarios {
@@ -77,7 +77,7 @@ func TestFailoverTimes(t *testing.T) {
 // gossip in service, by probing its status. That no traffic moves in the meantime is
 // checked in virtual time, by the gossip-partition drill.
 func TestGossipPartitionKeepsRegionInService(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -115,7 +115,7 @@ func TestGossipPartitionKeepsRegionInService(t *testing.T) {
 }
 
 func TestControlCommands(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	if err := w.Ready(t.Context()); err != nil {
@@ -182,7 +182,7 @@ func checkAddressesFree(t *testing.T, l layout.Layout) {
 // TestCancelWhileItStarts cancels a cluster before startup and as each region starts.
 // Nothing may keep running or start afterwards.
 func TestCancelWhileItStarts(t *testing.T) {
-	racetest.SkipShort(t, "it starts many fleets in real time")
+	slowtest.SkipShort(t, "it starts many fleets in real time")
 	for at := -1; at < len(layout.Places); at++ {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -234,7 +234,7 @@ func TestControlAddressInUse(t *testing.T) {
 
 // TestGatewayExitFailsRun closes a gateway's listener, which must fail the run.
 func TestGatewayExitFailsRun(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w, err := NewAnywhere(t.Context(), Options{})
 	if err != nil {
@@ -265,7 +265,7 @@ func TestGatewayExitFailsRun(t *testing.T) {
 // TestWelcomeWorks sends the request that the welcome text suggests, and checks that
 // X-Forwarded-For is trusted from loopback.
 func TestWelcomeWorks(t *testing.T) {
-	racetest.SkipShort(t, "it runs a fleet in real time")
+	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
 	w := run(t)
 	var out strings.Builder

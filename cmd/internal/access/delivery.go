@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // DeliveryState tells whether an agent has applied a change.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // CheckZone returns an error unless a store is the fleet with the given DNS name.
@@ -29,7 +29,7 @@ func CheckJobsAreTrusted(ctx context.Context, s Store) (warnings []string, err e
 	if err != nil {
 		return nil, fmt.Errorf("nothing was changed, because the members' releases could not be checked: %w", err)
 	}
-	older, down := membersWithout(o, func(r trouble.Report) bool { return r.TrustsJobs })
+	older, down := membersWithout(o, func(r diagnostics.Report) bool { return r.TrustsJobs })
 	if len(older) > 0 {
 		return nil, fmt.Errorf("nothing was changed, because a credential's changes need a later release than 0.7.0; upgrade and restart %s", strings.Join(older, ", "))
 	}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )

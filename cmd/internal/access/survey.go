@@ -12,10 +12,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/names"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"
@@ -41,19 +41,19 @@ type survey struct {
 type feature struct {
 	name        string
 	lastWithout string // release
-	isIn        func(trouble.Report) bool
+	isIn        func(diagnostics.Report) bool
 	// outlastsOutage lets operators go on using it while members of unknown releases are down.
 	outlastsOutage bool
 }
 
 var (
 	hasBudgets     = feature{name: "teams, prices and monthly limits", lastWithout: "0.4.0", isIn: hasVersion, outlastsOutage: true}
-	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r trouble.Report) bool { return r.CorrectsPrices }}
-	namesUsers     = feature{name: "keys that name their users", lastWithout: "0.6.0", isIn: func(r trouble.Report) bool { return r.NamesUsers }}
+	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r diagnostics.Report) bool { return r.CorrectsPrices }}
+	namesUsers     = feature{name: "keys that name their users", lastWithout: "0.6.0", isIn: func(r diagnostics.Report) bool { return r.NamesUsers }}
 	importsTokens  = feature{name: "keys with a sha256", lastWithout: "0.6.0", isIn: namesUsers.isIn} // one release added both
 )
 
-func hasVersion(r trouble.Report) bool { return r.Version != "" }
+func hasVersion(r diagnostics.Report) bool { return r.Version != "" }
 
 // takeSurvey fails unless every daemon can apply teams, prices and monthly limits.
 func takeSurvey(ctx context.Context, s Store) (*survey, error) { return surveyFor(ctx, s, hasBudgets) }
@@ -114,7 +114,7 @@ func awaitVersions(ctx context.Context, s Store) (*adminapi.Overview, error) {
 }
 
 // membersWithout names the members whose reports lack a feature. It omits agents that others have replaced.
-func membersWithout(o *adminapi.Overview, has func(trouble.Report) bool) (running, down []string) {
+func membersWithout(o *adminapi.Overview, has func(diagnostics.Report) bool) (running, down []string) {
 	switch {
 	case len(o.Members) == 0 && o.Standalone:
 		return []string{"the running gateway"}, nil
@@ -122,7 +122,7 @@ func membersWithout(o *adminapi.Overview, has func(trouble.Report) bool) (runnin
 		return []string{o.Director}, nil
 	}
 	for _, m := range o.Members {
-		replaces := func(other trouble.Member) bool {
+		replaces := func(other diagnostics.Member) bool {
 			return m.Role == "agent" && other.Role == "agent" && other.Region == m.Region && !other.Down
 		}
 		switch {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/quota"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/keylist"
-	"github.com/rhumb-lb/rhumb/internal/names"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/totals"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -26,7 +26,7 @@ func releasesSince050() []release {
 	return slices.DeleteFunc(releases(), func(r release) bool { return slices.Contains(earlier, r) })
 }
 
-// TestBillingFormats checks durable totals, teams and prices. Package regions/internal/accounts checks monthly counts.
+// TestBillingFormats checks durable totals, teams and prices. Package regions/internal/tenants/accounts checks monthly counts.
 func TestBillingFormats(t *testing.T) {
 	bin := must(filepath.Abs(build(t)))
 	for _, r := range releasesSince050() {

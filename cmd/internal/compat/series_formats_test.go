@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/scaffold"
-	"github.com/rhumb-lb/rhumb/internal/certseries"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 )
 
 // TestSeriesFormats checks the series of TLS certificates that rhumb init issues.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -25,8 +25,8 @@ func TestWriteFixturesOfUsesFormats(t *testing.T) {
 	}
 	t.Chdir(releases()[0].files())
 	now := written.Add(-time.Hour)
-	var tally uses.Tally
-	for i, need := range []uses.Need{
+	var tally requirements.Tally
+	for i, need := range []requirements.Need{
 		{Model: "llama"},
 		{Model: "llama", Adapter: "tuned"},
 		{Model: "llama", Version: 2},
@@ -58,7 +58,7 @@ func TestWriteFixturesOfUsesFormats(t *testing.T) {
 }
 
 func readUses(_ *testing.T, f *facts) {
-	var list uses.List
+	var list requirements.List
 	check(json.Unmarshal(readFile("uses.json"), &list))
 	f.add("list", list)
 	for i, row := range list.Rows {

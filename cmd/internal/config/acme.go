@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/certseries"
-	"github.com/rhumb-lb/rhumb/internal/lastvalid"
-	"github.com/rhumb-lb/rhumb/internal/renewal"
+	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
+	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"

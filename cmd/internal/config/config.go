@@ -9,7 +9,7 @@
 //
 // The schema is in config.go and config_*.go, whose field comments become docs/reference/config.md.
 // load.go and override.go read it, check*.go validate it, and options*.go convert it to daemon
-// options. Only this package uses viper; package strict parses the YAML.
+// options. Only this package requirements viper; package strict parses the YAML.
 package config
 
 import (

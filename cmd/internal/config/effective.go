@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
 // Values holds settings by their keys.

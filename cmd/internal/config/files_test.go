@@ -12,9 +12,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
-	"github.com/rhumb-lb/rhumb/internal/certseries"
-	"github.com/rhumb-lb/rhumb/internal/renewal"
-	"github.com/rhumb-lb/rhumb/internal/roster"
+	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
+	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/internal/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home/statedir"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home/statedir"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/fleetstage"
-	"github.com/rhumb-lb/rhumb/internal/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )

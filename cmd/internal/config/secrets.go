@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
-	"github.com/rhumb-lb/rhumb/internal/certseries"
+	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )

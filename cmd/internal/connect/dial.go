@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/multidial"
+	"github.com/rhumb-lb/rhumb/internal/net/multidial"
 )
 
 // Resolver returns the addresses of a host, like [net.Resolver.LookupNetIP].

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 )
 
 // network connects hosts in memory. A host can be killed or cut off.

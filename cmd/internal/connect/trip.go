@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"

@@ -15,7 +15,7 @@ import (
 	"net/url"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/internal/multidial"
+	"github.com/rhumb-lb/rhumb/internal/net/multidial"
 )
 
 // An egress proxy is the one that HTTPS_PROXY or HTTP_PROXY names. Plain HTTP is tunneled too, because it carries

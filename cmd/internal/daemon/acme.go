@@ -5,9 +5,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/expiry"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )

@@ -5,10 +5,10 @@ import (
 	"crypto/x509"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/expiry"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/renewal"
+	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 

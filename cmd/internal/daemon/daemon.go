@@ -16,13 +16,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/autotls"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
-	"github.com/rhumb-lb/rhumb/cmd/internal/expiry"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/telemetry"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
@@ -153,7 +153,7 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	if r.textLogger != nil && cfg.Log.Format == "text" {
 		k.log = r.textLogger(logTo, k.level)
 	}
-	k.log = trouble.Attach(k.log, k.build.Version)
+	k.log = diagnostics.Attach(k.log, k.build.Version)
 	AdoptLog(logTo, k.log)
 	if queue, ok := logTo.(*telemetry.Queue); ok {
 		queue.Register(k.registry)

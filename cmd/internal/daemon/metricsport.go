@@ -8,7 +8,7 @@ import (
 	"net"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )

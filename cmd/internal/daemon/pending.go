@@ -8,11 +8,11 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
@@ -46,8 +46,8 @@ func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, log *slog.Logger,
 				p.StateError = err.Error()
 			}
 		}
-		for _, problem := range trouble.Of(log).Problems {
-			if problem.Title == trouble.ModelsLeftOut {
+		for _, problem := range diagnostics.Of(log).Problems {
+			if problem.Title == diagnostics.ModelsLeftOut {
 				p.LeftOut = problem.Cause
 			}
 		}

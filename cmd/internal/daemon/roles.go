@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )

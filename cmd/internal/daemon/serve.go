@@ -21,14 +21,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/handover"
-	"github.com/rhumb-lb/rhumb/cmd/internal/home"
-	"github.com/rhumb-lb/rhumb/cmd/internal/localonly"
-	"github.com/rhumb-lb/rhumb/cmd/internal/routesfile"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/hostnet"
-	"github.com/rhumb-lb/rhumb/internal/overlap"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
+	"github.com/rhumb-lb/rhumb/internal/process/overlap"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
-	"github.com/rhumb-lb/rhumb/cmd/internal/handover"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 

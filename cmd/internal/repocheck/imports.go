@@ -8,20 +8,76 @@ import (
 // pure lists the packages that perform no I/O and start no goroutines.
 // Subpackages are not included.
 var pure = []string{
-	"director", "director/acme", "director/canary", "director/credit", "director/latency", "director/market",
-	"internal/sizing", "director/internal/survival", "internal/peaks", "internal/podspeed", "internal/survives", "internal/uses",
-	"director/internal/lastcopy", "director/mind", "director/node/answers", "director/policy", "director/preflight", "director/rollout",
-	"dnsserver/cookie", "dnsserver/proxy", "dnsserver/rrl", "dnsserver/template", "dnsserver/update",
-	"gossip/beat", "gossip/challenge", "gossip/lane", "gossip/mesh", "gossip/relay", "gossip/ring",
-	"gossip/trust", "gossip/view", "gossip/wire",
-	"internal/budget", "internal/cachesize", "internal/contexts", "internal/evict", "internal/loadreport", "internal/probing", "internal/retry", "internal/roster",
-	"internal/listing", "internal/names", "internal/remotequeue", "internal/soonest",
-	"regions", "regions/balance", "regions/gateway/affinity", "regions/internal/kvcache", "regions/internal/sharedtext", "regions/internal/verdict",
-	"regions/internal/capacity", "regions/internal/modelconfig", "regions/internal/variants", "regions/internal/sender",
-	"internal/pricing", "regions/internal/podqueue", "internal/pressure", "regions/internal/poderrors",
-	"regions/outlier", "regions/override",
-	"regions/peek", "regions/prefix", "regions/proxy/budget", "regions/proxy/place", "regions/proxy/resume", "regions/proxy/sse",
-	"regions/quota", "regions/scale", "regions/slots", "regions/spelling", "regions/spill",
+	"director",
+	"director/acme",
+	"director/canary",
+	"director/credit",
+	"director/internal/lastcopy",
+	"director/internal/whatif",
+	"director/latency",
+	"director/market",
+	"director/mind",
+	"director/node/answers",
+	"director/policy",
+	"director/preflight",
+	"director/rollout",
+	"dnsserver/cookie",
+	"dnsserver/proxy",
+	"dnsserver/rrl",
+	"dnsserver/template",
+	"dnsserver/update",
+	"gossip/beat",
+	"gossip/challenge",
+	"gossip/lane",
+	"gossip/mesh",
+	"gossip/relay",
+	"gossip/ring",
+	"gossip/trust",
+	"gossip/view",
+	"gossip/wire",
+	"internal/billing/budget",
+	"internal/billing/pricing",
+	"internal/models/listing",
+	"internal/models/names",
+	"internal/models/roster",
+	"internal/net/probepolicy",
+	"internal/routing/cachesize",
+	"internal/routing/conversations",
+	"internal/routing/evict",
+	"internal/routing/loadreport",
+	"internal/routing/remotequeue",
+	"internal/routing/retry",
+	"internal/routing/soonest",
+	"internal/sizing/peaks",
+	"internal/sizing/podspeed",
+	"internal/sizing/regionloss",
+	"internal/sizing/requirements",
+	"internal/status/overload",
+	"regions",
+	"regions/balance",
+	"regions/gateway/affinity",
+	"regions/internal/caches/kvcache",
+	"regions/internal/caches/sharedtext",
+	"regions/internal/engines/modelconfig",
+	"regions/internal/engines/variants",
+	"regions/internal/pods/capacity",
+	"regions/internal/pods/poderrors",
+	"regions/internal/pods/verdict",
+	"regions/internal/tenants/podqueue",
+	"regions/internal/tenants/sender",
+	"regions/outlier",
+	"regions/override",
+	"regions/peek",
+	"regions/prefix",
+	"regions/proxy/budget",
+	"regions/proxy/place",
+	"regions/proxy/resume",
+	"regions/proxy/sse",
+	"regions/quota",
+	"regions/scale",
+	"regions/slots",
+	"regions/spelling",
+	"regions/spill",
 	"simulations/wan/link",
 }
 
@@ -52,6 +108,17 @@ func CheckImports(packages []Package) []string {
 			if rule := brokenRule(p.Path(), imported); rule != "" {
 				found = append(found, violate(p.Path(), "may not import %s: %s", strings.TrimPrefix(imported, Module+"/"), rule))
 			}
+		}
+	}
+	return found
+}
+
+// CheckPureList reports the entries of the list of pure packages that name no package, as happens when one is moved.
+func CheckPureList(packages []Package) []string {
+	var found []string
+	for _, path := range pure {
+		if !slices.ContainsFunc(packages, func(p Package) bool { return p.Path() == path }) {
+			found = append(found, violate(path, "is listed as pure, but is no package; correct the list in imports.go"))
 		}
 	}
 	return found

@@ -106,6 +106,8 @@ func loadSources(t *testing.T) []Source {
 
 func TestImports(t *testing.T) { none(t, CheckImports(ourPackages(t))) }
 
+func TestPureList(t *testing.T) { none(t, CheckPureList(ourPackages(t))) }
+
 func TestDocs(t *testing.T) { none(t, CheckDocs(ourPackages(t))) }
 
 func TestGoroutines(t *testing.T) { none(t, CheckGoroutines(ourSources(t))) }

@@ -46,7 +46,7 @@ func TestCheckImports(t *testing.T) {
 		{"director/node/answers", m + "regions/agent", "two daemons"},
 		{"director/node", m + "regions/agents", ""},
 		{"regions/pool", m + "simulations", "only cmd"},
-		{"cmd/internal/home", "github.com/spf13/cobra", "command line"},
+		{"cmd/internal/install/home", "github.com/spf13/cobra", "command line"},
 		{"cmd/internal/access", "github.com/spf13/pflag", "command line"},
 		{"cmd/rhumb", "github.com/spf13/cobra", ""},
 		{"cmd/rhumb", m + "simulations/live", ""},

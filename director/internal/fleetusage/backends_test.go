@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func TestAgentsWithoutAPressureReportAreNamed(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		c, _ := fakeFleet(map[string]any{"eu/a": backends.List{Pressure: []pressure.Report{{Region: "forged"}}}, "us/old": backends.List{}, "us/hung": hangs{}})
+		c, _ := fakeFleet(map[string]any{"eu/a": backends.List{Pressure: []overload.Report{{Region: "forged"}}}, "us/old": backends.List{}, "us/hung": hangs{}})
 		got := c.Backends(t.Context(), usage.Filter{Limit: 1, Minutes: 1})
 		if len(got.Pressure) != 1 || got.Pressure[0].Region != "eu" {
 			t.Errorf("got %+v, want one report from eu", got.Pressure)

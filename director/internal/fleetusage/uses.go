@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Uses returns what the fleet's requests have needed within a period, and a warning for each agent that is missing. An agent
 // of an earlier release, or with too long a response, makes the list incomplete; the others can be asked again.
-func (c *Collector) Uses(ctx context.Context, period time.Duration) (all uses.List, warnings []string) {
-	replies, warnings := query[uses.List](ctx, c, "/api/v1/uses", usage.Filter{Limit: 1, Minutes: int(period.Minutes())})
+func (c *Collector) Uses(ctx context.Context, period time.Duration) (all requirements.List, warnings []string) {
+	replies, warnings := query[requirements.List](ctx, c, "/api/v1/uses", usage.Filter{Limit: 1, Minutes: int(period.Minutes())})
 	all.Incomplete = slices.ContainsFunc(warnings, func(w string) bool {
 		return strings.HasSuffix(w, errOldRoutes.Error()) || strings.HasSuffix(w, errInvalidReply.Error())
 	})

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
 
 // maxShownKeys is how many keys of a busy model are named. The rest are summed.
@@ -20,15 +20,15 @@ const maxShownKeys = 5
 type poolKey struct{ model, region string }
 
 // Busy returns the keys of each model that is full in one of o's regions: first in the whole fleet, then in those regions.
-func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
+func Busy(o *adminapi.Overview, from *backends.List) (all []overload.Busy) {
 	full := fullPools(o)
 	if len(full) == 0 {
 		return nil
 	}
-	parts := map[poolKey][]pressure.Holders{}
-	running := map[pressure.User]int{} // by key, and by user
+	parts := map[poolKey][]overload.Holders{}
+	running := map[overload.User]int{} // by key, and by user
 	claims := map[string]string{}
-	caps := map[string]pressure.Cap{}
+	caps := map[string]overload.Cap{}
 	for _, r := range from.Pressure {
 		maps.Copy(claims, r.SubjectClaims)
 		maps.Copy(caps, r.Caps)
@@ -37,21 +37,21 @@ func Busy(o *adminapi.Overview, from *backends.List) (all []pressure.Busy) {
 				parts[at] = append(parts[at], m.Holders)
 			}
 			for _, k := range m.Keys {
-				running[pressure.User{Key: k.ID}] += k.Running
+				running[overload.User{Key: k.ID}] += k.Running
 			}
 			for _, u := range m.Users {
-				running[pressure.User{Key: u.Key, Name: u.Name}] += u.Running
+				running[overload.User{Key: u.Key, Name: u.Name}] += u.Running
 			}
 		}
 	}
 	for _, at := range full {
-		b := pressure.Busy{Model: at.model, Region: at.region, Holders: pressure.Sum(maxShownKeys, parts[at]...), Warnings: from.Unreported}
+		b := overload.Busy{Model: at.model, Region: at.region, Holders: overload.Sum(maxShownKeys, parts[at]...), Warnings: from.Unreported}
 		if len(b.Keys) > 0 && hasQueue(o, at) && hasRivals(b.Holders) {
 			// A limit covers all models and regions. This one frees a quarter of what the key or its first user holds.
 			id := b.Keys[0].ID
-			held := running[pressure.User{Key: id}]
+			held := running[overload.User{Key: id}]
 			if users := b.UsersOf(id); len(users) > 0 {
-				held = running[pressure.User{Key: id, Name: users[0].Name}]
+				held = running[overload.User{Key: id, Name: users[0].Name}]
 			}
 			b.Advice, b.Cap = howToCap(id, max(1, held*3/4), caps[id], claims)
 		}
@@ -74,7 +74,7 @@ func hasQueue(o *adminapi.Overview, at poolKey) bool {
 
 // hasRivals reports whether a cap on the first key or its users would let someone else's requests start sooner. Clients without
 // a key cannot be told apart, so they may be rivals.
-func hasRivals(h pressure.Holders) bool {
+func hasRivals(h overload.Holders) bool {
 	first := h.Keys[0]
 	users := h.UsersOf(first.ID)
 	hasOtherKeys := h.All().Total() > first.Total()
@@ -102,7 +102,7 @@ func fullPools(o *adminapi.Overview) (full []poolKey) {
 
 // howToCap returns the command or setting that limits a key's concurrent requests, and a sentence that introduces it.
 // claims has each issuer's subject claim.
-func howToCap(id string, limit int, own pressure.Cap, claims map[string]string) (advice, line string) {
+func howToCap(id string, limit int, own overload.Cap, claims map[string]string) (advice, line string) {
 	limit = min(limit, cmp.Or(own.Present, limit)) // queued requests can keep a key above its limit
 	issuer, subject, isSubject := strings.Cut(id, ":")
 	switch {
@@ -132,7 +132,7 @@ func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if o.Standalone {
 		at.region = ""
 	}
-	i := slices.IndexFunc(o.Busy, func(b pressure.Busy) bool { return at == poolKey{b.Model, b.Region} })
+	i := slices.IndexFunc(o.Busy, func(b overload.Busy) bool { return at == poolKey{b.Model, b.Region} })
 	if i < 0 || len(o.Busy[i].Keys) == 0 {
 		return ""
 	}
@@ -143,7 +143,7 @@ func describeFlood(o *adminapi.Overview, at poolKey) string {
 	if top.ID == "" || 2*top.Total() <= all.Total() || !holdsSlots {
 		return ""
 	}
-	shareOf := func(r pressure.Requests) string { return percent(float64(r.Total()) / float64(all.Total())) }
+	shareOf := func(r overload.Requests) string { return percent(float64(r.Total()) / float64(all.Total())) }
 	text := fmt.Sprintf("Key %s has %s of the running and queued requests", mark.Name(top.ID), shareOf(top.Requests))
 	if users := b.UsersOf(top.ID); len(users) > 0 {
 		text += fmt.Sprintf(", and its user %s has %s", mark.Name(users[0].Name), shareOf(users[0].Requests))

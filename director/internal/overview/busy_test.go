@@ -6,18 +6,18 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func keyWith(id string, running, queued int) pressure.Key {
-	return pressure.Key{ID: id, Requests: pressure.Requests{Running: running, Queued: queued}}
+func keyWith(id string, running, queued int) overload.Key {
+	return overload.Key{ID: id, Requests: overload.Requests{Running: running, Queued: queued}}
 }
 
-func heldIn(region, model string, keys ...pressure.Key) pressure.Report {
-	return pressure.Report{
-		Region: region, Models: []pressure.Model{{Name: model, Holders: pressure.Holders{Keys: keys}}}, SubjectClaims: map[string]string{"corp": "email"},
+func heldIn(region, model string, keys ...overload.Key) overload.Report {
+	return overload.Report{
+		Region: region, Models: []overload.Model{{Name: model, Holders: overload.Holders{Keys: keys}}}, SubjectClaims: map[string]string{"corp": "email"},
 	}
 }
 
@@ -27,7 +27,7 @@ func overloadedRegion() adminapi.Region {
 
 func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, second pressure.Key
+		first, second overload.Key
 		line          string
 		isBlamed      bool
 	}{
@@ -35,10 +35,10 @@ func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 		"equal keys":      {keyWith("job", 4, 45), keyWith("app", 4, 45), "rhumb keys limit app --concurrent-streams 3", false},
 		"a waiting batch": {keyWith("job", 0, 90), keyWith("app", 8, 9), "rhumb keys limit job --concurrent-streams 1", false},
 		"a subject":       {keyWith(`corp:a"b`, 8, 90), keyWith("app", 0, 1), `{claim: "email", value: "a\"b", limits: {concurrent_streams: 6}}`, true},
-		"no keys":         {keyWith("", 8, 90), pressure.Key{}, "rhumb keys create NAME --concurrent-streams 6", false},
-		"an invalid ID":   {keyWith("a;b", 8, 90), pressure.Key{}, "", false},
+		"no keys":         {keyWith("", 8, 90), overload.Key{}, "rhumb keys create NAME --concurrent-streams 6", false},
+		"an invalid ID":   {keyWith("a;b", 8, 90), overload.Key{}, "", false},
 	} {
-		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []pressure.Report{heldIn("eu", "llama", c.first, c.second)}}, noon, nil)
+		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []overload.Report{heldIn("eu", "llama", c.first, c.second)}}, noon, nil)
 		if len(o.Busy) != 1 || o.Busy[0].Cap != c.line || strings.Contains(o.Attention[0].Detail, "To cap") != c.isBlamed {
 			t.Errorf("%s: got %+v and %+v", name, o.Busy, o.Attention)
 		}
@@ -49,14 +49,14 @@ func TestOverloadNamesTheKeyThatCausesIt(t *testing.T) {
 }
 
 func TestSuggestedCapFollowsTheKeysSettings(t *testing.T) {
-	for own, want := range map[pressure.Cap]string{
+	for own, want := range map[overload.Cap]string{
 		{PerUser: true}: "--user-concurrent-streams 6",
 		{Present: 4}:    "--concurrent-streams 4",
 		{Present: 1000}: "--concurrent-streams 6",
 	} {
 		report := heldIn("eu", "llama", keyWith("job", 8, 90), keyWith("app", 0, 1))
-		report.Caps = map[string]pressure.Cap{"job": own}
-		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []pressure.Report{report}}, noon, nil)
+		report.Caps = map[string]overload.Cap{"job": own}
+		o := Standalone(new(overloadedRegion()), nil, &backends.List{Pressure: []overload.Report{report}}, noon, nil)
 		if len(o.Busy) != 1 || o.Busy[0].Cap != "rhumb keys limit job "+want {
 			t.Errorf("%+v: got %+v", own, o.Busy)
 		}
@@ -64,21 +64,21 @@ func TestSuggestedCapFollowsTheKeysSettings(t *testing.T) {
 }
 
 func TestACapIsAdvisedOnlyIfSomeoneElseWaits(t *testing.T) {
-	ana := []pressure.User{{Key: "job", Name: "ana", Requests: pressure.Requests{Running: 8, Queued: 80}}}
+	ana := []overload.User{{Key: "job", Name: "ana", Requests: overload.Requests{Running: 8, Queued: 80}}}
 	for name, c := range map[string]struct {
 		queued  uint32
-		holders pressure.Holders
+		holders overload.Holders
 		want    string
 	}{
-		"nothing waits":      {0, pressure.Holders{Keys: []pressure.Key{keyWith("job", 7, 0), keyWith("app", 1, 0)}}, ""},
-		"the only key waits": {90, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 90)}}, ""},
-		"its only user":      {80, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 80)}, Users: ana}, ""},
-		"other users wait":   {90, pressure.Holders{Keys: []pressure.Key{keyWith("job", 8, 90)}, Users: ana}, "rhumb keys limit job --user-concurrent-streams 6"},
+		"nothing waits":      {0, overload.Holders{Keys: []overload.Key{keyWith("job", 7, 0), keyWith("app", 1, 0)}}, ""},
+		"the only key waits": {90, overload.Holders{Keys: []overload.Key{keyWith("job", 8, 90)}}, ""},
+		"its only user":      {80, overload.Holders{Keys: []overload.Key{keyWith("job", 8, 80)}, Users: ana}, ""},
+		"other users wait":   {90, overload.Holders{Keys: []overload.Key{keyWith("job", 8, 90)}, Users: ana}, "rhumb keys limit job --user-concurrent-streams 6"},
 	} {
 		region := overloadedRegion()
 		region.Models[0].Queued = c.queued
-		report := pressure.Report{Region: "eu", Models: []pressure.Model{{Name: "llama", Holders: c.holders}}, Caps: map[string]pressure.Cap{"job": {PerUser: true}}}
-		o := Standalone(&region, nil, &backends.List{Pressure: []pressure.Report{report}}, noon, nil)
+		report := overload.Report{Region: "eu", Models: []overload.Model{{Name: "llama", Holders: c.holders}}, Caps: map[string]overload.Cap{"job": {PerUser: true}}}
+		o := Standalone(&region, nil, &backends.List{Pressure: []overload.Report{report}}, noon, nil)
 		if len(o.Busy) != 1 || o.Busy[0].Cap != c.want || len(o.Busy[0].Users) != len(c.holders.Users) {
 			t.Errorf("%s: got %+v", name, o.Busy)
 		}
@@ -90,7 +90,7 @@ func TestFleetSumsKeys(t *testing.T) {
 	table := plan(in)
 	all := []adminapi.Region{overloadedRegion(), {ID: "us", Models: []adminapi.Model{{Name: "embed", Pods: 1, Slots: 8, InFlight: 4}}}}
 	o := &adminapi.Overview{Time: noon, Planned: noon, Regions: all, Models: Loads(table, in, all)}
-	o.Busy = Busy(o, &backends.List{Pressure: []pressure.Report{
+	o.Busy = Busy(o, &backends.List{Pressure: []overload.Report{
 		heldIn("eu", "llama", keyWith("job", 4, 400)), heldIn("eu", "llama", keyWith("job", 4, 500), keyWith("app", 0, 1)),
 		heldIn("us", "llama", keyWith("job", 8, 0)), heldIn("us", "embed", keyWith("job", 4, 0)),
 	}})
@@ -106,18 +106,18 @@ func TestFleetSumsKeys(t *testing.T) {
 }
 
 func TestFailingPodIsOneFinding(t *testing.T) {
-	r := pressure.Report{Region: "eu", Pods: []pressure.FailingPod{{Pod: "p", Model: "llama", Failed: 6, Requests: 20, LastError: "ECC\x1berror"}}}
-	got := FailingPods(&adminapi.Overview{}, []pressure.Report{r, r})
+	r := overload.Report{Region: "eu", Pods: []overload.FailingPod{{Pod: "p", Model: "llama", Failed: 6, Requests: 20, LastError: "ECC\x1berror"}}}
+	got := FailingPods(&adminapi.Overview{}, []overload.Report{r, r})
 	if len(got) != 1 || got[0].Region != "eu" || !strings.Contains(got[0].Detail, "12 of 40") || !strings.HasSuffix(got[0].Detail, "ECC error") {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestClientTTFTIncludesTheQueue(t *testing.T) {
-	measured := func(ms float64, samples int) pressure.Report {
-		return pressure.Report{Region: "eu", Models: []pressure.Model{{Name: "llama", TTFT: ms, Samples: samples}}}
+	measured := func(ms float64, samples int) overload.Report {
+		return overload.Report{Region: "eu", Models: []overload.Model{{Name: "llama", TTFT: ms, Samples: samples}}}
 	}
-	for want, reports := range map[float64][]pressure.Report{9300: nil, 4000: {measured(1000, 1), measured(5000, 3)}} {
+	for want, reports := range map[float64][]overload.Report{9300: nil, 4000: {measured(1000, 1), measured(5000, 3)}} {
 		var r Recorder
 		r.SetWaits(reports)
 		s := regions.NewSnapshot([]regions.Report{report("eu", 0, regions.ModelStatus{Name: "llama", TTFT: 300_000, Wait: 9_000_000})})

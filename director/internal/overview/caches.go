@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/settingsfile"
-	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -73,7 +73,7 @@ func (f *findings) addCaches(o *adminapi.Overview, of scope, m *adminapi.Model) 
 	if c == nil || !c.Overflowing {
 		return
 	}
-	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/survives.UsableCache)))
+	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/regionloss.UsableCache)))
 	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
 	advice := "If you cannot add pods, pass --cache-overflow wait to rhumb serve, or set agent.cache_overflow: wait in " + settingsfile.OfAgents + ". " +
 		"Most turns then stay cached, " +

@@ -9,13 +9,13 @@ import (
 	"unicode"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
 
 // FailingPods returns one warning for each pod and model that agents have found to keep failing.
-func FailingPods(o *adminapi.Overview, reports []pressure.Report) []adminapi.Finding {
-	sums := map[[3]string]pressure.FailingPod{}
+func FailingPods(o *adminapi.Overview, reports []overload.Report) []adminapi.Finding {
+	sums := map[[3]string]overload.FailingPod{}
 	for _, r := range reports {
 		for _, p := range r.Pods {
 			at := [...]string{r.Region, p.Pod, p.Model}

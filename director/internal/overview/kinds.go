@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // Kind is a class of findings that share a cause and a remedy.
@@ -91,11 +91,11 @@ var kinds = [...]struct {
 	ZoneMistake:      {"zone", otherFindings, true},
 	LookupFailing:    {"lookup", otherFindings, true},
 	CertificateDue:   {"certificate", "rhumbcertificateexpiring", true},
-	outputFailing:    {trouble.Output, "rhumboutputfailing", true},
-	discoveryFailing: {trouble.Discovery, "rhumbdiscoveryfailing", true},
-	configRejected:   {trouble.Config, "rhumbreloadrefused", true},
-	billingProblem:   {trouble.Billing, otherFindings, true},
-	memberProblem:    {trouble.Other, otherFindings, true},
+	outputFailing:    {diagnostics.Output, "rhumboutputfailing", true},
+	discoveryFailing: {diagnostics.Discovery, "rhumbdiscoveryfailing", true},
+	configRejected:   {diagnostics.Config, "rhumbreloadrefused", true},
+	billingProblem:   {diagnostics.Billing, otherFindings, true},
+	memberProblem:    {diagnostics.Other, otherFindings, true},
 	rttsIgnored:      {"rtts-ignored", otherFindings, false},
 	regionDraining:   {"region-draining", otherFindings, false},
 	poolSlow:         {"slow", "rhumbhighttft", false},

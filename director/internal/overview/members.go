@@ -4,19 +4,19 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/mark"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
 
 // Members returns a warning for each problem that a member reports about itself. Those of billing are the fleet's, so
 // each appears once.
-func Members(all []trouble.Member) (out []adminapi.Finding) {
-	var shared []trouble.Problem
+func Members(all []diagnostics.Member) (out []adminapi.Finding) {
+	var shared []diagnostics.Problem
 	for _, m := range all {
-		var own trouble.Report
+		var own diagnostics.Report
 		for _, p := range m.Problems {
-			if p.Kind == trouble.Billing {
-				shared = trouble.MergeBilling(shared, p)
+			if p.Kind == diagnostics.Billing {
+				shared = diagnostics.MergeBilling(shared, p)
 			} else {
 				own.Problems = append(own.Problems, p)
 			}
@@ -27,11 +27,11 @@ func Members(all []trouble.Member) (out []adminapi.Finding) {
 			out = append(out, f)
 		}
 	}
-	return append(out, Reported(trouble.Report{Problems: shared})...)
+	return append(out, Reported(diagnostics.Report{Problems: shared})...)
 }
 
 // Reported returns a warning for each problem in one daemon's report.
-func Reported(r trouble.Report) (out []adminapi.Finding) {
+func Reported(r diagnostics.Report) (out []adminapi.Finding) {
 	for _, p := range r.Problems {
 		kind := kindByName[p.Kind]
 		if kind < outputFailing || kind > memberProblem {

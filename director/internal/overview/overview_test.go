@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -328,10 +328,10 @@ func TestHistoryOfAllRegions(t *testing.T) {
 
 func TestMembersProblemsAreFindings(t *testing.T) {
 	for kind, want := range map[string]string{
-		trouble.Config: "config", trouble.Output: "output", trouble.Discovery: "discovery", "of-a-later-release": "member", "region-lost": "member",
+		diagnostics.Config: "config", diagnostics.Output: "output", diagnostics.Discovery: "discovery", "of-a-later-release": "member", "region-lost": "member",
 	} {
-		report := trouble.Report{Problems: []trouble.Problem{{Kind: kind, Title: "Broken", Cause: "a.yaml:3", Remedy: "Mend it."}}}
-		got := Members([]trouble.Member{{Name: "ns1"}, {Name: "eu/a", Role: "agent", Region: "eu", Report: report}})
+		report := diagnostics.Report{Problems: []diagnostics.Problem{{Kind: kind, Title: "Broken", Cause: "a.yaml:3", Remedy: "Mend it."}}}
+		got := Members([]diagnostics.Member{{Name: "ns1"}, {Name: "eu/a", Role: "agent", Region: "eu", Report: report}})
 		if len(got) != 1 || got[0].Kind != want || got[0].Title != "Broken on agent `eu/a`" || got[0].Detail != "a.yaml:3\nMend it." {
 			t.Errorf("%s: got %+v", kind, got)
 		}

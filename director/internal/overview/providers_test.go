@@ -3,7 +3,7 @@ package overview
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
 func TestProviderHasOneFindingForAllAgents(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/backends"
-	"github.com/rhumb-lb/rhumb/internal/mark"
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
 
 // Standalone returns the overview of an agent outside any fleet, whose annotated status is r. Such an agent has no plan,

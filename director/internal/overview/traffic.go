@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -1,7 +1,7 @@
 package overview
 
 import (
-	"github.com/rhumb-lb/rhumb/internal/pressure"
+	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -9,7 +9,7 @@ import (
 type waits struct{ sum, samples float64 }
 
 // SetWaits replaces the measured times to first token by those in the agents' latest reports.
-func (r *Recorder) SetWaits(reports []pressure.Report) {
+func (r *Recorder) SetWaits(reports []overload.Report) {
 	all := map[seriesKey]waits{}
 	for _, report := range reports {
 		for _, m := range report.Models {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/internal/survival"
+	"github.com/rhumb-lb/rhumb/director/internal/whatif"
 	"github.com/rhumb-lb/rhumb/director/preflight"
-	"github.com/rhumb-lb/rhumb/internal/survives"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -18,7 +18,7 @@ import (
 // outage is a pair of plans, with and without one region.
 type outage struct {
 	in            *director.Inputs
-	loads         survival.Loads
+	loads         whatif.Loads
 	region        int // index into the tables' regions
 	before, after *director.Table
 	strains       []preflight.Strain
@@ -26,7 +26,7 @@ type outage struct {
 
 // planOutage plans without a region by draining it. Once clients have moved, a drain and a loss have the same effect:
 // the region's load goes to the others.
-func planOutage(base *preflight.Baseline, in *director.Inputs, loads survival.Loads, region int) *outage {
+func planOutage(base *preflight.Baseline, in *director.Inputs, loads whatif.Loads, region int) *outage {
 	now := base.Table.Made
 	after, strains := base.Try(override.Override{
 		Do: override.Drain, Region: base.Table.Regions[region].ID, At: override.Next(now, base.Table.Orders.Newest), Expires: now.Add(time.Hour),
@@ -36,11 +36,11 @@ func planOutage(base *preflight.Baseline, in *director.Inputs, loads survival.Lo
 
 // WhatIf returns the plan without a region, which must be in the snapshot. in are the inputs of the plan made at the
 // given time.
-func WhatIf(in *director.Inputs, loads survival.Loads, planned time.Time, id regions.ID) adminapi.WhatIf {
+func WhatIf(in *director.Inputs, loads whatif.Loads, planned time.Time, id regions.ID) adminapi.WhatIf {
 	base := preflight.NewBaseline(*in, planned)
 	o := planOutage(base, in, loads, slices.IndexFunc(base.Table.Regions, func(p director.Place) bool { return p.ID == id }))
 	out := adminapi.WhatIf{Region: string(id), Planned: planned, Strains: []string{}, Models: []adminapi.ModelWhatIf{}}
-	for _, s := range survival.Try(o.before, o.after, o.strains, in, loads).Strains {
+	for _, s := range whatif.Try(o.before, o.after, o.strains, in, loads).Strains {
 		out.Strains = append(out.Strains, s.String())
 	}
 	for _, m := range o.before.Models() {
@@ -57,7 +57,7 @@ func WhatIf(in *director.Inputs, loads survival.Loads, planned time.Time, id reg
 
 // Resilience plans without each region in turn, which takes as long as one plan per region. It returns nil if ctx is
 // canceled first.
-func Resilience(ctx context.Context, in *director.Inputs, loads survival.Loads, planned time.Time) *adminapi.Resilience {
+func Resilience(ctx context.Context, in *director.Inputs, loads whatif.Loads, planned time.Time) *adminapi.Resilience {
 	base := preflight.NewBaseline(*in, planned)
 	models := base.Table.Models()
 	out := &adminapi.Resilience{Planned: planned, Models: make([]adminapi.ModelResilience, len(models))}
@@ -127,24 +127,24 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 		}
 	}
 	if out.Unavailable {
-		out.AddPods = survival.PodsFor(o.in, lost, id, m)
+		out.AddPods = whatif.PodsFor(o.in, lost, id, m)
 		return out
 	}
-	verdict := survival.Judge(o.before, o.after, o.in, o.loads, m)
-	out.Survives = verdict.Outcome == survives.Yes
+	verdict := whatif.Judge(o.before, o.after, o.in, o.loads, m)
+	out.Survives = verdict.Outcome == regionloss.Yes
 	out.Reason = verdict.Reasons[0]
-	out.Basis = survival.Basis(o.loads, m)
+	out.Basis = whatif.Basis(o.loads, m)
 	out.AddPods = verdict.Load.AddPods
 	out.AddIn = verdict.Load.AddIn
-	if verdict.Outcome == survives.Unproven {
-		out.Unproven = survival.HowToProve(m)
+	if verdict.Outcome == regionloss.Unproven {
+		out.Unproven = whatif.HowToProve(m)
 		switch {
-		case verdict.Load.Outcome == survives.Yes:
-			out.Unproven = survival.HowToRecord
+		case verdict.Load.Outcome == regionloss.Yes:
+			out.Unproven = whatif.HowToRecord
 		case verdict.LacksCacheProof && verdict.IsShort:
-			out.Unproven += " " + survival.HowToProveCaches
+			out.Unproven += " " + whatif.HowToProveCaches
 		case verdict.LacksCacheProof:
-			out.Unproven = survival.HowToProveCaches
+			out.Unproven = whatif.HowToProveCaches
 		}
 	}
 	return out

@@ -5,19 +5,19 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/internal/survival"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/uses"
+	"github.com/rhumb-lb/rhumb/director/internal/whatif"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // measured returns llama's load on three regions that each complete 100 requests a second.
-func measured(rate float64, isUnproven bool) survival.Loads {
+func measured(rate float64, isUnproven bool) whatif.Loads {
 	load := peaks.Load{Rate: rate}
 	for _, region := range []string{"ap", "eu", "us"} {
 		load.Pools = append(load.Pools, peaks.Pool{Region: region, Pods: 10, Slots: 10, Throughput: 100, Unproven: isUnproven})
 	}
-	return survival.Loads{"llama": load}
+	return whatif.Loads{"llama": load}
 }
 
 // fastPods leaves the verdict to the slots.
@@ -40,16 +40,16 @@ func cached(in *director.Inputs) *director.Inputs {
 	return in
 }
 
-func with(change func(*peaks.Load)) survival.Loads {
+func with(change func(*peaks.Load)) whatif.Loads {
 	load := measured(100, false)["llama"]
 	change(&load)
-	return survival.Loads{"llama": load}
+	return whatif.Loads{"llama": load}
 }
 
 // version returns a load in which some regions have a version that needs 47.5 requests a second of each.
-func version(in ...string) survival.Loads {
+func version(in ...string) whatif.Loads {
 	return with(func(l *peaks.Load) {
-		l.Uses = []uses.Use{{Name: "llama@v2", Regions: in, Share: 0.475 * float64(len(in))}}
+		l.Uses = []requirements.Use{{Name: "llama@v2", Regions: in, Share: 0.475 * float64(len(in))}}
 	})
 }
 
@@ -65,7 +65,7 @@ func TestVerdictsRestOnProof(t *testing.T) {
 	restricted.Demand.Hosts = map[string]int64{"west": 950_000}
 	for name, c := range map[string]struct {
 		in    *director.Inputs
-		loads survival.Loads
+		loads whatif.Loads
 		want  string
 	}{
 		"conversations fit":                  {cached(fleet(30)), with(func(l *peaks.Load) { l.ContextTokens = 1790 }), survives},
@@ -85,7 +85,7 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		whatIf := WhatIf(c.in, c.loads, noon, "us")
 		loss := whatIf.Models[0].Loss
 		got := fmt.Sprintf("survives %t, unproven %t, add %d, drain refused %t, alert %t",
-			loss.Survives, loss.Unproven != "", loss.AddPods, len(whatIf.Strains) > 0, survival.Shortfall(plan(c.in), c.in, c.loads, "llama") > 0)
+			loss.Survives, loss.Unproven != "", loss.AddPods, len(whatIf.Strains) > 0, whatif.Shortfall(plan(c.in), c.in, c.loads, "llama") > 0)
 		if got != c.want {
 			t.Errorf("%s: %s; want %s", name, got, c.want)
 		}
@@ -96,8 +96,8 @@ func TestVerdictsRestOnProof(t *testing.T) {
 }
 
 func TestSingleCopyOfUnknownUseIsUnproven(t *testing.T) {
-	loads := with(func(l *peaks.Load) { l.Unrecorded = []uses.Use{{Name: "legal", Regions: []string{"us"}}} })
-	for region, remedy := range map[regions.ID]string{"us": survival.HowToRecord, "ap": ""} {
+	loads := with(func(l *peaks.Load) { l.Unrecorded = []requirements.Use{{Name: "legal", Regions: []string{"us"}}} })
+	for region, remedy := range map[regions.ID]string{"us": whatif.HowToRecord, "ap": ""} {
 		whatIf := WhatIf(fleet(30), loads, noon, region)
 		if loss := whatIf.Models[0].Loss; loss.Unproven != remedy || loss.Survives != (remedy == "") || len(whatIf.Strains) > 0 {
 			t.Errorf("without %s: %+v", region, whatIf)

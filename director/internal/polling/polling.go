@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/etag"
+	"github.com/rhumb-lb/rhumb/internal/net/etag"
 )
 
 // Connections holds up to two idle connections to each member. It is safe for concurrent use.

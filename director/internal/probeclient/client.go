@@ -20,8 +20,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/internal/adaptive"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -94,7 +94,7 @@ func (c *Client) Check(ctx context.Context, at regions.Endpoint, addr netip.Addr
 
 // Get sends a GET request, with more time while this director is starved of CPU. It returns the body if the status is 200.
 func (c *Client) Get(ctx context.Context, at regions.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
-	ctx, cancel := adaptive.WithTimeout(ctx, mind.ProbeTimeout)
+	ctx, cancel := probetimeout.WithTimeout(ctx, mind.ProbeTimeout)
 	defer cancel()
 	t := c.target(at, addr)
 	if t.awaitTurn(ctx) && path == LivePath {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/hairpin"
-	"github.com/rhumb-lb/rhumb/internal/memnet"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/override"
 )
@@ -95,7 +95,7 @@ func earth(tb testing.TB) *geo.Map {
 
 // TestAnswersMatchDecide compares answers with director.Decide, with and without rotation and pins.
 func TestAnswersMatchDecide(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	f, random := newFleet(t, earth(t), 7, 2), rand.New(rand.NewPCG(1, 2))
 	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r03"}}}
 	keys := []Key{{Model: "m0000"}, {Model: "m0001"}, {Host: "eu", Model: "m0000"}, {Model: regions.Apex}, {Model: "none"}}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -99,5 +99,5 @@ func (k *Keeper) writeLocked() {
 		k.log.Error("failed to save state; a restart will use the last saved state", "file", k.path, "error", err)
 	}
 	k.lastError = message
-	trouble.Wrote(k.log, "the state file", err)
+	diagnostics.Wrote(k.log, "the state file", err)
 }

@@ -12,8 +12,8 @@ import (
 	"unique"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/budget"
-	"github.com/rhumb-lb/rhumb/internal/fleetchange"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 )
 
 const domain fleet.Domain = "rhumb change v1"

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 

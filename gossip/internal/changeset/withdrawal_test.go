@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/withdrawal"
+	"github.com/rhumb-lb/rhumb/internal/fleet/withdrawal"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 

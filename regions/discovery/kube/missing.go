@@ -3,7 +3,7 @@ package kube
 import (
 	"errors"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // explainMissing says why pods are missing, or returns "". left holds the reasons for ignoring endpoints.
@@ -31,8 +31,8 @@ func (r *run) setProblem(why string) {
 		cause = errors.New(r.target.String() + ": " + why)
 		r.Log().Warn("pods are missing", "why", cause)
 	}
-	trouble.Set(r.Log(), "missing pods of "+r.target.String(), trouble.Problem{
-		Kind:   trouble.Discovery,
+	diagnostics.Set(r.Log(), "missing pods of "+r.target.String(), diagnostics.Problem{
+		Kind:   diagnostics.Discovery,
 		Title:  "Cannot find pods",
 		Remedy: "Correct it in Kubernetes, in agent.discovery or in the chart's value service. No restart is needed.",
 	}, cause)

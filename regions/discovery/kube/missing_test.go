@@ -6,7 +6,7 @@ import (
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/discovery"
 )
 
@@ -17,7 +17,7 @@ func TestStatusSaysWhyPodsAreMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := trouble.Attach(nil, "")
+	log := diagnostics.Attach(nil, "")
 	source.Journal.Report(log, discovery.NewMetrics(nil))
 	r := &run{Source: source, target: service{&client{namespace: "models"}, "triton"}}
 	working := slice("s", v4, testEndpoint("a", "10.0.0.1"))
@@ -40,7 +40,7 @@ func TestStatusSaysWhyPodsAreMissing(t *testing.T) {
 		}
 		r.pods()
 		got := "no problem"
-		for _, p := range trouble.Of(log).Problems {
+		for _, p := range diagnostics.Of(log).Problems {
 			got = p.Cause
 		}
 		if !strings.Contains(got, step.want) {

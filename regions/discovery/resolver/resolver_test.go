@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/loopback"
+	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
 )
 

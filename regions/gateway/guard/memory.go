@@ -7,7 +7,7 @@ import (
 	counts "runtime/metrics"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // stage is the level of memory pressure.

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 )
 
 // net/http grants every HTTP/2 stream a fixed window, and holds in memory whatever arrives before the handler

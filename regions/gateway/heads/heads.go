@@ -13,7 +13,7 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
 )
 
 // Listen wraps a plain HTTP listener with the check. HTTP/2 with prior knowledge passes

@@ -7,8 +7,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
@@ -42,7 +42,7 @@ func (v *Verifier) save() {
 		return
 	}
 	err := v.disk.Do(c.writeCache)
-	trouble.Wrote(v.log, "the issuers' signing keys", err)
+	diagnostics.Wrote(v.log, "the issuers' signing keys", err)
 	if err != nil {
 		v.failedSaves.Inc()
 		v.log.Warn("failed to save the signing keys; after a restart, tokens are accepted only once the issuer responds", "file", c.cacheFile, "error", err)

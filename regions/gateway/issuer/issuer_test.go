@@ -19,7 +19,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/issuertest"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/issuertest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

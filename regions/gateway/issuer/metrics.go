@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/internal/series"
+	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 )
 
 // registerMetrics creates the verifier's counters and registers them if reg is not nil.
@@ -20,7 +20,7 @@ func (v *Verifier) registerMetrics(reg *prometheus.Registry) {
 		Name: "rhumb_issuer_saves_failed_total",
 		Help: "Writes of the cached signing keys that failed or timed out. The keys stay in use.",
 	})
-	sweeper := series.SweeperOf(reg)
+	sweeper := metricseries.SweeperOf(reg)
 	sweeper.Define("issuer", func(name string) bool { return v.Named(name+":*") != nil })
 	sweeper.Track(v.fetches)
 }

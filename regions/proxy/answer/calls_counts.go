@@ -3,7 +3,7 @@ package answer
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
 )
 
 const (

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
-	"github.com/rhumb-lb/rhumb/regions/internal/keepalive"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // Models holds a [Budget] per known model. The zero value is ready, and it is safe for

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/sender"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
 // senderShare limits a sender's retries to this multiple of what is left of the budget. One sender can thus take two

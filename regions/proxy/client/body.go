@@ -17,7 +17,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 )
 
 func TestAnnouncedLargeBodyLeavesMemoryEarly(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/spool"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
 )
 
 // writeStep is the number of bytes that a client must accept to restart the

@@ -15,10 +15,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/sock"
-	"github.com/rhumb-lb/rhumb/regions/internal/unary"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
 )
 
 const (
@@ -71,7 +71,7 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // detects vanished hosts instead; see [Dialer].
 type Links struct {
 	pods      *http1.Transport
-	calls     *unary.Transport
+	calls     *grpcunary.Transport
 	pooled    *http.Transport // HTTP/1.1, to regions
 	fresh     *http.Transport // like pooled, with one connection per request
 	secure    *http.Transport // TLS with protocol negotiation, to regions
@@ -90,7 +90,7 @@ func New(o Options) *Links {
 	l := &Links{pods: &http1.Transport{
 		Dial: countingDialer(o, o.DialPod), IdleConns: idleConns, IdleTimeout: idleFor, MaxHead: maxResponseHeaders,
 	}}
-	l.calls = &unary.Transport{Dial: countingDialer(o, o.DialPod), IdleTimeout: idleFor, MaxHead: maxCallHeaders}
+	l.calls = &grpcunary.Transport{Dial: countingDialer(o, o.DialPod), IdleTimeout: idleFor, MaxHead: maxCallHeaders}
 	l.pooled, l.fresh = newTransport(o, o.Dial), newTransport(o, o.Dial)
 	l.pooled.Protocols.SetHTTP1(true)
 	l.fresh.Protocols.SetHTTP1(true)
@@ -136,7 +136,7 @@ type Target struct {
 func (l *Links) Pods() *http1.Transport { return l.pods }
 
 // Calls returns the transport for unary gRPC calls to pods, if their body is in memory.
-func (l *Links) Calls() *unary.Transport { return l.calls }
+func (l *Links) Calls() *grpcunary.Transport { return l.calls }
 
 // To returns the transport for a target. For HTTP/1.1 to a pod, prefer [Links.Pods], which is faster and
 // uses Options.DialPod.
@@ -272,7 +272,7 @@ func Begun(err error) error {
 	text := err.Error()
 	quotesPeer := strings.HasPrefix(text, "http2: server sent GOAWAY and closed") // the peer's text must not be matched
 	listed := !quotesPeer && slices.ContainsFunc(notBegun[:], func(message string) bool { return strings.Contains(text, message) })
-	if listed || errors.Is(err, unary.ErrRefused) {
+	if listed || errors.Is(err, grpcunary.ErrRefused) {
 		return fmt.Errorf("%w: %w", ErrNotBegun, err)
 	}
 	return err

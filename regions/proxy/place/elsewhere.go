@@ -1,7 +1,7 @@
 package place
 
 import (
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 

@@ -3,10 +3,10 @@ package place
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
-	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 

@@ -3,9 +3,9 @@ package place
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -58,7 +58,7 @@ type loadEstimator interface {
 // contextKeeper is a Pool that knows whether its caches have room for a conversation.
 type contextKeeper interface {
 	Announce(now time.Time, req regions.Request) uint64
-	Advise(now time.Time, req *regions.Request, targets []contexts.Target) contexts.Advice
+	Advise(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice
 	Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
 }
 

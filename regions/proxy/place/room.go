@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 // Before a long prompt looks for a slot, it needs room in a cache. It waits for that in a queue of its own, so that it
@@ -18,7 +18,7 @@ import (
 // Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, pass [Search.TryRoom] to a queue of
 // its own. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
-	return contexts.Counts(s.Request) && s.announce(now)
+	return conversations.Counts(s.Request) && s.announce(now)
 }
 
 func (s *Search) announce(now time.Time) bool {
@@ -44,7 +44,7 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	}
 	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
 	// Half of the request's wait is left for the local pods.
-	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(contexts.SlotPatience, s.limit/2)
+	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(conversations.SlotPatience, s.limit/2)
 	switch {
 	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
 		return admit.Done
@@ -84,9 +84,9 @@ func (s *Search) Conclude(now time.Time) {
 	s.Request.Announced = 0
 }
 
-func (s *Search) advice(now time.Time) contexts.Advice {
+func (s *Search) advice(now time.Time) conversations.Advice {
 	req := s.Request
-	var targets []contexts.Target
+	var targets []conversations.Target
 	if s.mayChooseRegion() {
 		targets = spilling.Rooms(s.Places.Spill).Rooms(now, req)
 	}

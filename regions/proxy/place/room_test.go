@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -16,8 +16,8 @@ import (
 // roomyElsewhere is a Spiller whose region eu has empty caches.
 type roomyElsewhere struct{ *comparedPeer }
 
-func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []contexts.Target {
-	return []contexts.Target{{Region: "eu", CacheTokens: 1e6}}
+func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []conversations.Target {
+	return []conversations.Target{{Region: "eu", CacheTokens: 1e6}}
 }
 
 func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
@@ -63,7 +63,7 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 
 func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	o := pool.DefaultOptions()
-	o.CacheOverflow = func(regions.ModelName) contexts.Overflow { return contexts.Wait }
+	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait }
 	pods := pool.New(o)
 	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
 	pods.SetState(epoch, "a", llama, regions.PodReady)

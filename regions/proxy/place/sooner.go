@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
-	"github.com/rhumb-lb/rhumb/internal/soonest"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/spilling"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 // This file gathers the facts from which package soonest chooses a region for a request that the local pods could serve.
@@ -124,15 +124,15 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 		return
 	}
 	advice := s.advice(now)
-	req.Tokens, home.Room = contexts.RoomAtHome(&advice)
+	req.Tokens, home.Room = conversations.RoomAtHome(&advice)
 	for i := range targets {
 		target := &targets[i]
-		target.Room = contexts.RoomIn(&advice, target.ID)
+		target.Room = conversations.RoomIn(&advice, target.ID)
 		target.Relieves = slices.Contains(advice.Roomy, target.ID)
 		target.Barred = slices.Contains(advice.Avoided, target.ID)
 	}
 	if advice.Held {
-		home.Backlog = contexts.LongestHold
+		home.Backlog = conversations.LongestHold
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 

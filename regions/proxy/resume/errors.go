@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/offer"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 )
 
 // RefusalError reports that a stream cannot be resumed.
@@ -77,7 +77,7 @@ var retryableMessages = []string{
 	"EngineCore encountered an issue",
 	"EngineDeadError",
 	"Background loop",
-	offer.HandBack,
+	resumeoffer.HandBack,
 }
 
 // podError returns the error in an event, or nil. Triton sends a string, and OpenAI an object

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 

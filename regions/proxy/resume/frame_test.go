@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 

@@ -3,7 +3,7 @@ package resume
 import (
 	"bytes"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -91,7 +91,7 @@ func cutTwice(t *testing.T, s *resume.Session, p pod, i, j int) string {
 // A cut falls on any byte: the half event is never relayed, and its text comes
 // once.
 func TestCutAnyByte(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	c := streams[4]
 	for at := 0; ; at++ {
 		s := session(t, "vllm", c.body)
@@ -202,7 +202,7 @@ func TestNoStopAcrossSeam(t *testing.T) {
 // Compares all two-letter texts and interruption points with a naive search for the first
 // spanning stop string.
 func TestStopsExhaustively(t *testing.T) {
-	racetest.SkipSlow(t, "it computes at length in one goroutine")
+	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	for _, stops := range [][]string{{"aab"}, {"ab", "ba"}, {"abab", "bb"}, {"aaaa", "ab", "bab"}} {
 		body := fmt.Sprintf(stopping, `[\"`+strings.Join(stops, `\",\"`)+`\"]`)
 		for bits := range 1 << 8 {

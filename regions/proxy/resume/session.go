@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/eventtype"
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 	"github.com/rhumb-lb/rhumb/regions/usage"

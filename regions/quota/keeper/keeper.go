@@ -13,9 +13,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
-	"github.com/rhumb-lb/rhumb/internal/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
@@ -78,16 +78,16 @@ func (k *Keeper) Load() {
 	case errors.Is(err, userfile.ErrDisk):
 		k.opts.Path = "" // the file may be another program's
 		k.failed.Inc()
-		trouble.Abandoned(o.Logger, "the daily and monthly counts", err)
+		diagnostics.Abandoned(o.Logger, "the daily and monthly counts", err)
 		o.Logger.Warn("daily and monthly counts will not be saved until a restart, because their file could not be read", "file", o.Path, "error", err)
 	case errors.Is(err, errForeign):
 		k.opts.Path = ""
-		trouble.Abandoned(o.Logger, "the daily and monthly counts", err)
+		diagnostics.Abandoned(o.Logger, "the daily and monthly counts", err)
 		o.Logger.Warn("daily and monthly counts will not be saved, because their path is in use; move that file or configure another path", "file", o.Path, "error", err)
 	default:
 		err = errors.Join(err, k.disk.Do(func() error { return os.Rename(o.Path, o.Path+".refused") }))
-		trouble.Set(o.Logger, o.Path, trouble.Problem{
-			Kind: trouble.Output, Title: "Started without the saved daily and monthly counts",
+		diagnostics.Set(o.Logger, o.Path, diagnostics.Problem{
+			Kind: diagnostics.Output, Title: "Started without the saved daily and monthly counts",
 			Remedy: "Unless other members had them, budgets have started from zero: restore the file from a backup. A restart clears this.",
 		}, err)
 		o.Logger.Warn("failed to read the saved daily and monthly counts; starting without them", "file", o.Path, "kept_as", o.Path+".refused", "error", err)
@@ -126,6 +126,6 @@ func (k *Keeper) save() int {
 		k.opts.Logger.Warn("failed to save the daily and monthly counts; retrying", "file", k.opts.Path, "error", err)
 	}
 	k.failing = err != nil
-	trouble.Wrote(k.opts.Logger, "the daily and monthly counts", err)
+	diagnostics.Wrote(k.opts.Logger, "the daily and monthly counts", err)
 	return len(data)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // TestStopStrings checks that output ends before a stop string and that a possible prefix of one

@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/internal/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 )
 
 // Kind is the performance profile of a model on a GPU or group of GPUs.

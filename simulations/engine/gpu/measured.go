@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/podspeed"
+	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 )
 
 // A measured speed already includes how prompts and responses delay each other. Such a pod therefore reads all its

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/requester"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/client"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/requester"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 	"github.com/rhumb-lb/rhumb/simulations/client"

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
 func TestFleetIsAsFastAsOnePool(t *testing.T) {
-	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	for _, load := range []string{"documents", "chats"} {
 		drill := withOneServer(readDrill(t, load))
 		fleet, pool := measure(t, drill), measure(t, withOnePool(drill))
@@ -20,7 +20,7 @@ func TestFleetIsAsFastAsOnePool(t *testing.T) {
 }
 
 func TestRequestsStayAtHomeUnderEvenDemand(t *testing.T) {
-	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	for _, load := range []string{"documents", "chats"} {
 		if fleet := measure(t, withEvenDemand(readDrill(t, load))); 100*fleet.away > 5*fleet.served {
 			t.Errorf("%s: %d of %d requests left their region", load, fleet.away, fleet.served)
@@ -53,14 +53,14 @@ func waitsOfPlaces(t *testing.T, busyShare int, rate float64) (waits [3]time.Dur
 }
 
 func TestBacklogsEvenOutInAnOverload(t *testing.T) {
-	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	if waits := waitsOfPlaces(t, 60, 20); waits[1] < 5*time.Second || waits[1] > 2*min(waits[0], waits[2]) {
 		t.Errorf("the places wait %v, want several seconds in each", waits)
 	}
 }
 
 func TestOwnClientsAreProtectedFromAnotherRegionsFlood(t *testing.T) {
-	racetest.SkipSlow(t, "each drill runs in one goroutine")
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	if waits := waitsOfPlaces(t, 90, 40); waits[1] < 20*time.Second || max(waits[0], waits[2]) > 2*time.Second {
 		t.Errorf("the places wait %v, want a long wait only in the second", waits)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 func TestStaticDNSFailsOverAfterTheTTL(t *testing.T) {

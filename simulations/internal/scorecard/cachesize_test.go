@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/peaks"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 const reportsNoSize = -1
@@ -20,7 +20,7 @@ type sizeHistory struct {
 	changes     int     // by over a tenth
 }
 
-func (c Crowd) watchSize(overflow contexts.Overflow) sizeHistory {
+func (c Crowd) watchSize(overflow conversations.Overflow) sizeHistory {
 	r := c.begin(overflow)
 	truth := float64(len(r.pods) * r.kv(r.Slots[0]))
 	if c.Offloads {
@@ -46,7 +46,7 @@ func (c Crowd) watchSize(overflow contexts.Overflow) sizeHistory {
 }
 
 func TestScorecardOfCacheSizes(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates long loads")
+	slowtest.SkipSlow(t, "it simulates long loads")
 	crowds := map[string]Crowd{"overfull": {Fill: 1.3}}
 	claims := []float64{1. / 3, 8}
 	if *allCrowds {
@@ -73,7 +73,7 @@ func TestScorecardOfCacheSizes(t *testing.T) {
 				crowd := crowd
 				crowd.Seed = *crowdSeed
 				crowd.Claims = claim
-				h := crowd.watchSize(contexts.Spill)
+				h := crowd.watchSize(conversations.Spill)
 				t.Logf("size %.2f to %.2f with %d changes; proven up to %.2f", h.least, h.most, h.changes, h.mostProven)
 				if h.least < 0.75 || h.most > 1.25 || h.changes > 2 || h.mostProven > 1.05 {
 					t.Error("want a steady size within a quarter of the true one, and no proof of more")
@@ -84,14 +84,14 @@ func TestScorecardOfCacheSizes(t *testing.T) {
 }
 
 func TestScorecardKeepsATrueSizeThatIsNeverFilled(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates long loads")
+	slowtest.SkipSlow(t, "it simulates long loads")
 	crowds := []Crowd{{Fill: 0.4, Chats: 1, Documents: 0.2, Gateways: 2}}
 	if *allCrowds {
 		crowds = append(crowds, Crowd{Fill: 0.1}, Crowd{Fill: 0.7, Turns: 3}, Crowd{Fill: 0.6, People: 60, Tools: 40_000}, Crowd{Fill: 0.8, Timeout: 10 * time.Second})
 	}
 	for _, crowd := range crowds {
 		crowd.Seed = *crowdSeed
-		if h := crowd.watchSize(contexts.Spill); h.least != 1 || h.most != 1 || h.mostProven > 1.05 {
+		if h := crowd.watchSize(conversations.Spill); h.least != 1 || h.most != 1 || h.mostProven > 1.05 {
 			t.Errorf("%+v: %+v", crowd, h)
 		}
 	}
@@ -99,8 +99,8 @@ func TestScorecardKeepsATrueSizeThatIsNeverFilled(t *testing.T) {
 
 // Conversations that wait for room return far too late for any cache, and their misses say nothing about the size.
 func TestScorecardKeepsATrueSizeWhileConversationsWait(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates long loads")
-	if h := (Crowd{Seed: *crowdSeed, Fill: 1.5, LongestPause: 10 * time.Second}).watchSize(contexts.Wait); h.least != 1 || h.most != 1 {
+	slowtest.SkipSlow(t, "it simulates long loads")
+	if h := (Crowd{Seed: *crowdSeed, Fill: 1.5, LongestPause: 10 * time.Second}).watchSize(conversations.Wait); h.least != 1 || h.most != 1 {
 		t.Errorf("%+v", h)
 	}
 }

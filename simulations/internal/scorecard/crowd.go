@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 )
 
 // Crowd describes coding agents, and others beside them, on pods with the speed of [H100s]. Zero fields have defaults.
@@ -54,7 +54,7 @@ type crowdRun struct {
 	agents        int // how many are at work
 }
 
-func (c Crowd) begin(overflow contexts.Overflow) *crowdRun {
+func (c Crowd) begin(overflow conversations.Overflow) *crowdRun {
 	const slots = 256
 	w := Workload{
 		Seed: c.Seed, Engine: Continuous, Tells: TellsGauges, Hardware: H100s, Offloads: c.Offloads, Claims: c.Claims, Overflow: overflow,
@@ -177,7 +177,7 @@ type Experience struct {
 }
 
 // Play returns the experience of each kind of user under a setting, and the longest wait for room in a cache.
-func (c Crowd) Play(overflow contexts.Overflow) (map[string]Experience, time.Duration) {
+func (c Crowd) Play(overflow conversations.Overflow) (map[string]Experience, time.Duration) {
 	r := c.begin(overflow)
 	r.pass(crowdWarmUp)
 	r.apply(c.Event)

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations/engine/hpa"
 )
 
@@ -48,7 +48,7 @@ var situations = []struct {
 }
 
 func TestScorecardOfConversations(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates long loads")
+	slowtest.SkipSlow(t, "it simulates long loads")
 	chosen := situations[:2]
 	if *allCrowds {
 		chosen = situations
@@ -57,8 +57,8 @@ func TestScorecardOfConversations(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			s.crowd.Seed = *crowdSeed
-			plain, _ := s.crowd.Play(contexts.Spill)
-			holding, longest := s.crowd.Play(contexts.Wait)
+			plain, _ := s.crowd.Play(conversations.Spill)
+			holding, longest := s.crowd.Play(conversations.Wait)
 			if longest > 5*time.Minute {
 				t.Errorf("a request has waited %v for room", longest)
 			}
@@ -88,13 +88,13 @@ func TestScorecardOfConversations(t *testing.T) {
 }
 
 func TestScorecardOfADayOfAgents(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates a long load")
+	slowtest.SkipSlow(t, "it simulates a long load")
 	const night = 5 * time.Minute
 	day := time.Hour
 	if *allCrowds {
 		day = 4 * time.Hour
 	}
-	r := Crowd{Seed: *crowdSeed, Fill: 2, Gateways: 2}.begin(contexts.Spill)
+	r := Crowd{Seed: *crowdSeed, Fill: 2, Gateways: 2}.begin(conversations.Spill)
 	most := float64(r.agents)
 	r.repeat(time.Second, func() {
 		r.agents = int(most * (0.6 - 0.4*math.Cos(2*math.Pi*float64(r.clock.Now())/float64(day))))
@@ -118,11 +118,11 @@ func TestScorecardOfADayOfAgents(t *testing.T) {
 }
 
 func TestScorecardOfALostRegionsAgents(t *testing.T) {
-	racetest.SkipSlow(t, "it simulates long loads")
+	slowtest.SkipSlow(t, "it simulates long loads")
 	const window = 10 * time.Minute
 	var before, after float64
 	for draw := range uint64(4) {
-		r := Crowd{Seed: *crowdSeed + draw<<32, Fill: 0.75}.begin(contexts.Wait)
+		r := Crowd{Seed: *crowdSeed + draw<<32, Fill: 0.75}.begin(conversations.Wait)
 		measure := func() float64 {
 			r.outcomes = nil
 			r.pass(window)

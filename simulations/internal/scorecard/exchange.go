@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -97,7 +97,7 @@ func (a *attempt) queued() regions.Request {
 func (a *attempt) awaitRoom() {
 	g := a.gateway
 	g.loadChanged()
-	a.wait(g.roomQueues, contexts.UpdateEvery, a.queued(), a.search.TryRoom, func(err error) {
+	a.wait(g.roomQueues, conversations.UpdateEvery, a.queued(), a.search.TryRoom, func(err error) {
 		g.run.longestHold = max(g.run.longestHold, a.now().Sub(a.arrived))
 		if err != nil || a.job.gone {
 			a.dispatch(err)

@@ -3,7 +3,7 @@ package scorecard
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/remotequeue"
+	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )

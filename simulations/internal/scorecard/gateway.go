@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
-	"github.com/rhumb-lb/rhumb/internal/evict"
-	"github.com/rhumb-lb/rhumb/internal/loadreport"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/internal/routing/loadreport"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -40,7 +40,7 @@ func (r *run) newGateway(policy Policy) *gateway {
 	o.Infer = true
 	o.Seed = r.rng.Uint64()
 	o.Prefixes = &g.prefixes
-	o.CacheOverflow = func(regions.ModelName) contexts.Overflow { return r.Overflow }
+	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return r.Overflow }
 	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
 	o.WantGauges = func(id regions.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
 	g.pool = pool.New(o)

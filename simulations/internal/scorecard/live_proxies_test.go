@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/loopback"
+	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 // mix returns a mixture that starts over 100 s, and lasts for six minutes.
 func mix(t *testing.T, pods Workload, traffic ...Traffic) Mixture {
-	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
+	slowtest.SkipSlow(t, "it simulates a long load in one goroutine")
 	pods.Lasts = 6 * time.Minute
 	return Mixture{Workload: pods, Traffic: traffic, Ramp: 100 * time.Second}
 }

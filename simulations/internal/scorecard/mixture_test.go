@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 var mixtures = flag.Int("mixtures", 50, "the number of mixed workloads")
@@ -82,7 +82,7 @@ func savedMeans(t *testing.T, cards []mixedCard) (means []classMeans) {
 // connections, or the saved commit's rule. The better rule for each single class is only reported, because a rule that crowds
 // one class onto a few pods leaves idle pods to the others.
 func TestScorecardMixtures(t *testing.T) {
-	racetest.SkipSlow(t, "each mixture runs in one goroutine")
+	slowtest.SkipSlow(t, "each mixture runs in one goroutine")
 	cards := forEachSeed(*mixtures, scoreMixture)
 	saved := savedMeans(t, cards)
 	if *saveFile != "" {

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 const ms = time.Millisecond
 
 // plain returns a workload of similar unstreamed calls, which take a second on a full pod.
 func plain(t *testing.T, engine Engine, tells Disclosure, slots ...int) Workload {
-	racetest.SkipSlow(t, "it simulates a long load in one goroutine")
+	slowtest.SkipSlow(t, "it simulates a long load in one goroutine")
 	w := Workload{
 		Seed: 1, Engine: engine, Tells: tells, Slots: slots, KVPerSlot: 4000, Step: 20 * ms, Distance: ms, Models: 1,
 		Event: NoEvent, Sizes: Alike, Tokens: 50, Arrivals: Random, Load: 0.5, Clients: OneKey, Gateways: 1,

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
 )
 
@@ -60,7 +60,7 @@ func forEachSeed[T any](count int, judge func(seed uint64) T) []T {
 }
 
 func TestScorecard(t *testing.T) {
-	racetest.SkipSlow(t, "each workload runs in one goroutine")
+	slowtest.SkipSlow(t, "each workload runs in one goroutine")
 	cards := forEachWorkload(t, Score)
 	toLLMD := map[Sizes][]float64{}
 	var toPlain, toTuned []float64

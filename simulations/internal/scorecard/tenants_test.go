@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/racetest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 )
 
 // workloadsPerContest makes the contests take about as long as the other workloads.
@@ -15,7 +15,7 @@ func TestScorecardOfKeys(t *testing.T) { judgeContests(t, GenerateContest) }
 func TestScorecardOfTeams(t *testing.T) { judgeContests(t, GenerateTeamContest) }
 
 func judgeContests(t *testing.T, generate func(seed uint64) Contest) {
-	racetest.SkipSlow(t, "each contest runs in one goroutine")
+	slowtest.SkipSlow(t, "each contest runs in one goroutine")
 	const minGot, minThroughput = 0.9, 0.97
 	type result struct {
 		contest       Contest

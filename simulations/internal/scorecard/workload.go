@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/contexts"
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
 )
 
@@ -134,7 +134,7 @@ type Workload struct {
 	Timeout       time.Duration // with two retries; 0 for patient clients
 	StatesTimeout bool
 
-	Overflow contexts.Overflow
+	Overflow conversations.Overflow
 	Gateways int
 	Warm     bool // the gateways have served the same load before
 }

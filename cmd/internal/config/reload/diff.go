@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // Diff returns the paths of the changed settings, split into reloadable ones and ones that need a
@@ -54,5 +54,5 @@ func diff(old, updated reflect.Value, prefix string, live bool, found func(path 
 
 func needRestart(paths []string) error {
 	slices.Sort(paths)
-	return fmt.Errorf("%w to change %s; nothing was changed", trouble.ErrRestart, strings.Join(paths, ", "))
+	return fmt.Errorf("%w to change %s; nothing was changed", diagnostics.ErrRestart, strings.Join(paths, ", "))
 }

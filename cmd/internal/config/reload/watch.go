@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/internal/settingsfile"
-	"github.com/rhumb-lb/rhumb/internal/trouble"
+	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // pollInterval is how often files are checked. Polling is more reliable than notifications:
@@ -139,13 +139,13 @@ func (w *Watcher) attempt(m *metrics) error {
 			err = fmt.Errorf("%w: %w", ErrOnlyFiles, err)
 		}
 		w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
-		trouble.Reloaded(w.Log, err)
+		diagnostics.Reloaded(w.Log, err)
 		if w.Failed != nil {
 			w.Failed(err)
 		}
 		return err
 	}
-	trouble.Reloaded(w.Log, nil)
+	diagnostics.Reloaded(w.Log, nil)
 	w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
-	"github.com/rhumb-lb/rhumb/internal/virtualtime"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
 // geoDatabase returns a GeoIP database of one network, which loads much faster than the built-in one.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/rpc"
 )
 

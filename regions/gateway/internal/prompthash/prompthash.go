@@ -7,7 +7,7 @@ package prompthash
 import (
 	"bytes"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 

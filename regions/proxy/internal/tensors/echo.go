@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

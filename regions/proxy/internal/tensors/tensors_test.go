@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 

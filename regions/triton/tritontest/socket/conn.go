@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/sock"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
 )
 

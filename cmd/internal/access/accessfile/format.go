@@ -1,0 +1,95 @@
+package accessfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+)
+
+// Format returns the file that describes a state. Equal states give equal text.
+func Format(state access.State) string {
+	var b strings.Builder
+	b.WriteString("# Keys, teams, prices and routes for rhumb apply. This file holds no token.\n")
+	refs := sortedRefs(state)
+	for _, kind := range kinds {
+		var items []string
+		for _, ref := range refs {
+			if ref.Kind == kind {
+				items = append(items, formatItem(ref, state[ref]))
+			}
+		}
+		if len(items) == 0 {
+			fmt.Fprintf(&b, "\n%s: []\n", sectionOf(kind))
+		} else {
+			fmt.Fprintf(&b, "\n%s:\n%s", sectionOf(kind), strings.Join(items, ""))
+		}
+	}
+	return b.String()
+}
+
+func sortedRefs[V any](all map[access.Ref]V) []access.Ref {
+	return slices.SortedFunc(maps.Keys(all), func(a, b access.Ref) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+// formatItem returns a record as an item of its list, with the name first, or "" for nil.
+func formatItem(ref access.Ref, record any) string {
+	var b strings.Builder
+	switch r := record.(type) {
+	case keyring.Key:
+		fmt.Fprintf(&b, "- id: %q\n", ref.Name)
+		if r.Imported {
+			fmt.Fprintf(&b, "  sha256: \"%x\"\n", r.Hash)
+		}
+		b.WriteString(keysfile.Settings(r))
+	case budget.Team:
+		fmt.Fprintf(&b, "- name: %q\n", ref.Name)
+		b.WriteString(keysfile.Settings(keyring.Key{Limits: r.Limits}))
+	case budget.Price:
+		item := budget.ParseItem(ref.Name)
+		fmt.Fprintf(&b, "- model: %q\n", item.Model)
+		if item.Provider != "" {
+			fmt.Fprintf(&b, "  provider: %q\n", item.Provider)
+		}
+		fmt.Fprintf(&b, "  input: %v\n  cached: %v\n  output: %v\n", r.Input, r.Cached, r.Output)
+	case modelroute.Route:
+		writeRoute(&b, &r)
+	}
+	return b.String()
+}
+
+func writeRoute(b *strings.Builder, r *modelroute.Route) {
+	fmt.Fprintf(b, "- name: %q\n", r.Name)
+	if r.Host != "" {
+		fmt.Fprintf(b, "  host: %q\n", r.Host)
+	}
+	if isAlias := len(r.Targets) == 1 && r.Targets[0].Version == 0 && r.Targets[0].Weight == 1; isAlias {
+		fmt.Fprintf(b, "  model: %q\n", r.Targets[0].Model)
+	} else {
+		b.WriteString("  split:\n")
+		for _, t := range r.Targets {
+			version := ""
+			if t.Version != 0 {
+				version = fmt.Sprintf(", version: %d", t.Version)
+			}
+			fmt.Fprintf(b, "  - {model: %q%s, weight: %d}\n", t.Model, version, t.Weight)
+		}
+	}
+	if int(r.SplitBy) >= len(splitUnits) { // a later release's; Parse refuses it
+		fmt.Fprintf(b, "  split_by: %d\n", r.SplitBy)
+	} else if r.SplitBy != modelroute.ByConversation {
+		fmt.Fprintf(b, "  split_by: %s\n", splitUnits[r.SplitBy])
+	}
+	if r.Fallback != "" {
+		fmt.Fprintf(b, "  fallback: %q\n  fallback_wait: %v\n", r.Fallback, r.FallbackWait)
+	}
+}

@@ -1,0 +1,214 @@
+// Package accessfile is the file of rhumb apply and rhumb export, which lists keys, teams, prices and routes. [Parse]
+// reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
+package accessfile
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// MaxSize bounds a file's size in bytes.
+const MaxSize = 64 << 20
+
+// kinds lists the kinds of record. Each may depend on the earlier ones.
+var kinds = []string{gossip.TeamChange, gossip.PriceChange, gossip.RouteChange, gossip.KeyChange}
+
+// sectionOf returns the name of the file's list for a kind.
+func sectionOf(kind string) string { return kind + "s" }
+
+var splitUnits = []string{modelroute.ByConversation: "conversation", modelroute.ByRequest: "request", modelroute.ByKey: "key"}
+
+// noToken is the hash of a key for which the file gives no token. No token has it.
+var noToken = [keyring.HashSize]byte{1}
+
+type schema struct {
+	Teams  []team          `mapstructure:"teams"`
+	Prices []price         `mapstructure:"prices"`
+	Routes []config.Route  `mapstructure:"routes"`
+	Keys   []keysfile.Item `mapstructure:"keys"`
+}
+
+type team struct {
+	Name   string          `mapstructure:"name"`
+	Limits keysfile.Limits `mapstructure:"limits"`
+}
+
+type price struct {
+	Model    string          `mapstructure:"model"`
+	Provider string          `mapstructure:"provider"`
+	Input    keysfile.Amount `mapstructure:"input"`
+	Cached   keysfile.Amount `mapstructure:"cached"`
+	Output   keysfile.Amount `mapstructure:"output"`
+}
+
+// File is a valid file.
+type File struct {
+	state access.State
+	doc   *strict.Document
+	paths map[access.Ref]string // such as keys[3]
+}
+
+// Parse reads a file's text. The error is [strict.Problems].
+func Parse(name string, data []byte) (*File, error) {
+	var in schema
+	f := &File{state: access.State{}, doc: strict.Read(name, data, &in), paths: map[access.Ref]string{}}
+	readSection(f, gossip.TeamChange, in.Teams, place.team)
+	readSection(f, gossip.PriceChange, in.Prices, place.price)
+	readSection(f, gossip.RouteChange, in.Routes, place.route)
+	readSection(f, gossip.KeyChange, in.Keys, place.key)
+	if err := f.doc.Err(); err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(kinds, f.manages) {
+		f.doc.Fail(1, "", "has no keys, teams, prices or routes", "start from the output of rhumb export")
+		return nil, f.doc.Err()
+	}
+	return f, nil
+}
+
+// manages reports whether the file has a list for a kind, even an empty one.
+func (f *File) manages(kind string) bool { return f.doc.Has(sectionOf(kind)) }
+
+// Line returns the line on which a record starts.
+func (f *File) Line(ref access.Ref) int { return f.doc.Line(f.paths[ref]) }
+
+func readSection[Item any](f *File, kind string, items []Item, read func(place, *Item) (name string, record any)) {
+	for i := range items {
+		at := place{f.doc, fmt.Sprintf("%s[%d]", sectionOf(kind), i)}
+		if f.doc.Tainted(at.path) { // already reported
+			continue
+		}
+		name, record := read(at, &items[i])
+		ref := access.Ref{Kind: kind, Name: name}
+		if f.state[ref] != nil && name != "" {
+			at.fail("", fmt.Sprintf("the %s %q is already on line %d", kind, name, f.Line(ref)), "keep one of the two")
+			continue
+		}
+		f.state[ref], f.paths[ref] = record, at.path
+	}
+}
+
+// place is one item of a list in the file.
+type place struct {
+	doc  *strict.Document
+	path string
+}
+
+func (p place) has(setting string) bool { return p.doc.Has(strict.Join(p.path, setting)) }
+
+// fail reports the first problem of a setting, or of the whole item if that is "".
+func (p place) fail(setting, what, remedy string) {
+	if path := strings.TrimSuffix(strict.Join(p.path, setting), "."); !p.doc.Tainted(path) {
+		p.doc.Fail(p.doc.Line(path), path, what, remedy)
+		p.doc.Taint(path)
+	}
+}
+
+// check reports an error of the form "problem; remedy".
+func (p place) check(setting string, err error) {
+	if err != nil {
+		what, remedy, _ := strings.Cut(err.Error(), "; ")
+		p.fail(setting, what, remedy)
+	}
+}
+
+// refuseBlanks reports the settings that are written as 0, "" or []. Those look like "nothing" or come from an unset
+// variable, and would mean "no restriction".
+func (p place) refuseBlanks(item reflect.Value) {
+	for field, value := range item.Fields() {
+		setting := field.Tag.Get("mapstructure")
+		value = reflect.Indirect(value)
+		isEmptyList := value.Kind() == reflect.Slice && value.Len() == 0
+		switch {
+		case !p.has(setting), value.Kind() == reflect.Bool:
+		case value.Kind() == reflect.Struct:
+			place{p.doc, strict.Join(p.path, setting)}.refuseBlanks(value)
+		case isEmptyList, value.IsZero():
+			p.fail(setting, "is empty or 0, which would mean that it is not set", "give it a value, or remove it")
+		}
+	}
+}
+
+func (p place) team(t *team) (string, any) {
+	p.refuseBlanks(reflect.ValueOf(*t))
+	p.check("name", budget.CheckTeamName(t.Name))
+	limits := t.Limits.Quota()
+	setting, err := limits.Validate()
+	p.check("limits."+setting, err)
+	return t.Name, budget.Team{Limits: limits}
+}
+
+func (p place) price(in *price) (string, any) {
+	if !p.has("input") || !p.has("output") {
+		p.fail("", "a price needs both input and output", "write 0 for tokens that are free")
+	}
+	if !p.has("cached") {
+		in.Cached = in.Input
+	}
+	item := budget.Item{Model: regions.ModelName(in.Model), Provider: in.Provider}
+	out := budget.Price{Input: usage.Money(in.Input), Cached: usage.Money(in.Cached), Output: usage.Money(in.Output)}
+	p.check("", cmp.Or(item.Validate(), out.Validate()))
+	return item.String(), out
+}
+
+func (p place) route(in *config.Route) (string, any) {
+	p.refuseBlanks(reflect.ValueOf(*in))
+	in.Host, in.SplitBy = strings.ToLower(in.Host), strings.ToLower(in.SplitBy)
+	r := in.Options()
+	if r.Fallback == "" {
+		r.FallbackWait = 0
+	}
+	for i := range in.Split {
+		if weight := fmt.Sprintf("split[%d].weight", i); !p.has(weight) {
+			p.fail(weight, "is missing", "give each model of a split a weight, like 10")
+		}
+	}
+	switch {
+	case in.Model != "" && len(in.Split) > 0:
+		p.fail("split", "cannot be combined with model", "keep one of the two")
+	case in.Model == "" && len(in.Split) == 0 && in.Fallback == "":
+		p.fail("", "the route leads nowhere", "set model, split or fallback")
+	case in.SplitBy != "" && !slices.Contains(splitUnits, in.SplitBy):
+		p.fail("split_by", fmt.Sprintf("%q is not a unit", in.SplitBy), "write conversation, request or key")
+	case in.FallbackWait != 0 && in.Fallback == "":
+		p.fail("fallback_wait", "has no effect without a fallback", "set fallback, or remove it")
+	case in.FallbackWait < 0 || in.FallbackWait > time.Hour:
+		p.fail("fallback_wait", "is out of range", "write more than 0 and at most 1h")
+	}
+	p.check("", r.Validate())
+	if label := cmp.Or(r.Host, r.Name.Label()); regions.ID(label).Validate() != nil || regions.ReservedLabel(label) != "" {
+		p.fail("host", fmt.Sprintf("the DNS label %q is invalid or reserved", label), "set host to another")
+	}
+	return in.Name, r
+}
+
+func (p place) key(in *keysfile.Item) (string, any) {
+	for _, setting := range []string{"hash", "previous"} {
+		if p.has(setting) {
+			p.fail(setting, "belongs in a gateway's keys file", "remove it; for the hash of another system's token, write sha256")
+			return in.ID, keyring.Key{}
+		}
+	}
+	p.refuseBlanks(reflect.ValueOf(*in))
+	if in.SHA256 == "" {
+		in.Hash = fmt.Sprintf("%x", noToken)
+	}
+	k, setting, err := in.Key()
+	p.check(setting, err)
+	return in.ID, k
+}

@@ -1,0 +1,244 @@
+package accessfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/spelling"
+)
+
+// Plan is what makes a store match a file.
+type Plan struct {
+	// Edits are in an order that can stop anywhere: no key then lacks its team, prices or routes.
+	Edits       []access.Edit
+	Differences []Difference
+	// Unlisted are the records that the file lacks and that stay.
+	Unlisted []access.Ref
+	// Revoked are the IDs of the file's keys that are skipped.
+	Revoked []string
+	// Obstacles are the differences that no edit can remove.
+	Obstacles []Difference
+	// Unpruned is set if keys that the file lacks may stay, although they should be pruned.
+	Unpruned error
+	Warnings []string
+}
+
+// planner holds the state of [File.Plan].
+type planner struct {
+	Plan
+	file    *File
+	store   *access.Snapshot
+	after   access.State
+	holders map[[keyring.HashSize]byte]string // the ID of each imported token
+}
+
+// Plan compares the file with a store. With prune, it removes what the file's lists lack. An error names lines of the
+// file, which must then be parsed again.
+func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
+	p := planner{file: f, store: store, after: maps.Clone(store.State), holders: map[[keyring.HashSize]byte]string{}}
+	for _, ref := range sortedRefs(store.State) {
+		if k, isKey := store.State[ref].(keyring.Key); isKey && k.Imported {
+			p.holders[k.Hash] = k.ID
+		}
+		switch {
+		case f.state[ref] != nil:
+		case prune && f.manages(ref.Kind):
+			p.Edits = append(p.Edits, access.Edit{Ref: ref})
+			delete(p.after, ref)
+		default:
+			p.Unlisted = append(p.Unlisted, ref)
+		}
+	}
+	for _, ref := range sortedRefs(f.state) {
+		p.set(ref)
+	}
+	p.checkTeams()
+	if err := f.doc.Err(); err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(p.Edits, func(a, b access.Edit) int { return cmp.Compare(stageOf(a), stageOf(b)) })
+	for _, e := range p.Edits {
+		p.Differences = append(p.Differences, describe(e, store.State[e.Ref]))
+	}
+	p.Warnings = append(p.Warnings, Omissions(store)...)
+	if prune {
+		p.checkPruned()
+	}
+	return &p.Plan, nil
+}
+
+// checkPruned notes the records that pruning has missed, because they are unknown or unreadable.
+func (p *planner) checkPruned() {
+	if p.file.manages(gossip.KeyChange) {
+		p.Unpruned = p.store.Partial
+	}
+	for _, ref := range sortedRefs(p.store.Unreadable) {
+		if p.file.manages(ref.Kind) {
+			p.Obstacles = append(p.Obstacles, Difference{Action: Remove, Ref: ref, Error: p.store.Unreadable[ref].Error()})
+		}
+	}
+}
+
+// Omissions returns a warning for each part of a store that a file cannot describe.
+func Omissions(store *access.Snapshot) []string {
+	warnings := slices.Clone(store.Warnings)
+	if store.Partial != nil {
+		warnings = append(warnings, "some keys may be left out: "+store.Partial.Error())
+	}
+	for _, ref := range sortedRefs(store.Unreadable) {
+		warnings = append(warnings, fmt.Sprintf("the %s is left out: %v", ref, store.Unreadable[ref]))
+	}
+	return warnings
+}
+
+// stageOf orders edits. Routes and keys are removed before others are added, and teams and prices last.
+func stageOf(e access.Edit) int {
+	stage := 2 * slices.Index(kinds, e.Kind)
+	switch {
+	case e.Record != nil:
+		return stage + 1
+	case e.Kind == gossip.TeamChange, e.Kind == gossip.PriceChange:
+		return 2 * len(kinds)
+	default:
+		return stage
+	}
+}
+
+func (p *planner) at(ref access.Ref) place { return place{p.file.doc, p.file.paths[ref]} }
+
+// obstruct records that a listed key cannot get the token that the file gives it.
+func (p *planner) obstruct(action Action, ref access.Ref, text string) {
+	p.Obstacles = append(p.Obstacles, Difference{Action: action, Ref: ref, Error: fmt.Sprintf("line %d: %s", p.file.Line(ref), text)})
+}
+
+// set plans one record of the file.
+func (p *planner) set(ref access.Ref) {
+	if err := p.store.Unreadable[ref]; err != nil {
+		p.at(ref).check("", fmt.Errorf("the %s cannot be changed: %w", ref, err))
+		return
+	}
+	record := p.file.state[ref]
+	if k, isKey := record.(keyring.Key); isKey {
+		if !p.chooseToken(&k) {
+			p.Revoked = append(p.Revoked, k.ID)
+			return
+		}
+		record = k
+	}
+	if formatItem(ref, record) != formatItem(ref, p.store.State[ref]) {
+		p.Edits = append(p.Edits, access.Edit{Ref: ref, Record: record})
+		p.after[ref] = record
+		p.checkModels(ref, record)
+		if k, isKey := record.(keyring.Key); isKey {
+			p.checkChangedKey(ref, &k)
+		}
+	}
+}
+
+func (p *planner) checkChangedKey(ref access.Ref, k *keyring.Key) {
+	if k.Hash == [keyring.HashSize]byte{} {
+		p.at(ref).fail("", fmt.Sprintf("the %s can be kept or pruned from here, but not changed, because it is only in the agents' keys file", ref),
+			"run rhumb keys import fleet/keys/keys.yaml once, where rhumb init ran")
+	}
+	if old, _ := p.store.State[ref].(keyring.Key); old.Disabled && !k.Disabled {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: this enables the disabled %s; to prevent that, add disabled: true", p.file.Line(ref), ref))
+	}
+}
+
+// checkModels reports names that no model can have. Single commands accept them, so an unchanged record may have one.
+func (p *planner) checkModels(ref access.Ref, record any) {
+	k, _ := record.(keyring.Key)
+	setting, models := "models", k.Models
+	if ref.Kind == gossip.PriceChange {
+		setting, models = "model", []regions.ModelName{budget.ParseItem(ref.Name).Model}
+	}
+	for _, model := range models {
+		if !model.Valid() {
+			p.at(ref).fail(setting, fmt.Sprintf("%+q is not a valid model name", model), "use a name that /v1/models lists")
+		}
+	}
+}
+
+// chooseToken gives a key of the file the token that it is to have. It returns false if the key must not exist.
+func (p *planner) chooseToken(k *keyring.Key) bool {
+	ref := access.KeyRef(k.ID)
+	old, exists := p.store.State[ref].(keyring.Key)
+	holder := p.holders[k.Hash]
+	switch {
+	case !exists && p.store.Used[keysfile.MarkOfID(k.ID)]:
+		p.obstruct(Add, ref, "it was revoked; remove it from the file, or issue a new token with rhumb keys create "+k.ID)
+		return false
+	case !k.Imported, holder == k.ID:
+	case holder != "":
+		p.at(ref).fail("sha256", "is the token of the key "+holder, "keep that ID, or give this key another token")
+	case !p.store.Used[keysfile.MarkOfToken(k.Hash)]:
+		p.holders[k.Hash] = k.ID
+		return true
+	case exists:
+		p.obstruct(Change, ref, "it keeps its present token, because the one in the file was revoked or replaced; remove its sha256")
+	default:
+		p.obstruct(Add, ref, "it is not created, because its token was revoked or replaced; remove the key or its sha256")
+		return false
+	}
+	if exists {
+		k.Hash, k.Previous = old.Hash, old.Previous
+		k.Imported, k.Unpeppered, k.FromFile = old.Imported, old.Unpeppered, old.FromFile
+	}
+	return true
+}
+
+// checkTeams reports the keys that the edits would leave without their team.
+func (p *planner) checkTeams() {
+	var teams []string
+	refs := sortedRefs(p.after)
+	for _, ref := range refs {
+		if ref.Kind == gossip.TeamChange {
+			teams = append(teams, ref.Name)
+		}
+	}
+	for _, ref := range refs {
+		k, _ := p.after[ref].(keyring.Key)
+		team := access.Ref{Kind: gossip.TeamChange, Name: k.Team}
+		switch {
+		case k.Team == "", p.after[team] != nil:
+		case p.store.State[team] != nil:
+			section := place{p.file.doc, sectionOf(team.Kind)}
+			section.fail("", fmt.Sprintf("--prune would remove the %s, which the %s is in", team, ref), "list the team, or take its keys out of it")
+		case formatItem(ref, k) != formatItem(ref, p.store.State[ref]):
+			remedy := "add it to teams"
+			if near := spelling.Nearest(k.Team, teams); near != "" {
+				remedy = "did you mean " + near + "?"
+			}
+			p.at(ref).fail("team", fmt.Sprintf("there is no team %q", k.Team), remedy)
+		}
+	}
+}
+
+// Token is the token of a new key.
+type Token struct {
+	ID    string `json:"id"`
+	Token string `json:"token,omitempty"`
+}
+
+// Mint gives a token to each new key for which the file has none.
+func (p *Plan) Mint(mint func(keyring.Key) (string, keyring.Key, error)) (tokens []Token, err error) {
+	for i, e := range p.Edits {
+		if k, isKey := e.Record.(keyring.Key); isKey && !k.Imported && k.Hash == noToken {
+			token, minted, err := mint(k)
+			if err != nil {
+				return nil, err
+			}
+			p.Edits[i].Record = minted
+			tokens = append(tokens, Token{k.ID, token})
+		}
+	}
+	return tokens, nil
+}

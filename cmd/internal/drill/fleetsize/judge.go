@@ -1,0 +1,228 @@
+package fleetsize
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/report"
+)
+
+const worstLoss = "the worst loss of one region"
+
+var verdicts = [...]drillverdict.Verdict{regionloss.Yes: drillverdict.Survives, regionloss.Unproven: drillverdict.Unproven, regionloss.No: drillverdict.Fails}
+
+func newAnswer(d *simulations.Drill, event string, now time.Time) *drillverdict.Answer {
+	a := &drillverdict.Answer{Verdict: drillverdict.Survives, Event: event, Date: now, Fleet: d.Name, Method: "Simulated with the pods and the load that the drill states."}
+	if r := d.Recorded; r != nil {
+		a.Fleet = r.Fleet
+		a.Method = fmt.Sprintf("Simulated from the fleet's own traffic and pods, as exported on %s.", r.Date)
+		a.Assumptions = slices.Clone(r.Assumptions)
+	}
+	return a
+}
+
+// Judge returns the answer that the runs of a drill's own timeline give.
+func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.Run, now time.Time) (*drillverdict.Answer, error) {
+	all, err := modelsOf(d)
+	if err != nil {
+		return nil, err
+	}
+	out := newAnswer(d, drillverdict.EventOf(d), now)
+	lost := lastingLoss(d)
+	for _, m := range all {
+		f, err := s.findIn(ctx, m, runs, lost)
+		if err == nil {
+			err = s.conclude(ctx, out, m, f)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if lost == noRegion || d.Recorded == nil {
+		return out, nil
+	}
+	if out.Verdict == drillverdict.Fails {
+		out.Advice = append(out.Advice, drillverdict.Advice{Text: "Run this drill with --size to find the pods that each region needs."})
+	}
+	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", mark.Name(d.World.Regions[lost].Name)))
+	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export of release 0.6.0 is about its one loss
+		failedBefore := out.Verdict == drillverdict.Fails
+		addCopies(out, d)
+		if out.Verdict == drillverdict.Fails && !failedBefore {
+			out.Event = worstLoss
+		}
+	}
+	return out, nil
+}
+
+// findIn returns what a drill's runs show about a model. Those do not divide the load by its uses, so it repeats them if the
+// model has several.
+func (s *Sizer) findIn(ctx context.Context, m *model, runs []report.Run, lost int) (f finding, err error) {
+	f.lost = lost
+	if slices.Equal(m.serving, []int{lost}) {
+		return f, nil
+	}
+	if lost != noRegion && len(m.uses) > 1 {
+		if runs, err = s.run(ctx, m.losing(m.present, lost), s.Options.Seeds); err != nil {
+			return f, err
+		}
+	}
+	for _, r := range runs {
+		if r.Result.Policy == report.Rhumb {
+			f.missed = cmp.Or(f.missed, drillverdict.Missed(r.Result, string(m.name)))
+		}
+	}
+	f.isClose = f.missed != "" && m.heldInAny(runs)
+	return f, nil
+}
+
+func (m *model) heldInAny(runs []report.Run) bool {
+	return slices.ContainsFunc(runs, func(r report.Run) bool {
+		return r.Result.Policy == report.Rhumb && drillverdict.Missed(r.Result, string(m.name)) == ""
+	})
+}
+
+// lastingLoss returns the region that a drill loses for good, if nothing else changes its pods, and otherwise noRegion.
+func lastingLoss(d *simulations.Drill) int {
+	scales := slices.ContainsFunc(d.World.Regions, func(r simulations.Region) bool { return r.Autoscale != nil })
+	if scales || len(d.Timeline) != 1 || !isLoss(d.Timeline[0]) || d.Timeline[0].For > 0 {
+		return noRegion
+	}
+	return slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return r.Name == d.Timeline[0].Region })
+}
+
+// conclude adds a model to the answer.
+func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model, f finding) (err error) {
+	out := drillverdict.Model{
+		Name: string(m.name), Rate: m.rate, PeakRate: m.peak.Rate, PeakDate: m.peak.Date, Bound: drillverdict.BoundOf(&m.drill, string(m.name)),
+		Recorded: drillverdict.Latency{P50: m.peak.P50.Seconds(), P99: m.peak.P99.Seconds()},
+	}
+	if out.Simulated, err = s.replayPeak(ctx, m); err != nil {
+		return err
+	}
+	if out.Simulated.P50 == 0 {
+		to.Assumptions = append(to.Assumptions, fmt.Sprintf("the simulator's error for %s is unknown, because the drill has no peak to replay", mark.Name(m.name)))
+	}
+	c := m.caseOf(m.present, f.lost)
+	if f.lost == noRegion { // the pods may change, so only the simulation counts
+		c.Rate = 0
+		c.Contexts = 0
+	}
+	m.addEvidence(c, f, out.Recorded.P50, out.Simulated.P50)
+	verdict := regionloss.Judge(c)
+	out.Verdict = verdicts[verdict.Outcome]
+	out.CacheFill = verdict.CacheFill
+	for _, r := range m.serving {
+		p := drillverdict.Pods{Region: m.regionName(r), Present: m.present[r], Unproven: len(c.Guesses)+len(m.peak.Unproven) > 0}
+		if f.needed != nil {
+			p.Needed = f.needed[r]
+		}
+		out.Pods = append(out.Pods, p)
+	}
+	switch {
+	case slices.Equal(m.serving, []int{f.lost}) && verdict.Outcome != regionloss.No:
+		out.Verdict = drillverdict.Accepted
+		out.Reason = fmt.Sprintf("%s runs only in %s, and its loss is accepted", mark.Name(m.name), mark.Name(c.Lost[0]))
+		to.Add(out)
+	case verdict.Outcome == regionloss.Yes:
+		out.Reason = verdict.Reasons[0]
+		to.Add(out)
+	default:
+		to.Add(out, verdict.Reasons...)
+	}
+	if verdict.Load.Outcome == regionloss.Unproven && len(c.Regions) > 0 {
+		to.Advice = append(to.Advice, m.howToProve(f, verdict.LacksCacheProof)...)
+	}
+	to.Differences = append(to.Differences, m.differences(f, &verdict)...)
+	return nil
+}
+
+// addEvidence adds what the simulations show, and why the real fleet may differ. It takes the medians of the recorded and the
+// simulated peak.
+func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated float64) {
+	add := func(outcome regionloss.Outcome, reason string) {
+		c.Evidence = append(c.Evidence, regionloss.Finding{Outcome: outcome, Reason: reason})
+	}
+	isFarAbove := func(a, b float64) bool { return b > 0 && a > 2*b+0.5 }
+	hasFailed := f.missed != "" || regionloss.Judge(c).IsShort
+	switch {
+	case len(c.Regions) == 0:
+		c.Guesses = nil
+	case hasFailed && isFarAbove(simulated, recorded):
+		c.Guesses = append(slices.Clip(c.Guesses), "it was much faster at its peak than the simulator predicts")
+	case !hasFailed && isFarAbove(recorded, simulated):
+		c.Guesses = append(slices.Clip(c.Guesses), "it was much slower at its peak than the simulator predicts")
+	}
+	switch {
+	case f.missed == "":
+	case len(c.Guesses) > 0:
+		add(regionloss.Unproven, f.missed)
+	case slices.ContainsFunc(c.Regions, func(r regionloss.Region) bool { return r.Throughput.Unproven }):
+		add(regionloss.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, mark.List(m.peak.Unproven)))
+	case f.isClose:
+		add(regionloss.Unproven, f.missed+", but other random runs meet the objective")
+	default:
+		add(regionloss.No, f.missed)
+	}
+	if f.hopeless != "" {
+		add(regionloss.Unproven, f.hopeless)
+	}
+}
+
+// differences says why What if can have another verdict for the model.
+func (m *model) differences(f finding, verdict *regionloss.Verdict) (out []string) {
+	if m.drill.Recorded == nil {
+		return nil
+	}
+	if m.rate > 0 && len(m.drill.Recorded.Uses) > 0 {
+		out = append(out, fmt.Sprintf("This drill judges %s at %.1f requests a second. What if judges the present load, which was %.1f at the export.",
+			mark.Name(m.name), m.rate, m.peak.RateAtExport))
+	}
+	if f.missed != "" && !verdict.IsShort {
+		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if checks only capacity.", mark.Name(m.name)))
+	}
+	if slices.ContainsFunc(m.uses, func(u requirements.Use) bool { return slices.Contains(m.drill.Accept, u.Name) }) {
+		out = append(out, fmt.Sprintf("What if does not know that a single copy of %s is accepted.", mark.Name(m.name)))
+	}
+	return out
+}
+
+// replayPeak simulates the recorded peak with the pods of that time and no fault. Clients are next to the regions that
+// served them. It returns zero if the drill lacks the peak or one of its regions.
+func (s *Sizer) replayPeak(ctx context.Context, m *model) (drillverdict.Latency, error) {
+	if m.peak.Rate == 0 || len(m.peak.Regions) == 0 {
+		return drillverdict.Latency{}, nil
+	}
+	d := m.withPods(make([]int, len(m.present)))
+	d.Clients.Places = nil
+	for _, part := range m.peak.Regions {
+		i := slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return string(r.Name) == part.Name })
+		if i < 0 || m.present[i] == 0 {
+			return drillverdict.Latency{}, nil
+		}
+		d.World.Regions[i].Models[0].Pods = part.Pods
+		d.World.Regions[i].Drained = false
+		d.Clients.Places = append(d.Clients.Places, simulations.Place{At: part.Name, Weight: max(1, int64(1000*part.Rate/m.peak.Rate))})
+	}
+	d.Load = slices.Clone(d.Load[:1])
+	d.Load[0].Rate = m.peak.Rate
+	d.World.Network.Jitter = 0
+	d.Clients.TimedAtGateway = true
+	d.For = d.Warm + time.Minute
+	d.Timeline = nil
+	d.Want = nil
+	runs, err := s.run(ctx, d, 1)
+	if err != nil {
+		return drillverdict.Latency{}, err
+	}
+	totals := runs[0].Result.Totals
+	return drillverdict.Latency{P50: totals.P50.Seconds(), P99: totals.P99.Seconds()}, nil
+}

@@ -1,0 +1,156 @@
+package fleetsize
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
+	"github.com/rhumb-lb/rhumb/simulations"
+)
+
+// noRegion stands for a drill that loses no region for good.
+const noRegion = -1
+
+// caseOf describes the model with some pods, after the loss of a region.
+func (m *model) caseOf(pods []int, lost int) *regionloss.Case {
+	c := &regionloss.Case{Model: string(m.name), Contexts: m.peak.ContextTokens, Uses: m.uses, Accepted: m.drill.Accept, Guesses: m.peak.Guesses}
+	if len(m.drill.World.Providers) == 0 { // a provider takes any excess
+		c.Rate = m.rate
+	}
+	if m.rate > 0 && m.peak.Rate > 0 { // the operator may plan for growth
+		c.Contexts *= m.rate / m.peak.Rate
+	}
+	for _, r := range m.serving {
+		name := m.regionName(r)
+		if r == lost {
+			c.Lost = []string{name}
+			continue
+		}
+		cache, provenCache := m.cacheTokens(name)
+		c.Regions = append(c.Regions, regionloss.Region{
+			Name:        name,
+			Pods:        pods[r],
+			Throughput:  regionloss.Amount{Known: float64(pods[r]) * m.pace[r], Unproven: slices.Contains(m.peak.Unproven, name)},
+			CacheTokens: regionloss.Amount{Known: float64(pods[r]) * cache, Unproven: cache == 0},
+			ProvenCache: float64(pods[r]) * provenCache,
+		})
+	}
+	return c
+}
+
+// cacheTokens returns the size of a pod's cache in a region, or 0 if it is unknown, and the tokens that it is known to hold.
+func (m *model) cacheTokens(region string) (size, proven float64) {
+	for _, c := range m.peak.Caches {
+		switch {
+		case c.Region != region:
+		case c.Unproven:
+			return c.Tokens, c.Proven
+		default:
+			return c.Tokens, c.Tokens
+		}
+	}
+	return 0, 0
+}
+
+// shortage says what the other regions lack after a loss, or returns "". A drill of a few minutes can miss a queue that grows
+// slowly, and its pods have no caches.
+func (m *model) shortage(pods []int, lost int) string {
+	if v := regionloss.Judge(m.caseOf(pods, lost)); v.IsShort {
+		return v.Load.Reason
+	}
+	return ""
+}
+
+// isShortAt reports whether the other regions lack anything after a loss, at a multiple of the rate.
+func (m *model) isShortAt(growth float64, pods []int, lost int) bool {
+	c := m.caseOf(pods, lost)
+	c.Rate *= growth
+	return regionloss.Judge(c).IsShort
+}
+
+func isLoss(f simulations.Fault) bool { return f.Do == simulations.LoseRegion }
+
+// losing returns the drill in which the given region is the one that is lost.
+func (m *model) losing(pods []int, lost int) *simulations.Drill {
+	d := m.withPods(pods)
+	which := "needed"
+	if slices.Equal(pods, m.present) {
+		which = "present"
+	}
+	d.Name = fmt.Sprintf("%s on the %s pods, losing %s", m.name, which, m.regionName(lost))
+	d.About = ""
+	d.Timeline = slices.Clone(d.Timeline)
+	d.Timeline[slices.IndexFunc(d.Timeline, isLoss)].Region = d.World.Regions[lost].Name
+	divideLoad(d, m.caseOf(pods, lost))
+	return d
+}
+
+// divideLoad removes the load that is lost with its region, and binds each other part to its regions by a geography.
+func divideLoad(d *simulations.Drill, c *regionloss.Case) {
+	parts := c.Parts()
+	whole := d.Load
+	isFixed := func(l simulations.Load) bool { return l.Rate == 0 || l.Geography != "" }
+	if slices.ContainsFunc(whole, isFixed) || !slices.ContainsFunc(parts, func(p regionloss.Part) bool { return p.Share > 0 }) {
+		return
+	}
+	d.Load = nil
+	for i, p := range parts {
+		var label string
+		if len(p.Regions) < len(c.Regions) {
+			label = fmt.Sprint("part-", i)
+			names := slices.Clone(c.Lost)
+			for _, r := range p.Regions {
+				names = append(names, c.Regions[r].Name)
+			}
+			addGeography(d, label, names)
+		}
+		for _, l := range whole {
+			l.Rate *= p.Share
+			l.Geography = label
+			if l.Rate > 0 {
+				d.Load = append(d.Load, l)
+			}
+		}
+	}
+}
+
+func addGeography(d *simulations.Drill, label string, names []string) {
+	for i := range d.World.Regions {
+		if r := &d.World.Regions[i]; slices.Contains(names, string(r.Name)) {
+			r.Geographies = append(slices.Clip(r.Geographies), label)
+		}
+	}
+}
+
+// weighPods sets each pod's share of what its region must provide. Regions that can all serve the whole load get equal
+// strength, which needs the fewest spare pods.
+func (m *model) weighPods() {
+	const least = 0.01
+	c := m.caseOf(slices.Repeat([]int{1}, len(m.present)), noRegion)
+	needs, _ := regionloss.DemandOf(c.Parts()).Size(make([]float64, len(c.Regions)), func(int) bool { return true })
+	m.weight = make([]float64, len(m.present))
+	for i, r := range m.serving {
+		strength, isKnown := c.Strength(&c.Regions[i])
+		if !isKnown {
+			strength = m.pace[r]
+		}
+		m.weight[r] = strength / max(least, math.Round(needs[i]/least)*least)
+	}
+}
+
+// spread divides pods so that the regions are as near to their needs as limits allow.
+func (m *model) spread(total int, limits []int) []int {
+	pods := make([]int, len(m.present))
+	for range total {
+		weakest := -1
+		for _, r := range m.serving {
+			isWeaker := weakest < 0 || float64(pods[r])*m.weight[r] < float64(pods[weakest])*m.weight[weakest]
+			if isWeaker && pods[r] < limits[r] {
+				weakest = r
+			}
+		}
+		pods[weakest]++
+	}
+	return pods
+}

@@ -1,0 +1,119 @@
+package fleetsize
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
+)
+
+// model is one model of a drill. Simulated models share nothing, so each is judged alone. Slices are indexed like the
+// drill's regions.
+type model struct {
+	name    regions.ModelName
+	drill   simulations.Drill // without other models and autoscalers, and with a load that does not depend on the pods
+	peak    simulations.RecordedPeak
+	present []int
+	serving []int     // the regions that have pods and are not drained
+	rate    float64   // of the loads that are not traces
+	pace    []float64 // requests per second of a full pod
+	weight  []float64 // see weighPods
+	uses    []requirements.Use
+}
+
+func modelsOf(d *simulations.Drill) (all []*model, err error) {
+	for _, l := range d.Load {
+		if slices.ContainsFunc(all, func(m *model) bool { return m.name == l.Model }) {
+			continue
+		}
+		m := &model{name: l.Model, drill: *d, peak: d.Recorded.PeakOf(string(l.Model))}
+		m.isolate()
+		if err := m.fixLoad(); err != nil {
+			return nil, fmt.Errorf("load of %s: %w", m.name, err)
+		}
+		m.uses = slices.DeleteFunc(usesOf(d), func(u requirements.Use) bool { return u.Model != string(m.name) })
+		m.weighPods()
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+func (m *model) isolate() {
+	d := &m.drill
+	isOther := func(name regions.ModelName) bool { return name != "" && name != m.name }
+	d.Awaits = ""
+	d.Load = slices.DeleteFunc(slices.Clone(d.Load), func(l simulations.Load) bool { return isOther(l.Model) })
+	d.Timeline = slices.DeleteFunc(slices.Clone(d.Timeline), func(f simulations.Fault) bool { return isOther(f.Model) })
+	d.Want = slices.DeleteFunc(slices.Clone(d.Want), func(e simulations.Expectation) bool { return isOther(e.Model) || e.Region != "" })
+	d.World.Regions = slices.Clone(d.World.Regions)
+	for i := range d.World.Regions {
+		r := &d.World.Regions[i]
+		own := r.Models[max(0, slices.IndexFunc(r.Models, func(x simulations.Model) bool { return x.Name == m.name }))]
+		if own.Name != m.name {
+			own.Pods = 0
+		}
+		r.Models = []simulations.Model{own}
+		r.Autoscale = nil
+		m.present = append(m.present, own.Pods)
+		if own.Pods > 0 && !r.Drained {
+			m.serving = append(m.serving, i)
+		}
+	}
+}
+
+// fixLoad replaces each fill by its rate, and finds the pods' pace for the mix of loads.
+func (m *model) fixLoad() (err error) {
+	busy := make([]float64, len(m.present)) // pods of each region that the whole load would fill
+	for i := range m.drill.Load {
+		l := &m.drill.Load[i]
+		if l.Shape == "trace" {
+			continue
+		}
+		if l.Rate, err = engine.Rate(&m.drill, l); err != nil {
+			return err
+		}
+		l.Fill = 0
+		if l.Priority == "low" {
+			continue
+		}
+		m.rate += l.Rate
+		for r, region := range m.drill.World.Regions {
+			pace, err := engine.Pace(region.Models[0], l)
+			if err != nil {
+				return err
+			}
+			busy[r] += l.Rate / pace
+		}
+	}
+	for r, region := range m.drill.World.Regions {
+		m.pace = append(m.pace, float64(region.Models[0].Slots)) // for a trace, only proportions matter
+		if m.rate > 0 {
+			m.pace[r] = m.rate / busy[r]
+		}
+	}
+	return nil
+}
+
+func (m *model) regionName(i int) string { return string(m.drill.World.Regions[i].Name) }
+
+// withPods returns the model's drill with other numbers of pods.
+func (m *model) withPods(pods []int) *simulations.Drill {
+	d := m.drill
+	d.World.Regions = slices.Clone(d.World.Regions)
+	for i := range d.World.Regions {
+		r := &d.World.Regions[i]
+		r.Models = slices.Clone(r.Models)
+		r.Models[0].Pods = pods[i]
+	}
+	return &d
+}
+
+func sum(pods []int) (total int) {
+	for _, n := range pods {
+		total += n
+	}
+	return total
+}

@@ -1,0 +1,74 @@
+package fleetsize
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/loadtest"
+	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/text/mark"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
+	"github.com/rhumb-lb/rhumb/simulations"
+)
+
+// howToProve returns the steps that settle an unproven verdict.
+func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []drillverdict.Advice) {
+	add := func(format string) {
+		steps = append(steps, drillverdict.Advice{Text: fmt.Sprintf(format, mark.Name(m.name))})
+	}
+	switch {
+	case len(m.peak.Unproven) > 0:
+		steps = append(steps, m.howToMeasure())
+	case f.isClose:
+		add("The result for %s is too close to call. Add the pods that --size asks for.")
+	case !lacksCacheProof:
+		add("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.")
+	}
+	if lacksCacheProof {
+		add("The caches of %s have not proven enough room. Conversations prove their size as they fill them, and so does " +
+			"rhumb drill load --caches, which evicts users' prompts. If you know how many tokens one pod keeps, set the model's " +
+			"cache_tokens in " + settingsfile.OfModels + ". Then export again.")
+	}
+	return steps
+}
+
+// howToMeasure returns a way to load the unproven pods that leaves the users' contexts in their caches.
+func (m *model) howToMeasure() drillverdict.Advice {
+	prompt := meanOf(m.drill.Load[0].Prompt)
+	output := meanOf(m.drill.Load[0].Answer)
+	cached := min(prompt, int(m.peak.CachedPrompt))
+	command := []string{"rhumb", "drill", "load", string(m.name), "--prompt-tokens", fmt.Sprint(prompt), "--output-tokens", fmt.Sprint(max(1, output))}
+	switch isLong := prompt >= loadtest.LongPrompt; {
+	case isLong && cached > prompt/2 && prompt-cached < loadtest.LongPrompt:
+		// Such pods slow down long before they are full, so each test may only double what they have proven.
+		command = append(command, "--cached-tokens", fmt.Sprint(cached), "--max-requests", fmt.Sprint(max(1, 2*m.mostUnprovenSlots())))
+	case isLong && m.peak.ContextTokens > 0:
+		return drillverdict.Advice{Text: fmt.Sprintf("Run this drill as a game day, with --target, while the fleet is busy, and export again. "+
+			"The engines of %s report few cached tokens or none, so a load test with such prompts would evict its conversations. "+
+			"vLLM reports cached tokens only with --enable-prompt-tokens-details.", mark.Name(m.name))}
+	}
+	if len(m.peak.Unproven) < len(m.drill.World.Regions) {
+		for _, region := range m.peak.Unproven {
+			command = append(command, "--region", region)
+		}
+	}
+	return drillverdict.Advice{
+		Text: fmt.Sprintf("Fill the pods of %s with a load test at a quiet time, and export again. "+
+			"For a model without chat, replace the numbers of tokens by --body FILE.", mark.Name(m.name)),
+		Commands: []string{shell.Command(command...)},
+	}
+}
+
+func meanOf(l simulations.Lengths) int { return int(l.Median * math.Exp(l.Sigma*l.Sigma/2)) }
+
+// mostUnprovenSlots returns the slots of the largest region whose pods may have more.
+func (m *model) mostUnprovenSlots() (most int) {
+	for i, region := range m.drill.World.Regions {
+		if slices.Contains(m.peak.Unproven, m.regionName(i)) {
+			most = max(most, m.present[i]*region.Models[0].Slots)
+		}
+	}
+	return most
+}

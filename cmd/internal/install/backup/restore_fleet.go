@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// savedKeys is the keys directory within a backup.
+var savedKeys = scaffold.Dir(Fleet).Keys()
+
+// KnownDir returns the directory of the backup's fleet, if the stored context names one that still exists.
+func (r *Restore) KnownDir() (dir scaffold.Dir, found bool) {
+	cert := home.StoredContext().Fleet
+	return scaffold.DirOf(cert), home.IsFile(cert) && !r.differs(savedKeys.FleetCert(), cert)
+}
+
+// FleetDir restores the files that the directory of rhumb init lacks, and loads them. It returns the latest changes that
+// the backup or the directory knows.
+func (r *Restore) FleetDir(dir scaffold.Dir) ([]gossip.Change, error) {
+	if cert := dir.Keys().FleetCert(); r.differs(savedKeys.FleetCert(), cert) {
+		return nil, errDiffers(cert, "choose another directory with --dir")
+	}
+	changes, err := ReadChanges(r.saved, savedKeys.Changes())
+	if err != nil {
+		return nil, access.Invalid(err)
+	}
+	kept, err := Extract(r.saved, Fleet, string(dir), func(string) bool { return false })
+	if err == nil {
+		err = verify(home.InFleet(dir))
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.Notes = append(r.Notes, fmt.Sprintf("restored %s, keeping %d files that were there", dir, len(kept)))
+	later, err := ReadCopy(dir)
+	return Latest(append(changes, later...)), access.Invalid(err)
+}
+
+// MemberUsage restores the usage of the machine that made the backup, if this machine has joined under that name or that
+// name is about to be invited. Otherwise it warns, because two agents must not continue the same records.
+func (r *Restore) MemberUsage(dir scaffold.Dir, machines, invited []string) error {
+	if !r.has(r.state) {
+		return nil
+	}
+	to := home.InFleet(dir)
+	candidates := []string{to.Machine()}
+	if to.Dir == "" {
+		state, err := r.stateDir()
+		if err != nil {
+			return err
+		}
+		to, candidates = home.MemberIn(state), invited
+		if to.Machine() != "" { // of another fleet
+			candidates = nil
+		}
+	}
+	machine := r.origin.Machine
+	if machine == "" {
+		machine = r.lastRegion()
+	}
+	if !slices.Contains(machines, machine) && len(candidates) > 0 { // no other machine can have these records
+		machine = candidates[0]
+	}
+	again := "rhumb restore FILE " + cmp.Or(machine, "NAME")
+	if !slices.Contains(candidates, machine) {
+		r.warnf("usage was not restored, because the backup has only that of another machine; to rebuild that one, run %s on it", again)
+		return nil
+	}
+	r.Notes = append(r.Notes, fmt.Sprintf("the backup has the usage of %s, which belongs in %s", machine, filepath.Join(to.Dir, home.MemberName)))
+	for _, other := range invited {
+		if other != machine {
+			r.warnf("the backup lacks the usage records of %s; if you have a copy, put it back before that machine starts", other)
+		}
+	}
+	return to.AsOwner(func() error { return r.restoreState(to, again) })
+}
+
+// lastRegion returns the region of the backup's last usage record, which names the machine of a backup without an origin.
+func (r *Restore) lastRegion() (region string) {
+	in, err := r.saved.Open(path.Join(r.state, home.MemberName, home.UsageName))
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = in.Close() }()
+	_, _, _ = usage.ReadRecords(in, func(record *usage.Record) { region = record.Region }) // copying the file reports an error
+	return region
+}
+
+// PrepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
+// the changes, so the keys that those revoke or replace leave the keys file.
+func PrepareDeployment(dir scaffold.Dir, changes []gossip.Change, now time.Time) error {
+	file := dir.Keys().APIKeys()
+	listed, err := keysfile.Load(file)
+	if err != nil {
+		return access.Invalid(err)
+	}
+	var outdated []string
+	for _, c := range changes {
+		var current keyring.Key
+		isListed := c.Kind == gossip.KeyChange && slices.ContainsFunc(listed, func(k keyring.Key) bool { return k.ID == c.Name })
+		keepsSecret := !c.Remove && c.ReadRecord(&current) == nil && current.FromFile
+		if isListed && !keepsSecret {
+			outdated = append(outdated, c.Name)
+		}
+	}
+	if err := keysfile.Remove(file, outdated...); err != nil {
+		return err
+	}
+	_, err = scaffold.Run(string(dir), scaffold.Change{}, now)
+	return access.Invalid(err)
+}

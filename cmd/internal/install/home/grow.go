@@ -1,0 +1,122 @@
+package home
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+)
+
+// This file carries the state of a gateway outside any fleet into a new fleet.
+
+// FindGrown returns the gateway on this machine that has keys or routes, whether or not it is running, or nil.
+func FindGrown() *Installation {
+	for _, g := range slices.Concat(running(), stopped(), idle()) {
+		if IsFile(g.Keys) || IsFile(g.Routes) {
+			return g.installation()
+		}
+	}
+	return nil
+}
+
+// hasGrownInto reports whether the member in dir has the gateway's keys.
+func (g *Gateway) hasGrownInto(dir string) bool {
+	own, _ := config.ReadPepper(g.Pepper)
+	member, _ := config.ReadPepper(scaffold.Keys(dir).Pepper())
+	return own != nil && bytes.Equal(own, member)
+}
+
+// hasSuccessor reports whether a member with the gateway's keys has run in its state directory.
+func (g *Gateway) hasSuccessor() bool {
+	successor := &Installation{member: filepath.Join(g.Dir, MemberName)}
+	return g.hasGrownInto(successor.member) && len(successor.Paths(Records)) > 0
+}
+
+// TakeOverUsage moves the usage and counts of this machine's gateway to the member in dir, before the first start of one
+// that has the same keys.
+func TakeOverUsage(warnings io.Writer, dir string) error {
+	member := &Installation{member: absolute(dir)}
+	state, err := Dir()
+	if filepath.Base(member.member) == MemberName {
+		state, err = filepath.Dir(member.member), nil
+	}
+	if err != nil || IsAbsent(scaffold.Keys(dir).FleetCert()) {
+		return nil //nolint:nilerr // without a state directory, no gateway is known
+	}
+	for _, g := range lastStartedFirst(gatewaysIn(state)) {
+		from, own := g.installation(), member.Paths(Records)
+		switch {
+		case !g.hasGrownInto(dir), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
+		case from.Kind == Running, len(own) > 0:
+			fmt.Fprintf(warnings, "warning: the fleet lacks the usage of rhumb %s, which was not stopped before this member first ran; "+
+				"read %s with rhumb usage, and then move it away\n", g.Command, g.Usage)
+		default:
+			if err := moveUsage(from, member); err != nil {
+				return fmt.Errorf("take over the usage of rhumb %s: %w", g.Command, err)
+			}
+		}
+	}
+	return nil
+}
+
+// moveUsage gives each file of a gateway's usage to the member's file of the same name, and the counts to both of its
+// daemons. It removes the originals last, so that a failure changes nothing.
+func moveUsage(from, member *Installation) error {
+	release, err := from.Claim()
+	if err != nil {
+		return err
+	}
+	defer release()
+	sources, err := planMove(from.Files(), member.Files())
+	if err != nil {
+		return err
+	}
+	for to, source := range sources {
+		if os.Link(source, to) == nil {
+			continue
+		}
+		if err := CopyFile(os.DirFS(filepath.Dir(source)), filepath.Base(source), to); err != nil {
+			return errors.Join(err, RemoveFiles(slices.Collect(maps.Keys(sources))))
+		}
+	}
+	err = RemoveFiles(slices.Collect(maps.Values(sources)))
+	for _, f := range from.Files() {
+		if f.Role == Totals {
+			_ = syscall.Rmdir(f.Path) // it stays unless it is empty
+		}
+	}
+	return err
+}
+
+// planMove maps the paths that a member lacks to those of the gateway.
+func planMove(gateway, member []File) (map[string]string, error) {
+	sources := map[string]string{}
+	for _, f := range slices.DeleteFunc(gateway, func(f File) bool { return !f.Role.IsUsage() }) {
+		parts, err := f.Parts()
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(member, func(heir File) bool { return heir.Path == f.Path }) {
+			continue
+		}
+		for name, source := range parts {
+			for _, heir := range member {
+				to, inherits := heir.PathOf(path.Join(MemberName, name))
+				bothCount := f.Role == Counts && heir.Role == Counts
+				if (inherits || bothCount) && IsAbsent(to) {
+					sources[to] = source
+				}
+			}
+		}
+	}
+	return sources, nil
+}

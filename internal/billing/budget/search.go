@@ -1,0 +1,64 @@
+package budget
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Sought appends the items whose prices can apply to a model with the given names, in order and without repetitions. At a
+// provider, that provider's come first. A name with Ollama's default tag also has the price of the name without it.
+func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
+	for _, at := range [...]string{provider, ""} {
+		for _, name := range names {
+			for _, item := range [...]Item{{name, at}, {withoutTag(name), at}} {
+				if item.Model != "" && !slices.Contains(items, item) {
+					items = append(items, item)
+				}
+			}
+		}
+	}
+	return items
+}
+
+func withoutTag(name regions.ModelName) regions.ModelName {
+	return regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
+}
+
+// UsualSought is a capacity for the result of [Sought] that nearly always avoids an allocation.
+const UsualSought = 8
+
+// Find returns the first of the items that has a price.
+func Find(b *Book, sought []Item) (Item, bool) {
+	for _, item := range sought {
+		if _, ok := b.Prices[item]; ok {
+			return item, true
+		}
+	}
+	return Item{}, false
+}
+
+// BasisOf returns the price of the first of the items that has one, and how it was found.
+func BasisOf(b *Book, sought []Item) (price Price, basis pricing.Basis) {
+	for i, item := range sought {
+		if i > 0 {
+			basis.Sought += pricing.Separator
+		}
+		basis.Sought += item.String()
+		basis.Correction = max(basis.Correction, b.corrections.Latest(item).Number)
+		price, basis.Found = b.Prices[item]
+		if basis.Found {
+			break
+		}
+	}
+	return price, basis
+}
+
+// PriceOf returns the price of the first of a model's names that has one, in the order of [Sought]. Other programs reach it
+// through the options of an agent or gateway.
+func (b *Book) PriceOf(provider string, names ...regions.ModelName) (Price, bool) {
+	item, found := Find(b, Sought(nil, provider, names...))
+	return b.Prices[item], found
+}

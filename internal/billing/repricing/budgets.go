@@ -1,0 +1,72 @@
+package repricing
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// spending is an account's usage in a month.
+type spending struct {
+	recorded usage.Money
+	budget.Adjustment
+}
+
+// AdjustBudgets enters what corrections change in this month's totals in a monthly ledger.
+func AdjustBudgets(store *totals.Store, months *quota.Ledger, clock func() time.Time) {
+	now := clock().UTC()
+	terms := store.Terms()
+	// An agent that is cut off may go on using a price that was corrected last month.
+	isRecent := func(c budget.Correction) bool { return c.Made >= firstOfMonth(now, -1) }
+	if !slices.ContainsFunc(terms.Corrections, isRecent) {
+		return
+	}
+	// Usage without a basis does not say whether it was counted, so it is taken to belong to any budget that has a count.
+	hasCount := func(a budget.Account) bool {
+		counted, _ := months.Balance(clock(), a.MoneyID())
+		return counted > 0
+	}
+	bill := budget.NewBill(terms)
+	all := map[budget.Account]*spending{}
+	month := usage.Query{Since: firstOfMonth(now, 0), Until: now.Format(time.DateOnly)}
+	store.Scan(month, nil, func(row *usage.Row, lot *pricing.Lot) { // reports name the gaps
+		change := bill.Add(row, lot).Adjustment
+		add := func(a budget.Account, wasCounted bool) {
+			s := all[a]
+			if !lot.IsRecorded() {
+				wasCounted = hasCount(a)
+			}
+			if !wasCounted {
+				return
+			}
+			if s == nil {
+				s = new(spending)
+				a.Name = strings.Clone(a.Name) // it is part of a whole sheet
+				all[a] = s
+			}
+			*s = spending{s.recorded.Plus(row.Cost), s.Plus(change)}
+		}
+		add(budget.Account{Name: row.Key}, lot.KeyBudget)
+		add(budget.Account{Name: row.Team, IsTeam: true}, lot.TeamBudget)
+		if lot.UserBudget {
+			add(budget.UserAccount(row.Key, row.User).CountedAs(months, clock()), true)
+		}
+	})
+	for account, s := range all {
+		if later := clock().UTC(); later.Month() == now.Month() {
+			account.Adjust(months, later, s.recorded, s.Adjustment)
+		}
+	}
+}
+
+// firstOfMonth returns the first day of the month that is so many months after that of now.
+func firstOfMonth(now time.Time, months time.Month) string {
+	year, month, _ := now.UTC().Date()
+	return time.Date(year, month+months, 1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+}

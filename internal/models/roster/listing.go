@@ -1,0 +1,33 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// ListingsOf returns the listings of a region's agents. There are none if those run release 0.5.0 or earlier.
+func ListingsOf(x *Index, region regions.ID) []*listing.Listing {
+	if x == nil {
+		return nil
+	}
+	return x.listings[region]
+}
+
+func checkListing(l *listing.Listing) error {
+	if l == nil {
+		return nil
+	}
+	if len(l.Models)+len(l.Removed) > maxFollowers {
+		return fmt.Errorf("a listing of more than %d names", maxFollowers)
+	}
+	for i := range l.Models {
+		m := &l.Models[i]
+		if err := cmp.Or(checkName(m.Name), checkName(cmp.Or(m.Short, m.Name)), checkName(cmp.Or(m.Base, m.Name))); err != nil {
+			return err
+		}
+	}
+	return nil
+}

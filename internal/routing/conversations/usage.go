@@ -1,0 +1,66 @@
+package conversations
+
+import "github.com/rhumb-lb/rhumb/regions"
+
+// Describe sets the fields of a model's status that concern its conversations.
+func (l *Ledger) Describe(status *regions.ModelStatus) {
+	status.HoldsBack = l.overflow == Wait
+	if len(l.caches) > 0 && status.Pods.Taking() > 0 {
+		status.CacheTokens = uint64(l.size)
+		status.ContextTokens = uint64(l.here.tokens)
+		status.LowContextTokens = uint64(min(l.low.tokens, l.here.tokens))
+		for _, c := range l.caches {
+			status.ProvenCache += uint64(c.Proven)
+		}
+		status.CacheUnproven = status.ProvenCache < status.CacheTokens || !l.KnowsSize()
+	}
+	for _, t := range l.turns {
+		if t.own && t.IsHeld() {
+			status.HeldBack++
+		}
+	}
+}
+
+// Demand returns this agent's part of the pods whose caches the active conversations would fill, and how much of that part has low
+// priority. Conversations that have moved count too, since more pods would have kept them here.
+func (l *Ledger) Demand() (pods, low float64) {
+	var all, own, ownLow float64
+	for _, t := range l.turns {
+		if t.countedIn.active == nil {
+			continue
+		}
+		all += float64(t.Tokens)
+		if t.own {
+			own += float64(t.Tokens)
+		}
+		if t.own && t.Class < regions.ClassNormal {
+			ownLow += float64(t.Tokens)
+		}
+	}
+	if all == 0 || !l.KnowsSize() {
+		return 0, 0
+	}
+	whole := float64(l.here.tokens+l.elsewhere.tokens) / float64(l.size) * float64(len(l.caches))
+	return whole * own / all, whole * ownLow / all
+}
+
+// TurnsPerPod returns how many turns of the active conversations fit in one cache. It returns 0 if the pods hold more requests than
+// there are such conversations, since those then do not stand for the load.
+func (l *Ledger) TurnsPerPod(requests int) int {
+	var conversations, tokens int64
+	for _, t := range l.turns {
+		if t.countedIn.active == &l.here && t.isLong() {
+			conversations++
+			tokens += int64(t.Tokens)
+		}
+	}
+	if conversations < int64(max(1, requests)) || !l.KnowsSize() {
+		return 0
+	}
+	return int(l.size / int64(len(l.caches)) * conversations / tokens)
+}
+
+// TokensPerPod returns the mean tokens that the active conversations need of one cache.
+func (l *Ledger) TokensPerPod() float64 {
+	return float64(l.here.tokens) / float64(max(1, len(l.caches)))
+}

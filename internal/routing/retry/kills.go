@@ -1,0 +1,106 @@
+package retry
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again.
+const MaxKills = 2
+
+// steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
+const steadyFlow = time.Second
+
+// lateDeath is how long a pod must run a request for its death to suggest another cause, such as a restart.
+const lateDeath = 8 * time.Second
+
+// kills counts the pods that have died, one after another, while they ran a request.
+type kills struct {
+	elsewhere int // in other regions, or during a client's earlier try
+	failures  []podFailure
+	flowed    time.Duration // Result.Flowed of the latest failure
+}
+
+// podFailure is an attempt that failed on a pod. The pod may be found dead only later.
+type podFailure struct {
+	lease *pool.Lease
+	dead  bool
+	after time.Duration // since the attempt began
+}
+
+// note records an attempt. It may be called again with the same one.
+func (k *kills) note(now time.Time, r Result, fate Fate) {
+	known := slices.ContainsFunc(k.failures, func(f podFailure) bool { return f.lease == r.Dest.Pod })
+	if known {
+		return
+	}
+	// A request that kills at one point of its output does so again before the continuation has any.
+	passedThatPoint := r.Flowed > 0 && k.flowed >= steadyFlow
+	if r.Flowed >= steadyFlow || passedThatPoint {
+		*k = kills{}
+	}
+	if r.At.Local() && r.mayBeDeath() {
+		after := now.Sub(r.Begun)
+		if after >= lateDeath && k.count() > 0 && !k.repeats(now, after) {
+			*k = kills{}
+		}
+		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead, after})
+		k.flowed = r.Flowed
+	}
+	if r.Kills > 0 {
+		k.elsewhere += max(0, r.Kills-k.count())
+		k.flowed = r.Flowed
+	}
+}
+
+// repeats reports whether a pod that is still down failed after about the same time. A request that kills slowly does so
+// at one point of its work, and a rolling restart waits for each pod to return.
+func (k *kills) repeats(now time.Time, after time.Duration) bool {
+	return slices.ContainsFunc(k.failures, func(f podFailure) bool {
+		return (after-f.after).Abs() <= after/4 && !f.lease.Verdict(now).State.Takes()
+	})
+}
+
+func (k *kills) count() int {
+	n := k.elsewhere
+	for i, f := range k.failures {
+		samePod := func(later podFailure) bool { return later.lease.Pod().ID == f.lease.Pod().ID }
+		diedLater := f.lease.Lost() && !slices.ContainsFunc(k.failures[i+1:], samePod)
+		if f.dead || diedLater {
+			n++
+		}
+	}
+	return n
+}
+
+// Kills returns how many pods have died in a row while they ran the request.
+func (p *Policy) Kills() int { return p.kills.count() }
+
+// MayCopyAgain reports whether another copy may follow one that has ended. If a pod has died with the request, the
+// original's pod may be dying too, until it has outlived a long silence.
+func (p *Policy) MayCopyAgain(silence time.Duration) bool {
+	if silence < evict.LongSilence {
+		return p.Kills() == 0
+	}
+	return p.Kills() < MaxKills
+}
+
+// CarryKill records that a pod has died with the request before it came here. One is the most that a caller can claim,
+// so that a wrong claim fails no request by itself.
+func (p *Policy) CarryKill() { p.kills.elsewhere = 1 }
+
+// FailedOn returns the pods whose death would count toward [Policy.Kills].
+func (p *Policy) FailedOn() []*pool.Lease {
+	var leases []*pool.Lease
+	for _, f := range p.kills.failures {
+		leases = append(leases, f.lease)
+	}
+	return leases
+}
+
+// Wary reports whether the next pod's death would stop the request. That pod should then be checked first, and get a new
+// connection, so that one which is already dying is not taken for a victim.
+func (p *Policy) Wary() bool { return p.Kills() > 0 }

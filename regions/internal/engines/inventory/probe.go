@@ -1,0 +1,40 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Probe sends an operator's test request to a pod, and returns the response's body. A pod without OpenAI's API gets a
+// canary instead.
+func (inv *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, reply backends.Reply) {
+	s := inv.find(regions.PodID(p.Pod))
+	pod := s.addresses()
+	err := s.canaryHarm(inv.requests(pod.ID))
+	switch {
+	case errors.Is(err, errCanaryInterrupts):
+	case pod.OpenAI.IsValid():
+		p.Model = string(s.ownName(regions.ModelName(p.Model)))
+		body, _, err = inv.client.Fetch(ctx, pod.OpenAI, s.server.Engine.APIPrefix+p.Path, p.Body())
+	case pod.HTTP.IsValid():
+		var sight regions.Sight
+		if sight, err = inv.Canary(ctx, pod, regions.ModelName(p.Model), backends.Prompt); sight == 0 {
+			err = nil // the model takes no text
+		}
+	default:
+		err = errors.New("the agent has no such pod")
+	}
+	if err != nil {
+		return nil, backends.Reply{Status: statusOf(err), Error: err.Error()}
+	}
+	if metrics := s.server.Engine.Metrics; metrics.Generated != "" {
+		page, _ := inv.get(ctx, cmp.Or(pod.Metrics, pod.OpenAI), metrics.Path) // any failure leaves the counter at 0
+		gauges, _ := metrics.Parse(page)
+		reply.Progress = gauges.Generated > 0
+	}
+	return body, reply
+}

@@ -1,0 +1,106 @@
+// Package accounts admits a request under all limits of its user, its key and that key's team, and charges them afterwards.
+//
+// Limits per minute and day are kept in one [quota.Ledger] and count the work that a request has caused. Monthly limits
+// are kept in another and count what its usage record says, so that they agree with the bill.
+package accounts
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// Account is a key, a team or one user of a key, with its limits.
+type Account struct {
+	Name   string
+	IsTeam bool
+	User   string // if it is set, Name is the key's
+	Limits quota.Limits
+}
+
+func (a Account) named() budget.Account {
+	return budget.Account{Name: a.Name, IsTeam: a.IsTeam, User: a.User}
+}
+
+// id returns the account's ID in the ledgers.
+func (a Account) id() string { return a.named().ID() }
+
+// IsMonthly reports whether the account has a monthly limit.
+func (a Account) IsMonthly() bool { return a.Limits.TokensPerMonth > 0 || a.Limits.Budget > 0 }
+
+// hasShortLimits reports whether the account has any other limit.
+func (a Account) hasShortLimits() bool {
+	return a.Limits != quota.Limits{TokensPerMonth: a.Limits.TokensPerMonth, Budget: a.Limits.Budget}
+}
+
+// Payer holds the accounts of a request. Each may be the zero value.
+type Payer struct{ Key, Team, User Account }
+
+// HasBudget reports whether the payer has a limit on money.
+func (p Payer) HasBudget() bool {
+	return p.Key.Limits.Budget > 0 || p.Team.Limits.Budget > 0 || p.User.Limits.Budget > 0
+}
+
+// partsPerToken converts tokens to the amounts of a monthly ledger. Money needs no conversion.
+const partsPerToken = 1000
+
+// monthlyLimit is an account's limit on tokens or on money.
+type monthlyLimit struct {
+	account Account
+	isMoney bool
+}
+
+// monthlyLimits yields the monthly limits that are set.
+func (p Payer) monthlyLimits(yield func(monthlyLimit) bool) {
+	for _, a := range [...]*Account{&p.User, &p.Key, &p.Team} {
+		if a.Limits.Budget > 0 && !yield(monthlyLimit{*a, true}) {
+			return
+		}
+		if a.Limits.TokensPerMonth > 0 && !yield(monthlyLimit{*a, false}) {
+			return
+		}
+	}
+}
+
+func (m monthlyLimit) id() string {
+	if m.isMoney {
+		return m.account.named().MoneyID()
+	}
+	return m.account.id() + "\x00tokens"
+}
+
+// balance is like [quota.Ledger.Balance], after any corrections of prices.
+func (m monthlyLimit) balance(months *quota.Ledger, now time.Time) (spent, reserved int64) {
+	if m.isMoney {
+		return m.account.named().Balance(months, now)
+	}
+	return months.Balance(now, m.id())
+}
+
+// amount returns the one of its arguments that m counts, in the ledger's unit.
+func (m monthlyLimit) amount(tokens int64, cost usage.Money) int64 {
+	if m.isMoney {
+		return int64(cost)
+	}
+	return min(tokens, quota.MaxCount) * partsPerToken
+}
+
+func (m monthlyLimit) limit() int64 {
+	return m.amount(m.account.Limits.TokensPerMonth, m.account.Limits.Budget)
+}
+
+func (m monthlyLimit) String() string {
+	if m.isMoney {
+		return fmt.Sprintf("monthly budget of %v", m.account.Limits.Budget)
+	}
+	return fmt.Sprintf("monthly budget of %d tokens", m.account.Limits.TokensPerMonth)
+}
+
+// nextMonth returns the time at which monthly limits start afresh.
+func nextMonth(now time.Time) time.Time {
+	year, month, _ := now.UTC().Date()
+	return time.Date(year, month+1, 1, 0, 0, 0, 0, time.UTC)
+}

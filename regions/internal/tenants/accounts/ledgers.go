@@ -1,0 +1,182 @@
+package accounts
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/regions/usage"
+)
+
+// maxReservedOutput bounds the tokens that a choice reserves of a monthly limit. Clients write huge values of max_tokens
+// to mean "no limit", and one such request would otherwise make its whole team wait.
+const maxReservedOutput = 1 << 17
+
+// Ledgers holds the counts of all accounts. It is safe for concurrent use.
+type Ledgers struct {
+	Days, Months *quota.Ledger
+
+	admitting sync.Mutex // held from the first check of a request until it is counted
+	enrolling sync.Mutex
+}
+
+// enroll replaces a user's account by the shared one if the key has too many users.
+func (l *Ledgers) enroll(now time.Time, a *Account) {
+	if a.User == "" {
+		return
+	}
+	longest := l.Days
+	if a.IsMonthly() {
+		longest = l.Months
+	}
+	l.enrolling.Lock()
+	defer l.enrolling.Unlock()
+	a.named().Enroll(longest, now)
+	a.User = a.named().CountedAs(longest, now).User
+}
+
+// Grant is an admitted request's share of its accounts. It is not safe for concurrent use.
+type Grant struct {
+	parts []*quota.Grant
+}
+
+// Admit checks a request against all limits of its payer, and counts it only if it is within them. price is the highest
+// that it can meet. The grant is nil if the request is stopped; otherwise the caller must call [Grant.End].
+func (l *Ledgers) Admit(now time.Time, p Payer, size quota.Size, price budget.Price) (*Grant, Decision) {
+	l.enroll(now, &p.User)
+	return l.admit(now, p, size, price)
+}
+
+func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Price) (*Grant, Decision) {
+	l.admitting.Lock()
+	defer l.admitting.Unlock()
+	d := l.checkMonths(now, p)
+	if d.Exceeded != "" {
+		return nil, d
+	}
+	order := [...]*Account{&p.Key, &p.Team, &p.User}
+	for i := 1; i < len(order); i++ {
+		if a := order[i]; a.hasShortLimits() && !l.Days.Allows(now, a.id(), a.Limits, size) {
+			order[0], order[i] = a, order[0] // so that it refuses before another counts
+		}
+	}
+	g := new(Grant)
+	for _, a := range order {
+		if !a.hasShortLimits() {
+			continue
+		}
+		part, verdict := l.Days.AdmitSized(now, a.id(), a.Limits, size)
+		if part == nil {
+			g.End(now)
+			return nil, a.overLimit(verdict)
+		}
+		g.parts = append(g.parts, part)
+		d.Requests, d.Tokens = tighter(d.Requests, verdict.Requests), tighter(d.Tokens, verdict.Tokens)
+	}
+	size.Output = min(size.Output, maxReservedOutput)
+	for m := range p.monthlyLimits {
+		most := func(input, output int64) int64 { return m.amount(input+output, price.Most(input, output)) }
+		g.parts = append(g.parts, l.Months.Reserve(now, m.id(), m.limit(), size, most))
+	}
+	return g, d
+}
+
+// AdmitFree is like [Ledgers.Admit] for a request that the caller keeps from costing anything. Budgets do not stop it.
+func (l *Ledgers) AdmitFree(now time.Time, p Payer, size quota.Size) (*Grant, Decision) {
+	l.enroll(now, &p.User) // while its budget still selects the ledger
+	p.User.Limits.Budget = 0
+	p.Key.Limits.Budget = 0
+	p.Team.Limits.Budget = 0
+	g, d := l.admit(now, p, size, budget.Price{})
+	d.OnlyFree = true
+	return g, d
+}
+
+// checkMonths stops a request unless each monthly limit has something left after the most that the requests in progress
+// can use. Only the last request to be admitted can then exceed it.
+func (l *Ledgers) checkMonths(now time.Time, p Payer) (d Decision) {
+	for m := range p.monthlyLimits {
+		switch spent, reserved := m.balance(l.Months, now); {
+		case spent >= m.limit():
+			return m.spent(now)
+		case spent+reserved >= m.limit() && d.Exceeded == "":
+			d = m.reserved()
+		}
+	}
+	return d
+}
+
+// Bill adds a record's tokens and cost to the payer's monthly limits. Call it before the request's reservation ends.
+func (l *Ledgers) Bill(now time.Time, p Payer, rec *usage.Record) {
+	l.enroll(now, &p.User)
+	for m := range p.monthlyLimits {
+		if nextMonth(rec.Time).After(now) { // a record that arrives late may be on last month's bill
+			l.Months.Spend(now, m.id(), m.amount(rec.Total(), rec.Cost))
+		}
+	}
+}
+
+// Hold reserves the tokens and cost of a record that may yet be waived.
+func (l *Ledgers) Hold(now time.Time, p Payer, rec *usage.Record) *Grant {
+	l.enroll(now, &p.User)
+	g := new(Grant)
+	for m := range p.monthlyLimits {
+		amount := func(_, _ int64) int64 { return m.amount(rec.Total(), rec.Cost) }
+		g.parts = append(g.parts, l.Months.Reserve(now, m.id(), m.limit(), quota.Size{}, amount))
+	}
+	return g
+}
+
+// Count adds tokens that no grant covers to the payer's limits per minute and day.
+func (l *Ledgers) Count(now time.Time, p Payer, tokens int64) {
+	l.enroll(now, &p.User)
+	for _, a := range [...]*Account{&p.Key, &p.Team, &p.User} {
+		if a.hasShortLimits() {
+			l.Days.Charge(now, a.id(), a.Limits, tokens)
+		}
+	}
+}
+
+// Use adds the request's tokens to its limits per minute and day, and ends its reservations.
+func (g *Grant) Use(now time.Time, tokens int64) {
+	for _, part := range g.parts {
+		part.Use(now, tokens)
+	}
+}
+
+// End marks the request as finished.
+func (g *Grant) End(now time.Time) {
+	for _, part := range g.parts {
+		part.End(now)
+	}
+}
+
+// Used returns the state of the limits that an account has, without its requests in progress.
+func (l *Ledgers) Used(now time.Time, a Account) []usage.Limit {
+	used := l.Days.Used(now, a.id())
+	return append(onlySet([]usage.Limit{
+		{Name: "requests_per_minute", Used: used.RequestsPerMinute, Limit: a.Limits.RequestsPerMinute},
+		{Name: "concurrent_streams", Used: used.ConcurrentStreams, Limit: a.Limits.ConcurrentStreams},
+		{Name: "tokens_per_minute", Used: used.TokensPerMinute, Limit: a.Limits.TokensPerMinute},
+		{Name: "tokens_per_day", Used: used.TokensPerDay, Limit: a.Limits.TokensPerDay},
+	}), l.UsedThisMonth(now, a)...)
+}
+
+// UsedThisMonth is like [Ledgers.Used] for the monthly limits alone.
+func (l *Ledgers) UsedThisMonth(now time.Time, a Account) []usage.Limit {
+	if !a.IsMonthly() {
+		return nil
+	}
+	tokens, _ := monthlyLimit{account: a}.balance(l.Months, now)
+	cost, _ := monthlyLimit{account: a, isMoney: true}.balance(l.Months, now)
+	return onlySet([]usage.Limit{
+		{Name: "tokens_per_month", Used: tokens / partsPerToken, Limit: a.Limits.TokensPerMonth},
+		{Name: "budget", Used: cost, Limit: int64(a.Limits.Budget)},
+	})
+}
+
+func onlySet(limits []usage.Limit) []usage.Limit {
+	return slices.DeleteFunc(limits, func(l usage.Limit) bool { return l.Limit == 0 })
+}
