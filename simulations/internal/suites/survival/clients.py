@@ -7,6 +7,7 @@ import itertools
 import json
 import math
 import random
+import statistics
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -28,6 +29,17 @@ def percentile(values: Sequence[float], percent: int) -> float:
     return sorted(values)[(len(values) * percent - 1) // 100]
 
 
+def typical_wait(medians: Sequence[float]) -> float:
+    """Returns the mean of the middle half of each second's median wait.
+
+    A drill records no single waits. If only one region has a backlog, a plain median also jumps between two far values.
+    """
+    if not medians:
+        raise Failure("no request was measured")
+    quarter = len(medians) // 4
+    return statistics.mean(sorted(medians)[quarter : len(medians) - quarter])
+
+
 def connect(address: str, source: str) -> contextlib.closing[http.client.HTTPConnection]:
     return contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_SECONDS, source_address=(source, 0)))
 
@@ -40,6 +52,7 @@ class Clients:
         self.rng = random.Random(1)
         self.routes: dict[tuple[str, str], tuple[float, str]] = {}  # expiry and gateway, by source address and model
         self.waits: dict[float, float] = {}  # by arrival; infinite if the request failed
+        self.unanswered: list[float] = []  # arrivals
 
     def send(self, address: str, body: dict[str, Any], source: str = "") -> float:
         """Returns when the first output arrived, or infinity."""
@@ -66,11 +79,25 @@ class Clients:
     def request(self, source: str, body: dict[str, Any]) -> None:
         arrived = time.time()
         self.waits[arrived] = math.inf
-        gateway = self.gateway(source, body.get("model", self.engine.model))
-        self.waits[arrived] = self.send(gateway, body, source) - arrived
+        self.unanswered.append(arrived)
+        try:
+            gateway = self.gateway(source, body.get("model", self.engine.model))
+            self.waits[arrived] = self.send(gateway, body, source) - arrived
+        finally:
+            self.unanswered.remove(arrived)
+
+    def wait_for_earlier_requests(self) -> None:
+        now = time.time()
+        while min(self.unanswered, default=now) < now:
+            time.sleep(0.1)
 
     def between(self, start: float, end: float) -> list[float]:
         return [wait for arrived, wait in self.waits.items() if start <= arrived < end]
+
+    def medians(self, start: float, seconds: int) -> list[float]:
+        """Returns the median wait of each second in which a request arrived."""
+        by_second = (self.between(start + second, start + second + 1) for second in range(seconds))
+        return [percentile(waits, 50) for waits in by_second if waits]
 
     def find_start(self, earliest: float, counts: Sequence[int]) -> float:
         """Returns when another observer began to count the requests of each second."""

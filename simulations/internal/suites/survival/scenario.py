@@ -9,7 +9,7 @@ import time
 from typing import Any
 
 from harness.fleet import POD_PORT, Failure, Fleet
-from suites.survival.clients import Clients, percentile
+from suites.survival.clients import Clients, percentile, typical_wait
 from suites.survival.engines import Engine
 from suites.survival.site import REGIONS, Site
 
@@ -47,6 +47,7 @@ class Scenario:
         self.answer: dict[str, Any] = {}
         self.plan: dict[str, Any] = {}
         self.first_peak = ""
+        self.lost = 0.0  # when a region was last killed
         survivors = [(region, n) for region in REGIONS[1:] for n in range(len(self.site.pods[region]))]
         pods = [f"{self.site.host(region, 10 + n)}:{POD_PORT}" for region, n in survivors]
         self.throughput = self.clients.saturate(pods * max(2, engine.slots), seconds=10)  # of the survivors
@@ -150,26 +151,27 @@ class Scenario:
             time.sleep(20)
             what_if = self.site.what_if()
             self.site.kill(region)
-            lost = time.time()
+            self.lost = time.time()
             time.sleep(JUDGED)
-        waits = self.clients.between(lost + MOVED, lost + JUDGED)
+            self.clients.wait_for_earlier_requests()  # a backlog clears faster once the load stops
+        waits = self.clients.between(self.lost + MOVED, self.lost + JUDGED)
         return "survives" if percentile(waits, 99) < self.plan["ttft_p99_bound_seconds"] else "fails", waits, what_if
 
-    def predict_median(self, runs: Any) -> float:
-        """Returns the drill's median wait in the judged period, for the middle one of its runs."""
+    def predict_wait(self, runs: Any) -> float:
+        """Returns the drill's typical wait in the judged period, for the middle one of its runs."""
         lost = int(self.exported(r"at: (\d+)s, do: lose-region"))
 
-        def median_of(seconds: Any) -> float:
-            return percentile([second["p50"] / 1000 for second in seconds for _ in range(second["requests"])], 50)
+        def wait_in(seconds: Any) -> float:
+            return typical_wait([second["p50"] / 1000 for second in seconds if second["requests"]])
 
-        return percentile([median_of(run["seconds"][lost + MOVED : lost + JUDGED]) for run in runs], 50)
+        return percentile([wait_in(run["seconds"][lost + MOVED : lost + JUDGED]) for run in runs], 50)
 
     def loss(self) -> str:
         """The drill predicts the real loss."""
         verdict, runs = self.recorded("--seeds", str(SEEDS))
-        predicted = self.predict_median(runs)
-        live, waits, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
-        median = percentile(waits, 50)
+        predicted = self.predict_wait(runs)
+        live, _, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
+        median = typical_wait(self.clients.medians(self.lost + MOVED, JUDGED - MOVED))
         detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"
         return require(live == verdict == what_if and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
 
